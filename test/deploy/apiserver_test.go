@@ -76,6 +76,25 @@ func TestAPIServerAcceptsTheChart(t *testing.T) {
 	}
 }
 
+// TestOlderAPIServerAcceptsTheChart finds fields that only newer versions of Kubernetes know.
+func TestOlderAPIServerAcceptsTheChart(t *testing.T) {
+	c := startAPIServer(t, "older-kube-apiserver")
+	c.createDependencies()
+	apply := func(objects string) (string, error) {
+		return c.kubectl(objects, "apply", "--namespace", namespace, "--validate=strict", "--openapi-patch=false",
+			"--dry-run=server", "-f", "-")
+	}
+	for name, values := range validValues {
+		if out, err := apply(applicable(t, render(t, values), true)); err != nil {
+			t.Errorf("%s: %v\n%s", name, err, out)
+		}
+	}
+	const newer = "{apiVersion: v1, kind: Service, metadata: {name: newer}, spec: {ports: [{port: 1}], trafficDistribution: PreferClose}}"
+	if out, err := apply(newer); err == nil || !strings.Contains(out, "trafficDistribution") {
+		t.Errorf("the API server accepted a field of Kubernetes 1.30: %v\n%s", err, out)
+	}
+}
+
 // createDependencies creates the objects that pods of the chart refer to. A dry run does not create
 // them, but the API server needs them to check a pod.
 func (c *controlPlane) createDependencies() {

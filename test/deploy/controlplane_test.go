@@ -42,7 +42,19 @@ type controlPlane struct {
 // restricted Pod Security Standard.
 func startControlPlane(t *testing.T) *controlPlane {
 	t.Helper()
-	etcd, server, manager := tool(t, "etcd"), tool(t, "kube-apiserver"), tool(t, "kube-controller-manager")
+	manager := tool(t, "kube-controller-manager")
+	c := startAPIServer(t, "kube-apiserver")
+	c.start("kube-controller-manager", manager, "--kubeconfig", c.path("kubeconfig"), "--leader-elect=false",
+		"--bind-address", "127.0.0.1",
+		"--secure-port", "0", "--controllers", "*,-node-lifecycle-controller,-node-ipam-controller,-taint-eviction-controller",
+		"--service-account-private-key-file", c.path("sa.key"))
+	return c
+}
+
+// startAPIServer is startControlPlane with a certain program as the API server, and without the controllers.
+func startAPIServer(t *testing.T, program string) *controlPlane {
+	t.Helper()
+	etcd, server := tool(t, "etcd"), tool(t, program)
 	tool(t, "kubectl")
 	if !*isolated {
 		harness.Skip(t, "this test needs its own network namespace; run make test-chart as root")
@@ -73,10 +85,6 @@ clusters: [{name: test, cluster: {server: %q, insecure-skip-tls-verify: true}}],
 		"--token-auth-file", c.path("token.csv"), "--authorization-mode", "RBAC", "--service-cluster-ip-range",
 		"10.96.0.0/16")
 	c.eventually(startTimeout, "the API server", func() error { return c.get("/readyz", nil) })
-	c.start("kube-controller-manager", manager, "--kubeconfig", c.path("kubeconfig"), "--leader-elect=false",
-		"--bind-address", "127.0.0.1",
-		"--secure-port", "0", "--controllers", "*,-node-lifecycle-controller,-node-ipam-controller,-taint-eviction-controller",
-		"--service-account-private-key-file", c.path("sa.key"))
 	c.must(http.MethodPost, "/api/v1/namespaces", map[string]any{"metadata": map[string]any{
 		"name": namespace, "labels": map[string]any{"pod-security.kubernetes.io/enforce": "restricted",
 			"pod-security.kubernetes.io/warn": "restricted"},

@@ -1,7 +1,7 @@
 // Package deploy tests the Helm chart:
 //
 //   - with many combinations of values, it renders the chart and checks the result with helm lint,
-//     kube-score, kubectl-validate and an API server;
+//     kube-score, and the API servers of two versions of Kubernetes;
 //   - it installs and upgrades a release with the controllers of Kubernetes. Its own small kubelet runs
 //     the pods as processes of the binary.
 //

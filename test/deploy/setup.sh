@@ -22,15 +22,16 @@ provide() { # "PROGRAMS" COMMAND…
   rm -rf "$work"
 }
 from_conda() { micromamba create --quiet --yes --prefix "$PWD/env" --override-channels --channel conda-forge "$@"; }
-# The compiler is faster with fewer garbage collections, and without the debug information that the linker omits.
-from_source() { GOBIN=$PWD/bin GOGC=400 CGO_ENABLED=0 go install -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' "$1"; }
+older_server() { from_conda kubernetes-server=1.29.4 && mv env/bin/{,older-}kube-apiserver; }
+# With the flags of make build, both share the compiled standard library.
+from_source() { GOBIN=$PWD/bin CGO_ENABLED=0 go install -trimpath -ldflags '-s -w' "$1"; }
 # The installation of the package would start a service. apt reads the directory as another user.
 from_debian() { chmod 755 . && apt-get download -qq "$1" && dpkg-deb -x "$1"_*.deb .; }
 
 provide "kube-apiserver kube-controller-manager kubectl" from_conda kubernetes-server=1.34.3 kubernetes-client=1.34.3
+provide older-kube-apiserver older_server
 provide etcd from_conda etcd=3.4.16
 provide helm from_conda kubernetes-helm=3.19.0
 provide docker-compose from_conda docker-compose=2.40.1
 provide "prometheus promtool" from_debian prometheus
 provide kube-score from_source github.com/zegl/kube-score/cmd/kube-score@v1.20.0
-provide kubectl-validate from_source sigs.k8s.io/kubectl-validate@v0.0.4
