@@ -15,7 +15,8 @@ versitygw() {
   if [ -z "$only" ] && [ ! -x "$dir/versitygw" ]; then
     mkdir -p "$dir"
     work=$(mktemp -d "$dir/.build.XXXXXX")
-    GOBIN=$work CGO_ENABLED=0 go install -ldflags '-s -w' "github.com/versity/versitygw/cmd/versitygw@$version" >&2
+    # With the flags of make build, both share the standard library and other compiled packages.
+    GOBIN=$work CGO_ENABLED=0 go install -trimpath -ldflags '-s -w' "github.com/versity/versitygw/cmd/versitygw@$version" >&2
     mv "$work/versitygw" "$dir/"
     rm -rf "$work"
   fi
