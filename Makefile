@@ -10,17 +10,18 @@ FLAGS :=
 
 # All targets, and the tests that build programs, use the same flags. Each package is then compiled once.
 # make check runs vet.
+BUILD_FLAGS := -trimpath -vet=off
 export CGO_ENABLED := 0
-export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
+export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-.PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
+.PHONY: help build dev cluster chat docs check test test-all test-tools verify promises chaos soak mutants fuzz
 .PHONY: image release bench bench-compare bench-tier bench-turns bench-deploys bench-python rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 	@echo
 	@echo "The durations are for two cores, after the first run."
-	@echo ".ci/run runs make test-tools, make test and make test-all (about 40 minutes)."
+	@echo ".ci/run runs make test-tools, make test and make test-all (about 30 minutes)."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -51,14 +52,16 @@ docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.m
 	$(GO) test ./test/previous -run '^TestNotes' -update
 
 VULNERABILITIES := https://vuln.go.dev
-GOLANGCI_LINT   := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
-check: ## check the format and the types of the code, run the linters, and search for known vulnerabilities (two minutes)
+.PHONY: check-go check-js check-python
+check: check-go check-js check-python ## check the format and the types of the code, run the linters, and search for known vulnerabilities (two minutes)
+check-js:
+	sdk/js/check.sh
+check-python:
+	sdk/python/run.sh ./check.sh
+check-go:
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
-	$(GO) run $(GOLANGCI_LINT) run --timeout 70m ./...
-	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-	sdk/js/check.sh
-	sdk/python/run.sh ./check.sh
+	test/golangci-lint.sh run --timeout 70m ./...
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -108,11 +111,13 @@ test-e2e: build npm-packages ##   the program with kills, full disks and upgrade
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
 
+# The detector needs cgo. The tag keeps the zstd of the program, so Pebble does not compile the one in C.
+RACE := -race -tags pebblegozstd
 # The packages that start goroutines or synchronise them.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
 test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
-	@CGO_ENABLED=1 $(PACKAGE_TEST) -race -timeout 40m -skip "^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$" \
+	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$" \
 	  $(CONCURRENT) $(FLAGS)
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
@@ -155,6 +160,18 @@ test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the comp
 test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
+# The targets of make verify for each package. go stands for the server, client and embed.
+VERIFY_js     := check-js test-sdk names-javascript previous-javascript
+VERIFY_python := check-python test-python names-python previous-python
+VERIFY_go     := check-go test names-go previous-go
+verify: build npm-packages ## check a change of one package: make verify PACKAGE=js, python or go (about ten minutes)
+	@test -n "$(VERIFY_$(PACKAGE))" || { echo "usage: make verify PACKAGE=js|python|go"; exit 1; }
+	@test/each.sh $(VERIFY_$(PACKAGE))
+names-%:
+	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises$$/^$*$$')
+previous-%:
+	@$(call suite,test/previous,-e2e -timeout 40m -run '/^$*$$')
+
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises')
 
@@ -162,16 +179,32 @@ chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a r
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
 SEEDS ?= 1000
+# Each part is a target, which also runs alone.
+SOAKS := $(addprefix soak-,attack apps chats transport e2e previous recovery memory sim erases race s3)
+.PHONY: $(SOAKS)
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
-	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
+	@test/each.sh $(SOAKS)
+soak-attack soak-apps: build npm-packages
+	$(GO) test -count=1 -timeout 40m -v ./test/$(@:soak-%=%) -e2e -soak
+soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
+soak-transport: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
+soak-e2e: build npm-packages
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
+soak-previous: build npm-packages
+	$(GO) test -count=1 -timeout 2h -v ./test/previous -e2e -all
+soak-recovery:
 	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
+soak-memory: build
 	$(GO) test -count=1 -timeout 20m -v -run TestANodeWith256MiB ./test/bench -e2e -soak
+soak-sim:
 	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(SEEDS)
+soak-erases:
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h -race -short ./...
+soak-race:
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h $(RACE) -short ./...
+soak-s3: build
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md (9 to 19 minutes)

@@ -36,5 +36,6 @@ fi
 ../sdk/js/setup.sh runtimes
 ../sdk/python/versions.sh install
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
+./golangci-lint.sh install
 s3/setup.sh >/dev/null
 deploy/setup.sh

@@ -1,0 +1,50 @@
+# Functions for the scripts that run several make targets: lane runs some, and report ends the script.
+logs=$(mktemp -d)
+trap 'rm -rf "$logs"' EXIT
+mkdir "$logs/open"
+
+# Names targets that must pass. A target leaves this directory when it has passed, so one that never ends or starts has
+# failed too.
+expect() { # TARGET…
+  local target
+  for target; do touch "$logs/open/$target"; done
+}
+
+# Runs a target with the command in the variable `make`, and records its times.
+measure() { # TARGET
+  local TIMEFORMAT='%0R %0U %0S'
+  { time $make "$1" 2>&1 && rm "$logs/open/$1"; } 2>"$logs/$1.time"
+}
+
+# Runs a target, and prints and keeps its output. A script with several lanes replaces this function.
+run() { measure "$1" | tee "$logs/$1"; }
+
+# Runs targets one after another, and continues after a failure.
+lane() { # TARGET…
+  local target elapsed user system
+  for target; do
+    echo "make $target starts after $SECONDS s"
+    run "$target"
+    read -r elapsed user system <"$logs/$target.time"
+    echo "make $target took $elapsed s, with $user + $system s of CPU time"
+    echo "$target $elapsed $((user + system))" >>"$logs/times"
+  done
+}
+
+# Prints the times of all targets and the causes of failures, and exits.
+report() {
+  local failed target
+  failed=$(ls "$logs/open")
+  for target in $failed; do
+    echo "The end of the output of make $target:"
+    tail -n 25 "$logs/$target"
+  done
+  sort -k 3,3nr "$logs/times" | awk -v elapsed=$SECONDS '
+    function row(name, elapsed, cpu) { printf "%-22s %10s %10s\n", name, elapsed, cpu }
+    BEGIN { row("target", "elapsed, s", "CPU, s") }
+    { row($1, $2, $3); cpu += $3 }
+    END { row("all", elapsed, cpu) }'
+  [ -n "$failed" ] || exit 0
+  echo "These targets have failed:" $failed
+  exit 1
+}
