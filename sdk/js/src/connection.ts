@@ -14,14 +14,12 @@ import {
   defaultRetryMs,
   isRepeatable,
   isTemporary,
-  liveSilenceMs,
   pauseMs,
   refusesLabels,
-  requestSilenceMs,
   uploadMs,
 } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
-import { beatMs, patienceMs } from "./times.ts"
+import { times } from "./times.ts"
 
 export interface ConnectionOptions {
   /** The address of a node or load balancer, or those of several nodes: `http://127.0.0.1:4437`. */
@@ -146,7 +144,7 @@ export class Connection {
         // A TypeError is a failure of fetch in the token function.
         if (!(cause instanceof TypeError || cause instanceof MainstemError)) {
           if (!credentials?.last && retrySeconds === undefined) throw cause
-          retryMsMax = patienceMs // Its own error says nothing about the network.
+          retryMsMax = times.tokenMs // Its own error says nothing about the network.
         }
         error = cause
       }
@@ -184,7 +182,7 @@ export class Connection {
   async #attempt(node: number, path: string, init: RequestOptions, failures: number): Promise<Response> {
     const url = this.nodes[node] + path
     const live = /[?&]live=(\w+)/.exec(path)?.[1]
-    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs) + uploadMs(init.body, failures)
+    const silenceMs = init.silenceMs ?? (live ? times.liveSilenceMs : times.silenceMs) + uploadMs(init.body, failures)
     const attempt = childOf(init.signal)
     const { signal } = attempt
     let timer: ReturnType<typeof setTimeout>
@@ -194,7 +192,7 @@ export class Connection {
       const restMs = heardAt + silenceMs - Date.now()
       if (restMs <= 0) this.#failover.leaveSilent(node)
       if (restMs <= 0 || this.#failover.isAbandoned(node, heardAt, !!live)) attempt.abort(new Error("timeout"))
-      else timer = setTimeout(() => watch(heardAt), Math.min(beatMs, restMs))
+      else timer = setTimeout(() => watch(heardAt), Math.min(times.beatMs, restMs))
     }
     signal.addEventListener("abort", () => clearTimeout(timer))
 

@@ -1,6 +1,6 @@
 import { AuthenticationError, UnavailableError } from "./errors.ts"
 import { childOf, sleep, unlessAborted } from "./streams.ts"
-import { backoffMs, patienceMs, silenceMs } from "./times.ts"
+import { backoffMs, times } from "./times.ts"
 
 export type TokenSource = string | (() => string | Promise<string>)
 
@@ -45,7 +45,7 @@ export class Credentials {
       const last = this.last === rejected ? undefined : this.last
       if (last && Date.now() - last.end < this.#ageMsMax) return last
       // In Cloudflare Workers, the incoming request of a running call can have ended.
-      if (Date.now() - this.#askedAt >= patienceMs) return this.#call(signal, last)
+      if (Date.now() - this.#askedAt >= times.tokenMs) return this.#call(signal, last)
     }
   }
 
@@ -53,15 +53,15 @@ export class Credentials {
   mayHelp(token: Token | undefined, isNew: boolean): boolean {
     const now = Date.now()
     const owedMs = Math.max(0, this.#owedUntil - now)
-    if (isNew) this.#owedUntil = now + Math.min(owedMs, patienceMs) + patienceMs
-    return !isNew && (token !== this.last || owedMs <= patienceMs)
+    if (isNew) this.#owedUntil = now + Math.min(owedMs, times.tokenMs) + times.tokenMs
+    return !isNew && (token !== this.last || owedMs <= times.tokenMs)
   }
 
   async #call(signal: AbortSignal | null | undefined, last?: Token): Promise<Token> {
     const source = this.#source
     const end = childOf(signal)
     const start = (this.#askedAt = Date.now())
-    void sleep(silenceMs, end.signal).then(() => end.abort(new UnavailableError("The token function hangs.")))
+    void sleep(times.silenceMs, end.signal).then(() => end.abort(new UnavailableError("The token function hangs.")))
     let text: string
     try {
       text = await unlessAborted(typeof source === "function" ? source() : source, end.signal)

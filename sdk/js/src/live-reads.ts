@@ -2,7 +2,7 @@ import type { Connection, RequestOptions } from "./connection.ts"
 import { ignore, NotFoundError } from "./errors.ts"
 import { type Part, partsMax, type ServerEvent, SharedReads } from "./shared-reads.ts"
 import { childOf, noop, sleep, unlessAborted, within } from "./streams.ts"
-import { beatMs, momentMs, outageMs } from "./times.ts"
+import { times } from "./times.ts"
 
 /** The three ways to continue a live read of a stream or a folder. Each begins after the last value that was taken. */
 export interface LiveRead<T> {
@@ -23,16 +23,6 @@ const aloneMax = 2
 // If a read cannot share, one further connection serves the polls, and one stays free for writes and stops.
 const refusedAloneMax = 4
 const sharedMax = 5
-
-// A read that cannot share polls for this long before its next attempt.
-const refusedMs = outageMs / 2
-// The shortest time between two polls of a read, and between those of a page.
-const pollMs = 2 * momentMs
-const pollGapMs = 20
-// A poll that takes longer, because it is repeated, no longer holds up the others.
-const pollTurnMs = beatMs
-// A ticket is valid for a minute. The second half leaves time to renew those of all parts.
-export const renewMs = 30_000
 
 // Only pages and their workers use these four, so no state passes between the requests of a server.
 const connections = new Set<object>()
@@ -103,8 +93,8 @@ export class LiveReads {
     signal.throwIfAborted()
     if (!part) return
     if (read.pausesWhenHidden) await whileHidden(signal)
-    if (!isRefused && (yield* this.#share(read, part, end))) state.refusedUntil = performance.now() + refusedMs
-    await sleep(Math.max(0, start + pollMs - performance.now()), signal)
+    if (!isRefused && (yield* this.#share(read, part, end))) state.refusedUntil = performance.now() + times.refusedMs
+    await sleep(Math.max(0, start + times.pollMs - performance.now()), signal)
   }
 
   // Returns whether the read cannot share.
@@ -129,10 +119,10 @@ export class LiveReads {
       if (result?.part?.ticket) part.ticket = result.part.ticket
       else if (isShared()) end.abort()
     }
-    await sleep(renewMs, signal)
+    await sleep(times.renewMs, signal)
     while (isShared()) {
       await new Promise<void>((resolve) => renewInTurn(() => renew().then(resolve)))
-      await sleep(renewMs, signal)
+      await sleep(times.renewMs, signal)
     }
   }
 
@@ -166,7 +156,7 @@ export async function whenCreated(
   const waited = Promise.resolve(lastWait).then(() => wait(end.signal))
   lastWait = waited.catch(noop)
   try {
-    while (!response && !(await within(pollMs, waited))) response = await inTurn(probe).catch(ignore(NotFoundError))
+    while (!response && !(await within(times.pollMs, waited))) response = await inTurn(probe).catch(ignore(NotFoundError))
     return response ?? (await waited)
   } finally {
     end.abort()
@@ -188,6 +178,7 @@ function renewInTurn(renew: () => Promise<void>): void {
 function inTurn<T>(poll: () => Promise<T>): Promise<T> {
   const turn = Promise.resolve(lastPoll)
   const result = turn.then(poll)
-  lastPoll = turn.then(() => Promise.all([within(pollTurnMs, result), sleep(pollGapMs)]))
+  // A poll that takes longer than a beat, because it is repeated, no longer holds up the others.
+  lastPoll = turn.then(() => Promise.all([within(times.beatMs, result), sleep(times.pollGapMs)]))
   return result
 }

@@ -6,12 +6,9 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import { Sharing } from "./sharing.ts"
 import { noop, sleep, within } from "./streams.ts"
-import { momentMs, patienceMs } from "./times.ts"
+import { times, writeTimes } from "./times.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
-
-/** A request that was on its way during an erase has usually arrived after this time. */
-export const inFlightMs = 2 * momentMs
 
 export interface CreateOptions {
   /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
@@ -152,9 +149,9 @@ export class Mainstem extends Reader {
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
     if (!options.erase || options.dryRun || options.blockSeconds !== undefined) return this.#deletePrefix(prefix, options)
     const creations = [...this.#creations].filter(([, name]) => name.startsWith(escapeName(prefix)))
-    await within(patienceMs, Promise.allSettled(creations.map(([created]) => created)))
+    await within(times.patienceMs, Promise.allSettled(creations.map(([created]) => created)))
     const first = await this.#deletePrefix(prefix, options)
-    await sleep(inFlightMs, options.signal)
+    await sleep(writeTimes.inFlightMs, options.signal)
     if (!(await this.#deletePrefix(prefix, { ...options, dryRun: true })).deleted) return first
     const second = await this.#deletePrefix(prefix, options)
     return {

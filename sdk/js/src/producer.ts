@@ -3,7 +3,7 @@ import { InvalidRequestError, NotFoundError } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
-import { beatMs, momentMs } from "./times.ts"
+import { times } from "./times.ts"
 
 export interface WriteOptions extends LabelOptions {
   /** Gives this name to the position of the message, for reads from `{ checkpoint }`. */
@@ -186,7 +186,7 @@ export class Producer {
   async #wait(append: Append): Promise<void> {
     let wake!: () => void
     const woken = new Promise<void>((resolve) => append.waiters.add((wake = resolve)))
-    await (this.#mayLoseSender ? within(beatMs, woken) : woken)
+    await (this.#mayLoseSender ? within(times.beatMs, woken) : woken)
     append.waiters.delete(wake)
   }
 
@@ -194,7 +194,7 @@ export class Producer {
     append.isSent = true
     append.isHeld = false
     this.#pulses++
-    const pulse = setInterval(() => this.#pulses++, momentMs) // shows the other callers that this one is alive
+    const pulse = setInterval(() => this.#pulses++, times.momentMs) // shows the other callers that this one is alive
     const outcome: Append["outcome"] = await this.#post(append).then(
       // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
       (stored) => (this.#options.isShared && stored.status === 204 ? {} : stored),

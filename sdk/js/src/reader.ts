@@ -5,7 +5,7 @@ import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads
 import { escapeName } from "./names.ts"
 import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
 import { childOf, noop, sleep } from "./streams.ts"
-import { backoffMs, beatMs, momentMs } from "./times.ts"
+import { backoffMs, times } from "./times.ts"
 
 /**
  * Where a read begins. `index` begins exactly at this message, and `offset` after the batch that returned it. `tail`
@@ -274,7 +274,7 @@ export class Reader {
     return {
       async *alone(signal, keepsToken) {
         yield* eventsOf(await connection.request(`${path}&live=sse`, { signal, keepsToken }, isEventStream))
-        await sleep(2 * momentMs * Math.random(), signal)
+        await sleep(2 * times.momentMs * Math.random(), signal)
       },
       async poll(init) {
         const isJson = ({ headers }: Response) => !!headers.get("Content-Type")?.startsWith("application/json")
@@ -361,7 +361,7 @@ export class Reader {
           yield batch
         }
       }
-      shortResponses = performance.now() - start < beatMs ? shortResponses + 1 : 0
+      shortResponses = performance.now() - start < times.beatMs ? shortResponses + 1 : 0
       if (shortResponses) await sleep(backoffMs(shortResponses) * Math.random(), signal)
       connecting = connect((JSON.parse(control) as Control).streamCursor)
     }

@@ -1,9 +1,5 @@
 // Which requests are repeated, when, and for how long.
-import { backoffMs, beatMs, outageMs, silenceMs } from "./times.ts"
-
-export const requestSilenceMs = silenceMs
-// A node ends a long-poll after 30 s.
-export const liveSilenceMs = 3 * silenceMs
+import { backoffMs, times } from "./times.ts"
 
 /** `fetch` hides the progress of an upload, so the upload gets the time of a slow link, and then of a very slow one. */
 export function uploadMs(body: RequestInit["body"], failures: number): number {
@@ -11,9 +7,9 @@ export function uploadMs(body: RequestInit["body"], failures: number): number {
   return byteLength / (failures ? 10 : 50)
 }
 
-/** The default of `retrySeconds` in milliseconds. Without any response so far, a wrong URL is more probable than an outage. */
+/** The default of `retrySeconds` in milliseconds. */
 export function defaultRetryMs(hasContact: boolean): number {
-  return hasContact ? outageMs : 2 * beatMs
+  return hasContact ? times.outageMs : times.contactMs
 }
 
 /** The server recognises a repeated append only by its producer headers or by the closed stream. */
@@ -31,8 +27,8 @@ export async function refusesLabels(headers: Headers, response: Response): Promi
   return headers.has("Stream-Labels") && (await response.clone().text()).includes('"UPGRADE_UNFINISHED"')
 }
 
-/** Returns up to 10 s of `Retry-After`, and a random part of the backoff. */
+/** Returns a limited `Retry-After`, and a random part of the backoff. */
 export function pauseMs(failures: number, response: Response | undefined): number {
-  const retryAfterMs = Math.min(Number(response?.headers.get("Retry-After")) || 0, 10) * 1000
+  const retryAfterMs = Math.min(Number(response?.headers.get("Retry-After")) * 1000 || 0, times.retryAfterMsMax)
   return retryAfterMs + backoffMs(failures) * Math.random()
 }

@@ -1,5 +1,6 @@
 import { type Connection, isEventStream } from "./connection.ts"
 import { noop, sleep, valuesOf } from "./streams.ts"
+import { times } from "./times.ts"
 
 /** A server-sent event. */
 export interface ServerEvent {
@@ -40,12 +41,6 @@ interface Member {
 export const partsMax = 1000
 // A read whose caller is so far behind leaves the request, because the others must continue.
 const queuedLengthMax = 1 << 20
-// A page often starts several reads at once. They then cause one new request.
-const gatherMs = 20
-// A response lasts at least this long, so that frequent changes cannot keep it from delivering.
-const responseMsMin = 200
-// A new request starts each part again. This time for each part bounds the work of the node, and lets the last one start.
-const partMs = 2
 
 /**
  * Follows many streams and folders with one request. It replaces the request when a read joins or leaves, and when the
@@ -97,7 +92,7 @@ export class SharedReads {
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    await sleep(gatherMs)
+    await sleep(times.gatherMs)
     while (this.size) {
       const members = [...this.#members]
       const request = (this.#request = new AbortController())
@@ -120,8 +115,8 @@ export class SharedReads {
     const headers = { "Content-Type": "application/json" }
     const init = { method: "POST", headers, body, signal, keepsToken: true, redirect: "manual" } as const
     const response = await this.#connection.request("/v1/reads?live=sse", init, isEventStream)
-    const responseMs = Math.max(responseMsMin, partMs * members.length)
-    const pauses = [changed.then(() => sleep(gatherMs, signal)), sleep(responseMs, signal)]
+    const responseMs = Math.max(times.responseMsMin, times.partMs * members.length)
+    const pauses = [changed.then(() => sleep(times.gatherMs, signal)), sleep(responseMs, signal)]
     void Promise.all(pauses).then(() => request.abort())
     let current: Member | undefined
     for await (const events of eventsOf(response)) {

@@ -2,7 +2,7 @@ import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"
 import { noop } from "./streams.ts"
-import { beatMs, outageMs, tickMs } from "./times.ts"
+import { times, writeTimes } from "./times.ts"
 
 /** An append of a producer. */
 export interface Post {
@@ -46,14 +46,8 @@ interface Part {
 }
 
 const path = "/v1/appends"
-// The shortest time between two shared requests. An append waits for half of it on average.
-const gapMs = 12
 // With fewer streams in a second, a wait would save little. Collected appends need no further wait, so two suffice.
 const streamsMin = 8
-// A ticket is valid for 10 s.
-const ticketMs = 8000
-// A caller that awaits each write sends the next one within this time. A wait would limit its rate.
-const followMs = 3
 // A node accepts 256 parts and 1 MiB. A character needs up to six bytes.
 const partsMax = 256
 const lengthMax = 128 * 1024
@@ -104,8 +98,8 @@ export class Sharing {
    */
   nextTick(isFirst: boolean): Promise<void> {
     if (this.#tick) return this.#tick
-    const restMs = this.#tickedAt + tickMs - performance.now()
-    const waitMs = restMs > 0 ? restMs : isFirst ? tickMs : 0
+    const restMs = this.#tickedAt + writeTimes.tickMs - performance.now()
+    const waitMs = restMs > 0 ? restMs : isFirst ? writeTimes.tickMs : 0
     const tick = new Promise((resolve) => setTimeout(resolve, Math.ceil(waitMs))).then(() => {
       this.#tick = undefined
       this.#tickedAt = performance.now()
@@ -119,7 +113,7 @@ export class Sharing {
     if (!this.#isPossible || !fitsPart(post)) return storedOf(await alone(post.headers))
     const now = performance.now()
     const lane = this.#laneOf(post, now)
-    lane.streak = !post.wasQueued && now - lane.respondedAt < followMs ? lane.streak + 1 : 0
+    lane.streak = !post.wasQueued && now - lane.respondedAt < writeTimes.followMs ? lane.streak + 1 : 0
     const shares = this.#activeLanes >= (post.wasCollected ? 2 : streamsMin) && now >= this.#pausedUntil
     try {
       if (shares && lane.ticket && now < lane.renewAt) {
@@ -131,13 +125,13 @@ export class Sharing {
           lane.ticket = null
           // A proxy sends this stream to another cluster, changes its name, or adds another credential for its path.
           const reason = result.problem?.reason
-          lane.renewAt = reason === "TICKET_INVALID" || reason === "NOT_ALLOWED" ? now + outageMs : 0
+          lane.renewAt = reason === "TICKET_INVALID" || reason === "NOT_ALLOWED" ? now + times.outageMs : 0
         }
       }
       if (!shares || now < lane.renewAt) return storedOf(await alone(post.headers))
       const response = await alone({ ...post.headers, "Stream-Ticket": "new" })
       lane.ticket = response.headers.get("Stream-Ticket")
-      lane.renewAt = now + ticketMs
+      lane.renewAt = now + writeTimes.ticketMs
       return storedOf(response)
     } finally {
       lane.respondedAt = performance.now()
@@ -145,7 +139,7 @@ export class Sharing {
   }
 
   #laneOf({ name, headers }: Post, now: number): Lane {
-    if (now - this.#countedAt >= beatMs) this.#countLanes(now)
+    if (now - this.#countedAt >= times.beatMs) this.#countLanes(now)
     const key = `${headers["Producer-Id"]} ${name}`
     let lane = this.#lanes.get(key)
     if (!lane) {
@@ -159,8 +153,8 @@ export class Sharing {
     this.#countedAt = now
     this.#activeLanes = 0
     for (const [key, { respondedAt }] of this.#lanes) {
-      if (now - respondedAt < beatMs) this.#activeLanes++
-      else if (now - respondedAt > ticketMs) this.#lanes.delete(key)
+      if (now - respondedAt < times.beatMs) this.#activeLanes++
+      else if (now - respondedAt > writeTimes.ticketMs) this.#lanes.delete(key)
     }
   }
 
@@ -168,7 +162,7 @@ export class Sharing {
     return new Promise((resolve) => {
       this.#parts.push({ post, ticket, resolve })
       this.#length += post.body!.length + post.name.length
-      const waitMs = isUrgent ? 0 : this.#sentAt + gapMs - performance.now()
+      const waitMs = isUrgent ? 0 : this.#sentAt + writeTimes.gapMs - performance.now()
       if (this.#parts.length === partsMax || this.#length >= lengthMax) this.#flush()
       else if (waitMs > 0) this.#timer ??= setTimeout(() => this.#flush(), Math.ceil(waitMs))
       else if (!this.#isHurried) {
@@ -208,7 +202,7 @@ export class Sharing {
     const now = performance.now()
     if (results) this.#pauseMs = 0
     else if (now >= this.#pausedUntil) {
-      this.#pauseMs = Math.min(2 * this.#pauseMs || beatMs, outageMs) // the time without shared requests
+      this.#pauseMs = Math.min(2 * this.#pauseMs || times.beatMs, times.outageMs) // the time without shared requests
       this.#pausedUntil = now + this.#pauseMs
     }
     parts.forEach(({ resolve }, i) => resolve(results?.[i]))

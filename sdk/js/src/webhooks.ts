@@ -2,7 +2,7 @@ import { fromBase64 } from "./base64.ts"
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, MainstemError } from "./errors.ts"
 import { sleep } from "./streams.ts"
-import { backoffMs, beatMs } from "./times.ts"
+import { backoffMs, times } from "./times.ts"
 
 /** The request is not a current webhook of this cluster. Respond with status 401. */
 export class WebhookError extends MainstemError {
@@ -58,7 +58,7 @@ export class WebhookVerifier {
     }
     const hasKid = (key: Key) => key.kid === kid
     // An unknown key causes at most one request in a beat, because anyone can send one.
-    const jwk = (await this.#list(signatureAgeSecondsMax * 1000)).find(hasKid) ?? (await this.#list(beatMs)).find(hasKid)
+    const jwk = (await this.#list(signatureAgeSecondsMax * 1000)).find(hasKid) ?? (await this.#list(times.beatMs)).find(hasKid)
     if (!jwk) throw new WebhookError("The cluster does not have the key of the webhook. Check that url is its sender.")
 
     const body = "headers" in request ? await request.arrayBuffer() : request.body
@@ -73,7 +73,7 @@ export class WebhookVerifier {
 
   async #list(ageMsMax: number): Promise<Key[]> {
     const isOld = () => Date.now() - this.#loadedAt > ageMsMax
-    while (isOld() && Date.now() - this.#loadingSince < beatMs) await sleep(backoffMs(0))
+    while (isOld() && Date.now() - this.#loadingSince < times.beatMs) await sleep(backoffMs(0))
     if (isOld()) {
       this.#loadingSince = Date.now()
       this.#keys = (await this.#connection.json<{ keys: Key[] }>(`${this.#connection.basePath}__ds/jwks.json`)).keys

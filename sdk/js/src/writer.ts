@@ -13,7 +13,7 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
 import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
-import { beatMs, momentMs, patienceMs } from "./times.ts"
+import { times } from "./times.ts"
 
 export interface LeaseOptions {
   /**
@@ -224,7 +224,7 @@ export class Writer<T = unknown> {
   #readAfterPause(): void {
     clearTimeout(this.#pause)
     if (this.#watch !== "armed" || this.#closing || this.#heartbeats.signal.aborted) return
-    this.#pause = setTimeout(() => void this.#readUntilChange(), momentMs)
+    this.#pause = setTimeout(() => void this.#readUntilChange(), times.momentMs)
   }
 
   // The read only gives a hint, because it is not bound to this stream. A heartbeat decides.
@@ -264,7 +264,7 @@ export class Writer<T = unknown> {
     if (!(error instanceof ClosedError) || !(will ?? this.#renewing) || this.#claiming) return error
     let text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
     const hasExpired = async () => {
-      const page = await this.#request({ signal: AbortSignal.timeout(patienceMs) }, "?before=now&limit=1")
+      const page = await this.#request({ signal: AbortSignal.timeout(times.patienceMs) }, "?before=now&limit=1")
       const last = JSON.stringify(((await page.json()) as unknown[]).at(-1))
       const reason = page.headers.get("Stream-Close-Reason")
       if (page.headers.get("Stream-Close-Cause") === "failure") text = `A client has closed ${this.name} as failed.`
@@ -335,7 +335,7 @@ export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<
 // A heartbeat renews the lease and the TTL, and either can be the shorter one. It also finds out that another client
 // has closed the stream, so it is more frequent than they need, unless the writer is quiet.
 export function heartbeatIntervalMs(leaseMs: number, ttlSeconds: number | undefined, isQuiet = false): number {
-  return Math.min(isQuiet ? leaseMs / 3 : Math.min(beatMs, leaseMs / 4), ttlSeconds ? ttlSeconds * 250 : Infinity)
+  return Math.min(isQuiet ? leaseMs / 3 : Math.min(times.beatMs, leaseMs / 4), ttlSeconds ? ttlSeconds * 250 : Infinity)
 }
 
 // The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.

@@ -36,7 +36,7 @@ import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { within } from "../streams.ts"
-import { momentMs, patienceMs } from "../times.ts"
+import { answerTimes, times } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, handleSilenceSeconds, type Overlap } from "./ai-sdk/chat.ts"
 import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
@@ -443,9 +443,9 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
   if (local.length) {
     const settled = () => Promise.all(local.map((run) => run.settled()))
     // The close of the run goes first, because it has the last tokens.
-    const stopped = chat.stop(answer, within(momentMs, settled())).then(settled)
+    const stopped = chat.stop(answer, within(answerTimes.closeMs, settled())).then(settled)
     inBackground(stopped, chat.options)
-    await within(patienceMs, stopped)
+    await within(times.patienceMs, stopped)
   } else await chat.stop(answer)
   return new Response(null, { status: 204 })
 }

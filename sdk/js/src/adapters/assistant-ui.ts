@@ -4,7 +4,7 @@ import { ClosedError, ConflictError, ignore, InvalidRequestError, MainstemError,
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { noop, sleep } from "../streams.ts"
-import { momentMs } from "../times.ts"
+import { times } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { Delivery } from "./delivery.ts"
 import { hasEffect } from "./effects.ts"
@@ -100,7 +100,7 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
     const reason: unknown = producer.writer?.signal.reason
     if (producer.hasUser && !producer.delivery.recording.failure && (!reason || reason instanceof ClosedError)) {
       stopped.add(producer.lease)
-      await sleep(momentMs)
+      await sleep(times.momentMs)
     }
     await end(streamId, producer)
   }

@@ -1,6 +1,6 @@
 import type { Mainstem } from "../mainstem.ts"
 import { noop, sleep, within } from "../streams.ts"
-import { beatMs, momentMs, outageMs } from "../times.ts"
+import { answerTimes, times } from "../times.ts"
 import type { CloseOptions, Puller } from "../writer.ts"
 import { bufferMax, jsonOf, Recording, type RecordingOptions } from "./recording.ts"
 import { entriesFrom } from "./shared.ts"
@@ -80,7 +80,7 @@ export class Delivery<T> {
     if (this.#state !== "direct" || this.#queuedLength <= bufferMax) return
     const taken = new Promise<void>((resolve) => (this.#onChange.source = resolve))
     // A slow user holds up the model only if the store cannot replace the queue.
-    if (!(await within(this.recording.failure ? outageMs : momentMs, taken))) this.#setState("stored")
+    if (!(await within(this.recording.failure ? times.outageMs : times.momentMs, taken))) this.#setState("stored")
   }
 
   /** Ends the answer with an optional last message. It returns when the stream is closed or the store has failed. */
@@ -92,7 +92,7 @@ export class Delivery<T> {
       }
       const closed = this.recording.close(last, options)
       this.#settings.onEnd?.(closed)
-      await within(beatMs, closed) // The next request of the user should find the answer ended.
+      await within(answerTimes.storeWaitMs, closed) // The next request of the user should find the answer ended.
       this.#setState("ended")
       await closed
       this.recording.forget()
@@ -138,10 +138,10 @@ export class Delivery<T> {
     }
     if (!signal.aborted) return this.end()
 
-    await within(momentMs, reading) // The user gets the abort chunk of the framework.
+    await within(times.momentMs, reading) // The user gets the abort chunk of the framework.
     const ended = this.end(hasAborted ? undefined : this.#settings.stopMessage)
     // A source that has confirmed its abort is running callbacks such as onFinish.
-    if (!(await within(options.patienceMs, reading)) && hasAborted) await within(outageMs, reading)
+    if (!(await within(options.patienceMs, reading)) && hasAborted) await within(times.outageMs, reading)
     await within(options.patienceMs, cancel(signal.reason))
     await ended
   }

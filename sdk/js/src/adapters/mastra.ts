@@ -15,7 +15,7 @@ import { path } from "../names.ts"
 import { Json } from "../producer.ts"
 import type { Batch, Position } from "../reader.ts"
 import { noop, within } from "../streams.ts"
-import { beatMs, outageMs } from "../times.ts"
+import { answerTimes, times } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
 import { takeNew } from "./new-ids.ts"
@@ -162,7 +162,7 @@ export class MainstemPubSub extends PubSub {
     const events = []
     // The subscribers of this process can have events that are still collected.
     const pending = [...this.#publishing].filter(([, its]) => its === topic).map(([published]) => published)
-    await within(beatMs, Promise.allSettled(pending))
+    await within(answerTimes.storeWaitMs, Promise.allSettled(pending))
     try {
       if (!(await this.#mainstem.info(this.#nameOf(topic)))) return []
       const batches = this.#mainstem.read<Stored>(this.#nameOf(topic), {
@@ -246,7 +246,7 @@ export class MainstemPubSub extends PubSub {
       const isIdle = !backlog.isRunning && !backlog.hasFailed && !backlog.length
       if ((isEnd || isIdle) && this.#backlogs.get(topic) === backlog) this.#backlogs.delete(topic)
     })
-    if (isEnd || backlog.length > bufferMax) await within(beatMs, stored)
+    if (isEnd || backlog.length > bufferMax) await within(answerTimes.storeWaitMs, stored)
   }
 
   // Returns the position of an event, or the end of the stream if the event does not exist yet.
@@ -351,7 +351,7 @@ export class MainstemPubSub extends PubSub {
       const fail = async (error: Error) => {
         if (!(error instanceof NotFoundError)) this.#onError(error)
         if (!isLive) return reject(forUser(error))
-        await within(outageMs, firstStep) // The store can fail before the first step of a new run.
+        await within(times.outageMs, firstStep) // The store can fail before the first step of a new run.
         // The interface cannot report the end of a subscription, and an observer would wait for ever.
         const waits = topic.startsWith(runTopic) && !endTypes.has(last?.type ?? "") && !getsRunDirectly()
         if (waits && !end.signal.aborted) this.#deliver(callback, errorEvent(topic))

@@ -3,7 +3,7 @@ import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
-import { momentMs, outageMs, patienceMs } from "../times.ts"
+import { answerTimes, times } from "../times.ts"
 import type { CloseOptions, Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
 import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
@@ -34,8 +34,6 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
 export const bufferMax = 4 * 1024 * 1024
 /** A waiting message also needs memory for its promises, which counts as this number of characters. */
 export const messageOverhead = 256
-/** During an outage, an answer waits for the one before it, until that one has given up. */
-export const orderMs = 1.5 * outageMs
 
 interface Running {
   stop: () => void
@@ -48,7 +46,7 @@ const running = new WeakMap<Mainstem, Map<string, Running>>()
 /** Waits until the store shows that the answer of this client, if any, has begun or has ended. */
 export async function settleHere(mainstem: Mainstem, key: string): Promise<void> {
   const answer = running.get(mainstem)?.get(key)
-  if (answer) await within(patienceMs, answer.settled())
+  if (answer) await within(times.patienceMs, answer.settled())
 }
 
 /** Stops an answer through the store. If this client is recording it, the stop does not depend on the store. */
@@ -63,9 +61,9 @@ export async function stopAnswer(
   answer.stop()
   // The close of the recording goes first, because it has the collected messages.
   const closed = Promise.resolve().then(answer.settled)
-  const stopped = within(momentMs, closed).then(stopStored).then(answer.settled)
+  const stopped = within(answerTimes.closeMs, closed).then(stopStored).then(answer.settled)
   inBackground(stopped, options)
-  await within(patienceMs, stopped)
+  await within(times.patienceMs, stopped)
 }
 
 /**
@@ -135,7 +133,7 @@ export class Recording<T> {
     while (this.#backlog > bufferMax && !this.#closed) {
       const progress = new Promise<void>((resolve) => (this.#onProgress = resolve))
       // The answer continues without a store that takes nothing.
-      const restMs = Math.max(0, this.#progressAt + patienceMs - Date.now())
+      const restMs = Math.max(0, this.#progressAt + times.patienceMs - Date.now())
       if (this.#options.storedOnly || this.#options.releases) await progress
       else if (!(await within(restMs, progress))) this.#fail(bufferFull())
     }

@@ -2,7 +2,7 @@ import { ConflictError, MainstemError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { readableOf, within } from "../streams.ts"
-import { beatMs, patienceMs } from "../times.ts"
+import { answerTimes, times } from "../times.ts"
 import { pullerOf, type Writer } from "../writer.ts"
 import { Delivery } from "./delivery.ts"
 import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
@@ -111,16 +111,16 @@ export function createResumableStreamContext(
     const { signal, opened } = delivery.recording
     signal.addEventListener("abort", () => start?.abortController?.abort())
     try {
-      const settings = { will, isAbort, convert: decoder(), patienceMs: start?.abortController ? patienceMs : 0 }
+      const settings = { will, isAbort, convert: decoder(), patienceMs: start?.abortController ? answerTimes.cancelMs : 0 }
       inBackground(delivery.pipe(pullerOf<Message>(makeStream(signal)), settings), options)
     } catch (error) {
       const ended = delivery.end(will, { failed: true })
       inBackground(ended, options)
-      await within(beatMs, ended)
+      await within(answerTimes.storeWaitMs, ended)
       throw error
     }
     // As with the original, the caller can then tell other servers of the stream. The source is already running.
-    if (open) await (options.storedOnly ? opened.catch(throwToHandler) : within(patienceMs, opened))
+    if (open) await (options.storedOnly ? opened.catch(throwToHandler) : within(times.patienceMs, opened))
     return textOf(async function* (cancelled) {
       for await (const [, message] of delivery.entries(cancelled)) yield message
     })

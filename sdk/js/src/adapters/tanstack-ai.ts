@@ -3,7 +3,7 @@ import { ClosedError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundEr
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { noop, within } from "../streams.ts"
-import { beatMs } from "../times.ts"
+import { answerTimes } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { jsonOf, Recording, settleHere, stopAnswer } from "./recording.ts"
 import {
@@ -166,7 +166,7 @@ function newLog(mainstem: Mainstem, name: string, abortController: AbortControll
     async close() {
       const closed = recording?.close().then(() => recording?.forget())
       end(closed)
-      await within(beatMs, closed)
+      await within(answerTimes.storeWaitMs, closed)
     },
   }
 }

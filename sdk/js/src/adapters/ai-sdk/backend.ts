@@ -1,9 +1,9 @@
 // The requests of a page to its application. docs/chat-routes.md has the routes.
 import type { UIMessageChunk } from "ai"
 import { toBase64Url } from "../../base64.ts"
-import { liveSilenceMs, uploadMs } from "../../retries.ts"
+import { uploadMs } from "../../retries.ts"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
-import { backoffMs } from "../../times.ts"
+import { backoffMs, times } from "../../times.ts"
 import { isAttempt } from "./copies.ts"
 import type { SharedChatOptions } from "./page-types.ts"
 
@@ -57,7 +57,7 @@ export function checked(send: Send): Send {
   return async (query, init = {}) => {
     const end = childOf(init.signal)
     const body = init.body instanceof Blob ? ({ length: init.body.size } as string) : init.body
-    const limitMs = liveSilenceMs + uploadMs(body, 1)
+    const limitMs = times.liveSilenceMs + uploadMs(body, 1)
     const timer = setTimeout(() => end.abort(new TypeError("The server does not respond.")), limitMs)
     let response
     try {
@@ -169,7 +169,7 @@ export function withSilenceLimit(response: Response, onEnd: () => void = noop): 
   if (!body || response.status === 204) return (onEnd(), body ? new Response(null, response) : response)
   async function* chunks(cancelled: AbortSignal) {
     const end = childOf(cancelled)
-    const watch = () => setTimeout(() => end.abort(new TypeError("The network is silent.")), liveSilenceMs)
+    const watch = () => setTimeout(() => end.abort(new TypeError("The network is silent.")), times.liveSilenceMs)
     let timer = watch()
     try {
       for await (const chunk of valuesOf(body!, end.signal)) {

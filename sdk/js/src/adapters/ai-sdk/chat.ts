@@ -2,7 +2,7 @@ import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, Unavail
 import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { childOf, sleep } from "../../streams.ts"
-import { backoffMs, beatMs } from "../../times.ts"
+import { answerTimes, backoffMs, times } from "../../times.ts"
 import {
   type AnswerOptions,
   type BackgroundOptions,
@@ -119,7 +119,7 @@ export class Chat {
       // Two long changes would otherwise interrupt each other for ever.
       if (log.isPartial && log.offset !== partialAt) {
         partialAt = log.offset
-        await sleep(beatMs) // If the log does not grow meanwhile, the other writer counts as dead.
+        await sleep(answerTimes.stallMs) // If the log does not grow meanwhile, the other writer counts as dead.
       } else if (await this.#commit(log)) return result
       else await sleep((backoffMs(attempt++) * Math.random()) / 4)
     }
@@ -153,7 +153,7 @@ export class Chat {
     void sleep(ms, end.signal).then(() => end.abort())
     try {
       while (!end.signal.aborted && (await this.mainstem.info(this.logName, end))?.offset === offset) {
-        if (offset === undefined) await sleep(beatMs, end.signal)
+        if (offset === undefined) await sleep(times.beatMs, end.signal)
         else if (!(await this.mainstem.messages(this.logName, { from: { offset }, signal: end.signal }).next()).done)
           return
       }
@@ -204,7 +204,7 @@ export class Chat {
 
   // The stream of a run expires, and its text would go with it. A writer that is alive gets the time to add the end.
   async #saveEnd({ added }: Log): Promise<void> {
-    if (!added.some((entry) => entry.type === "end" && entry.outcome === "lost")) await sleep(beatMs)
+    if (!added.some((entry) => entry.type === "end" && entry.outcome === "lost")) await sleep(times.beatMs)
     await this.change((log) => this.runs.end(log))
   }
 

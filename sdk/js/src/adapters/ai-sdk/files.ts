@@ -11,7 +11,7 @@ import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { noRules, type StreamEntry } from "../../reader.ts"
 import { within } from "../../streams.ts"
-import { silenceMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { report, ttlOf, unlessRefused } from "../shared.ts"
 import type { Chat } from "./chat.ts"
 import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "./file-parts.ts"
@@ -119,7 +119,7 @@ export class Files {
       if (!bytes || bytes.length > this.bytesMax) return
       extracted = { ...chunk, url: await this.add(bytes, mediaType) } as UIMessageChunk
     }
-    await within(silenceMs, store().catch((error: unknown) => report(error, this.#chat.options)))
+    await within(times.silenceMs, store().catch((error: unknown) => report(error, this.#chat.options)))
     return extracted
   }
 

@@ -2,7 +2,7 @@
 // show what it has. It gets the function of the AI SDK from its owner, because react.ts must load without that package.
 import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
-import { momentMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { Copies, isAttempt } from "./copies.ts"
 import { type Need, Poller } from "./polling.ts"
@@ -138,7 +138,7 @@ export class Follower {
     else this.#requested.set(answer.id, (this.#last = answer))
     // A response that is newer than the end of an answer shows it as running only if its writer has died.
     void answer.ended.then(async () => {
-      await sleep(momentMs, this.#poller.signal)
+      await sleep(times.momentMs, this.#poller.signal)
       if (this.#requested.get(answer.id) === answer) await this.refresh()
       if (this.#requested.get(answer.id) === answer) this.#requested.delete(answer.id)
     })
@@ -175,7 +175,7 @@ export class Follower {
     this.#running = this.#last = answer
     // The log changes after the end of an answer, unless the writer has died. A read then derives the end.
     void answer.ended.then(async () => {
-      await sleep(momentMs, answer.end.signal)
+      await sleep(times.momentMs, answer.end.signal)
       if (this.#running === answer) void this.refresh()
     })
   }

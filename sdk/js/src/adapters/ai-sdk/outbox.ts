@@ -2,7 +2,7 @@
 // the user discards it after a failure.
 import type { FileUIPart, UIMessage } from "ai"
 import { noop, unlessAborted } from "../../streams.ts"
-import { outageMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, onlyResponses, withChange } from "./actions.ts"
 import { answerHeader, change as sendChange, newId, repeat, routeOf, type Send, type StatusError, urlOf } from "./backend.ts"
 import type { Follower, LiveAnswer } from "./follower.ts"
@@ -223,7 +223,7 @@ export class Outbox {
 
   #enqueue(action: Action, isNew = false): void {
     const { saved } = action
-    if (isNew) saved.end = Date.now() + (this.#options.retrySeconds ?? outageMs / 1000) * 1000
+    if (isNew) saved.end = Date.now() + (this.#options.retrySeconds ?? times.outageMs / 1000) * 1000
     action.state = "sending"
     this.#saved.write(saved.id, saved)
     const { signal } = action.end

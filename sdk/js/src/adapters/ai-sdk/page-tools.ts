@@ -2,15 +2,12 @@
 // server. The claim expires when its page is gone, and another page then takes the call over.
 import type { UIMessage } from "ai"
 import { sleep } from "../../streams.ts"
-import { beatMs, patienceMs } from "../../times.ts"
+import { answerTimes } from "../../times.ts"
 import { needsResponse } from "./actions.ts"
 import { change, type Send, type StatusError } from "./backend.ts"
 import type { ToolResult } from "./log.ts"
 import type { PageTool } from "./page-types.ts"
 import { type ToolPart, toolsOf } from "./results.ts"
-
-// The page that has asked gets this time to claim a call, because a tool can depend on its device.
-const precedenceMs = 2 * beatMs
 
 /** The calls of one step. */
 interface Work {
@@ -86,8 +83,8 @@ export class PageTools {
 
   async #run(work: Work, hasAsked: boolean): Promise<void> {
     const { signal } = work.end
-    if (!hasAsked) await sleep(precedenceMs, signal)
-    while (!signal.aborted && !(await this.#claim(work))) await sleep(precedenceMs, signal)
+    if (!hasAsked) await sleep(answerTimes.claimMs, signal)
+    while (!signal.aborted && !(await this.#claim(work))) await sleep(answerTimes.claimMs, signal)
     if (signal.aborted) return
     work.state = "running"
     void Promise.all(work.calls.map((call) => this.#call(call, work))).then(() => {
@@ -95,7 +92,7 @@ export class PageTools {
       this.#owner.onChange()
     })
     // The claims last until the chat has the results, so that no other page repeats a finished call.
-    while ((await sleep(patienceMs, signal), !signal.aborted)) await this.#claim(work)
+    while ((await sleep(answerTimes.claimRenewMs, signal), !signal.aborted)) await this.#claim(work)
   }
 
   // All pages claim in the same order, so one of them gets all calls.

@@ -1,6 +1,6 @@
 // The requests with which a page follows a chat or the list. Each gets what has changed since the last response.
 import { childOf, sleep } from "../../streams.ts"
-import { beatMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { pause } from "./backend.ts"
 
 /** A browser has few connections to a host, so a hidden tab uses none unless it has work to finish. */
@@ -108,7 +108,7 @@ export class Poller<V extends Positioned> {
     const isShared = usesHttp1()
     try {
       if (isShared && !document.hasFocus()) {
-        await sleep(beatMs, wait.signal)
+        await sleep(times.beatMs, wait.signal)
         return wait.signal.aborted ? undefined : await this.#request(signal, false)
       }
       if (isShared) addEventListener("blur", interrupt)

@@ -2,7 +2,7 @@ import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
 import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
-import { silenceMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { incompleteText, readForUser } from "../shared.ts"
 import { answerHeader, movedChunk } from "./backend.ts"
 import type { ChatsOptions } from "./chat.ts"
@@ -115,7 +115,7 @@ export function responseOf(
   read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>,
   options: ChatsOptions,
 ): Response {
-  const intervalMs = (options.keepAliveSeconds ?? silenceMs / 1000) * 1000
+  const intervalMs = (options.keepAliveSeconds ?? times.silenceMs / 1000) * 1000
   // A timer with another interval would fire each millisecond.
   const keepsAlive = intervalMs > 0 && intervalMs < 2 ** 31
   const cancelled = new AbortController()

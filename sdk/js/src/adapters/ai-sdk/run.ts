@@ -5,10 +5,9 @@ import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongU
 import type { CreateOptions, Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
-import { beatMs, momentMs, patienceMs, silenceMs } from "../../times.ts"
+import { answerTimes, times } from "../../times.ts"
 import { type LeaseOptions, type Puller, pullerOf, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
-import { orderMs } from "../recording.ts"
 import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
 import { type Attempt, isForAnother } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
@@ -60,12 +59,6 @@ const successors: Record<RunState, RunState[]> = {
   refused: [],
 }
 
-// A model that does not need the log starts without it after this time.
-const logWaitMs = beatMs
-
-// A stream without its own TTL can have one from a rule. The renewal assumes this one.
-const ruleTtlSeconds = 30
-
 // The runs of each client by the folder of their chat. A client with another token cannot stop them without the nodes.
 const localRuns = new WeakMap<Mainstem, Map<string, Run[]>>()
 
@@ -76,7 +69,7 @@ export function runsOf({ mainstem, folder }: Chat): Run[] {
 
 /** Waits until the log shows the runs of this client, but not for long. */
 export async function settleRuns(chat: Chat): Promise<void> {
-  await within(patienceMs, Promise.all(runsOf(chat).map((run) => run.settled())))
+  await within(times.patienceMs, Promise.all(runsOf(chat).map((run) => run.settled())))
 }
 
 export class Run {
@@ -187,7 +180,7 @@ export class Run {
     const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
     try {
       if (this.#needsLog) await this.#logged().catch(throwToHandler)
-      else await within(logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
+      else await within(answerTimes.logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
       const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
@@ -196,7 +189,7 @@ export class Run {
     } catch (error) {
       const ended = this.delivery.end(will, { failed: true })
       finish(ended)
-      await within(beatMs, ended)
+      await within(answerTimes.storeWaitMs, ended)
       throw error
     }
   }
@@ -245,8 +238,8 @@ export class Run {
       if (earlier.length) {
         if (this.#needsLog) await creating // Its user waits, so it must fail sooner than an unlogged run.
         // The requests of one client enter the log in their order, also after an outage.
-        await within(orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
-        await within(patienceMs, Promise.all(earlier.map((run) => run.settled())))
+        await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
+        await within(times.patienceMs, Promise.all(earlier.map((run) => run.settled())))
       }
       while (!(await this.#enter(creating).then(() => true, (error: unknown) => this.#awaitRetry(error)))) {
         creating = creating.catch(create)
@@ -271,7 +264,7 @@ export class Run {
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
     if (!this.#turn.isNamed || this.#state !== "entering") return
-    await within(patienceMs, failed.then(() => this.#chat.runs.release(this.id)))
+    await within(times.patienceMs, failed.then(() => this.#chat.runs.release(this.id)))
   }
 
   async #yieldTo(first: "stop" | "request"): Promise<void> {
@@ -286,7 +279,7 @@ export class Run {
   async #replace(id: string): Promise<void> {
     const local = runsOf(this.#chat).filter((run) => run.id === id && run.#state === "running")
     for (const run of local) run.stop()
-    await within(momentMs, Promise.all(local.map((run) => run.settled())))
+    await within(answerTimes.closeMs, Promise.all(local.map((run) => run.settled())))
     await this.#chat.runs.close(id, "stopped")
   }
 
@@ -295,7 +288,7 @@ export class Run {
     if (this.#needsLog || !isUnreachable(error)) throw error
     if (!this.#outage) report((this.#outage = error), this.#chat.options)
     this.#steps.retries.resolve()
-    await sleep(beatMs, this.#modelEnd.signal)
+    await sleep(times.beatMs, this.#modelEnd.signal)
     if (!this.isCurrent) throw error
   }
 
@@ -304,7 +297,7 @@ export class Run {
     let entrance
     while ((entrance = await turn.enter(creating)) === "waiting") {
       this.#moveTo("waiting")
-      await chat.waitForChange(turn.offset, beatMs, this.attempt?.released) // No change of the log shows that a writer has died.
+      await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.released) // No change of the log shows that a writer has died.
       if (this.attempt?.released.aborted) return
     }
     // If the page already has the ID, a stop or a deletion can have preceded the entry.
@@ -370,7 +363,7 @@ export class Run {
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
     // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
-    await this.delivery.pipe(source, { will, patienceMs, convert, isAbort: ({ type }) => type === "abort" })
+    await this.delivery.pipe(source, { will, patienceMs: answerTimes.cancelMs, convert, isAbort: ({ type }) => type === "abort" })
   }
 
   async #end(closed: Promise<void>): Promise<void> {
@@ -419,10 +412,11 @@ export class Run {
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
     const { mainstem, logName, options, ttlSeconds } = this.#chat
+    const ruleTtlSeconds = answerTimes.ruleTtlMs / 1000
     const shortest = Math.min(ttlOf(options).ttlSeconds ?? ruleTtlSeconds, ttlSeconds ?? ruleTtlSeconds, 3600)
     const renewMs = (shortest * 1000) / 4
     for (let renewedAt = Date.now(); ;) {
-      await sleep(Math.min(beatMs, renewMs), signal)
+      await sleep(Math.min(times.beatMs, renewMs), signal)
       if (signal.aborted) return
       this.#endIfSilent()
       if (recording.failure && (await this.#findsStop(signal).catch(noop))) recording.stop()
@@ -504,12 +498,12 @@ function isTemporary(error: unknown): boolean {
 
 // A new client gives up sooner than a node can restart.
 async function persist(work: () => Promise<void>): Promise<void> {
-  for (const end = performance.now() + 2 * silenceMs; performance.now() < end;) {
+  for (const end = performance.now() + 2 * times.silenceMs; performance.now() < end;) {
     try {
       return await work()
     } catch (error) {
       if (!(error instanceof WrongUrlError)) throw error
-      await sleep(beatMs)
+      await sleep(times.beatMs)
     }
   }
   return work()

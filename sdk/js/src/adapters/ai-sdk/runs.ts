@@ -12,7 +12,7 @@ import { AuthenticationError, InvalidRequestError, PermissionError } from "../..
 import type { Mainstem } from "../../mainstem.ts"
 import { escapeName } from "../../names.ts"
 import { childOf, noop, sleep, within } from "../../streams.ts"
-import { backoffMs, beatMs, patienceMs, silenceMs, tickMs } from "../../times.ts"
+import { backoffMs, times, writeTimes } from "../../times.ts"
 import { WebhookError } from "../../webhooks.ts"
 import { inBackground, report } from "../shared.ts"
 import { Attempt, type Job } from "./attempt.ts"
@@ -145,7 +145,7 @@ class Runner implements RunsControls {
     this.#leaving.abort()
     for (const attempt of this.#attempts.keys()) attempt.handOver(this.#graceMs)
     // Without the nodes, the leases hand the runs over.
-    await within(this.#graceMs + patienceMs, this.idle())
+    await within(this.#graceMs + times.patienceMs, this.idle())
     this.#hasLeft = true
     for (const end of this.#responses) end()
   }
@@ -239,7 +239,7 @@ class Runner implements RunsControls {
       const [name, lease] = due[Math.floor(Math.random() * due.length)] ?? []
       if (!name || !lease) break
       lease.isDue = false
-      await sleep((Math.random() * tickMs) / Math.ceil(due.length / concurrentTakeovers), signal)
+      await sleep((Math.random() * writeTimes.tickMs) / Math.ceil(due.length / concurrentTakeovers), signal)
       if (!this.#closed.has(name) || (await this.#take(lease.id))) continue
       // A run that cannot be taken must not hold up the others.
       void sleep(pauseMs(lease.failures++), signal).then(() => ((lease.isDue = true), this.#takeClosed()))
@@ -294,5 +294,5 @@ function requestOf({ body, waits }: Job, id: string): ChatRequest {
 }
 
 function pauseMs(failures: number): number {
-  return Math.min(backoffMs(failures) + failures * beatMs, silenceMs)
+  return Math.min(backoffMs(failures) + failures * times.beatMs, times.silenceMs)
 }

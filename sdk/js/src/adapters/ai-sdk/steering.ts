@@ -1,7 +1,7 @@
 // Passes the waiting messages with `asks: "steer"` to the model of a run. The events of the answer show which of them it
 // has taken. The others keep waiting, so none is lost or doubled.
 import { convertToModelMessages, type FileUIPart, type TextUIPart, type UIMessageChunk, type UserModelMessage } from "ai"
-import { orderMs } from "../recording.ts"
+import { answerTimes } from "../../times.ts"
 import type { Chat } from "./chat.ts"
 import { filesOf } from "./file-parts.ts"
 import { messagesOf } from "./tree.ts"
@@ -61,7 +61,7 @@ export class SteeringMessages {
     while ((await isLogged()) && !this.#room.isExceeded) {
       const offset = await this.load()
       passDue()
-      await this.#chat.waitForChange(offset, orderMs, signal)
+      await this.#chat.waitForChange(offset, answerTimes.orderMs, signal)
     }
   }
 

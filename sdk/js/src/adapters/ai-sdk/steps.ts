@@ -4,7 +4,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { noop, within } from "../../streams.ts"
-import { beatMs, silenceMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import type { Delivery } from "../delivery.ts"
 import { hasEffect } from "../effects.ts"
@@ -247,9 +247,9 @@ export class Steps {
   async #waitFor(isMet: () => boolean): Promise<boolean> {
     const { recording } = this.#delivery
     for (let beats = 0; !isMet();) {
-      if (recording.hasEnded || beats * beatMs >= silenceMs) return false
+      if (recording.hasEnded || beats * times.beatMs >= times.silenceMs) return false
       const { count } = this.#pump
-      if (await within(beatMs, this.#change())) continue
+      if (await within(times.beatMs, this.#change())) continue
       beats = this.#pump.isBusy || this.#pump.count > count ? 0 : beats + 1
     }
     return true

@@ -4,7 +4,7 @@ import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
 import { noop } from "../../streams.ts"
-import { patienceMs } from "../../times.ts"
+import { answerTimes } from "../../times.ts"
 import type { ChatState, ListedChat } from "./chat-list.ts"
 import { filesOf } from "./file-parts.ts"
 import { chunksOfEvents, typeOf } from "./formats.ts"
@@ -51,7 +51,7 @@ export function timeOf(log: StreamEntry | undefined, messages: StreamEntry | und
   // Earlier releases stored no time, so the last write stands for it. The import of an old chat is no message. Without
   // labels, a log that has not grown since its creation counts as an import.
   const writtenAt = (entry: StreamEntry | undefined) => (entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0)
-  const isImport = run ? run === importedRun : !log || writtenAt(log) - Date.parse(log.created_at) < patienceMs
+  const isImport = run ? run === importedRun : !log || writtenAt(log) - Date.parse(log.created_at) < answerTimes.importMs
   const ofLog = isCurrent ? Date.parse(time) : messages && isImport ? 0 : writtenAt(log)
   return new Date(Math.max(writtenAt(messages), ofLog)).toISOString()
 }

@@ -10,7 +10,7 @@ import {
 } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { readableOf, valuesOf } from "../../streams.ts"
-import { outageMs } from "../../times.ts"
+import { times } from "../../times.ts"
 import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "./backend.ts"
 import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
 import { toolsOf } from "./results.ts"
@@ -65,7 +65,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     try {
       // The log takes an approval only once. Each other request could get a second answer, so the user decides on it.
       const hasApproval = toolsOf(message).some(({ state }) => state === "approval-responded")
-      const end = hasApproval && this.#mirrorOf(own) ? Date.now() + outageMs : 0
+      const end = hasApproval && this.#mirrorOf(own) ? Date.now() + times.outageMs : 0
       const chunks = await repeat(() => this.#ask(question, own, seen), { end, signal, onError: this.#reporterOf(own) })
       this.#moveTo(own, signal?.aborted ? "left" : "accepted")
       return readableOf((signal) => this.#receive(own, chunks, signal))

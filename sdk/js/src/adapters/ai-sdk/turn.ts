@@ -1,7 +1,7 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
 import type { UIMessageChunk } from "ai"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
-import { beatMs } from "../../times.ts"
+import { answerTimes } from "../../times.ts"
 import { report } from "../shared.ts"
 import type { Attempt, Taken } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
@@ -24,8 +24,6 @@ export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" |
 
 type Entrance = "running" | "waiting" | Refusal
 
-// A question waits this long for each earlier one, whose server can have died. It then answers them together.
-const precedenceMs = 2 * beatMs
 const recentMessages = 16
 
 export class Turn {
@@ -228,7 +226,7 @@ export class Turn {
     const index = log.state.waiting!.findIndex(({ id }) => id === message.id)
     const earlier = log.state.waiting!.slice(0, index).filter(({ asks }) => asks).length
     this.#idleSince = isIdle ? (this.#idleSince ?? performance.now()) : undefined
-    if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * precedenceMs) return "waiting"
+    if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs) return "waiting"
     await takeWaiting(log, index)
     // A retention can have removed the entry of this question.
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))

@@ -6,7 +6,7 @@ import type { Labels } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { canonicalName } from "../../names.ts"
 import { noop, sleep } from "../../streams.ts"
-import { backoffMs, beatMs } from "../../times.ts"
+import { answerTimes, backoffMs } from "../../times.ts"
 import { type Entry, isDamage, Log } from "../ai-sdk/log.ts"
 import { checkKey, folderOf, segmentOf } from "./names.ts"
 
@@ -151,7 +151,7 @@ export class Sessions<T> {
       // Two long changes would otherwise interrupt each other for ever. A log that stands still has no writer.
       for (let partialAt; waitsForWriter && log.isPartial && log.offset !== partialAt;) {
         partialAt = log.offset
-        await sleep(beatMs)
+        await sleep(answerTimes.stallMs)
         log = await Log.read(this.#mainstem, name, entries)
       }
       for (;;) {
