@@ -6,6 +6,9 @@ import { newId } from "../src/adapters/new-ids.ts"
 import { connect } from "./public/cluster.ts"
 import { frameworks, type Model } from "./public/frameworks.ts"
 import { range, slowFetch, unique } from "./public/support.ts"
+import { defaults, usual } from "./times.ts"
+
+Object.assign(usual, defaults)
 
 const rounds = Number(process.env.ROUNDS || 11)
 const latencyMs = Number(process.env.LATENCY_MS || 0)

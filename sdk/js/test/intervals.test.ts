@@ -18,14 +18,14 @@ describe("the time for an upload", { timeout }, () => {
     // Each attempt takes longer than retrySeconds.
     const attemptsFor = async (bytes: number, fail: () => Promise<Response>) => {
       let attempts = 0
-      const send = async () => (++attempts === 3 ? new Response(null, { status: 204 }) : (await sleep(2100), fail()))
-      const connection = new Connection({ url: urls[0]!, fetch: send, retrySeconds: 2 })
+      const send = async () => (++attempts === 3 ? new Response(null, { status: 204 }) : (await sleep(210), fail()))
+      const connection = new Connection({ url: urls[0]!, fetch: send, retrySeconds: 0.2 })
       await connection.send("/", { method: "PUT", body: new Uint8Array(bytes) }).catch(() => {})
       return attempts
     }
     const breaks = () => Promise.reject(new TypeError("fetch failed"))
     const refuses = () => Promise.resolve(new Response(null, { status: 503 }))
-    const attempts = await Promise.all([attemptsFor(1e6, breaks), attemptsFor(1000, breaks), attemptsFor(1e6, refuses)])
+    const attempts = await Promise.all([attemptsFor(1e6, breaks), attemptsFor(50, breaks), attemptsFor(1e6, refuses)])
     assert.deepEqual(attempts, [3, 2, 2])
   })
 })

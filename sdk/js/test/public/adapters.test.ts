@@ -16,16 +16,18 @@ import { createResumableStreamContext } from "../../src/adapters/resumable-strea
 import { mainstemStream } from "../../src/adapters/tanstack-ai.ts"
 import { createStreams } from "../../src/adapters/workflow.ts"
 import { InvalidRequestError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
 import { redisInMemory, tanstackHandler, tanstackTokens } from "./frameworks.ts"
 import { readableOf, valuesOf } from "./streams.ts"
-import { all, collect, deferred, overtakenFetch, range, streamOf, timeout, unique, until } from "./support.ts"
+import { all, collect, deafModel, deferred, overtakenFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)
 
 describe("the interfaces of the frameworks", { concurrency: true, timeout }, () => {
   it("AI SDK: only the last of concurrent answers runs", async () => {
+    setTimes(deafModel)
     const id = unique()
     const chats = createChats(mainstem)
     assert.deepEqual([(await chats.resume(id)).status, (await chats.stop(id)).status], [204, 204])
@@ -41,6 +43,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
   })
 
   it("AI SDK: an answer stops its predecessor although the response to its entry is lost", async () => {
+    setTimes(deafModel)
     const id = unique()
     const start = (client = mainstem) => createChats(client).start(id, () => new ReadableStream())
     const names = [await start()]

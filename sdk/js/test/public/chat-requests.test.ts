@@ -3,10 +3,11 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import { type ChatRequest, type Chats, createChats, type GenerateRun, type HandleOptions } from "../../src/adapters/ai-sdk.ts"
+import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { answer, message, openServer, question, say, summary } from "./pages.ts"
 import { sleep } from "./streams.ts"
-import { aborted, deferred, losingFetch, range, streamOf, timeout, unique, until } from "./support.ts"
+import { aborted, deafModel, deferred, losingFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const noModel = () => assert.fail("a model has started")
@@ -131,6 +132,7 @@ describe("a model that has not started to answer", { concurrency: true, timeout 
   }
   for (const [name, react] of Object.entries(reactions)) {
     it(`is stopped, although generate then ${name}`, async () => {
+      setTimes(deafModel)
       const [body, started, { chats, errors, idle }] = [named(unique(), "q"), deferred(), openServer()]
       const response = chats.answer(body, (signal) => (started.resolve(), react(signal)))
       await started.promise

@@ -4,10 +4,11 @@ import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
 import { createChats, directFetch, type GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
 import { InvalidRequestError, type MainstemError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { Agent, approve, expire, message, openServer, plain, question, routesOf, say, summary, switchable } from "./pages.ts"
 import { sleep, within } from "./streams.ts"
-import { aborted, all, deferred, gatedFetch, range, streamOf, timeout, unique, until } from "./support.ts"
+import { aborted, all, deferred, gatedFetch, hangingStore, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const reader = openServer().chats
@@ -190,6 +191,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("shows an answer as lost while its server is cut off, and whole when the server is back", async () => {
+    setTimes({ storeWaitMs: 50 })
     const [id, nodes, gate] = [unique(), switchable(), deferred()]
     const { chats, idle } = openServer({}, { fetch: nodes.fetch, retrySeconds: Infinity })
     const response = await chats.answer(question(id, "q"), () => streamOf(...say("a"), gate.promise, ...say("b")))
@@ -208,6 +210,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("leaves nothing of an answer whose log is created after the erase of its user", async () => {
+    setTimes(hangingStore)
     const [user, gate] = [`${unique()}/`, deferred()]
     const slow: typeof fetch = async (url, init) => ((url as string).endsWith("/log") && (await gate.promise), fetch(url, init))
     const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: slow })
@@ -220,6 +223,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("leaves nothing of an answer of the same client, however late its stream is created", async () => {
+    setTimes(hangingStore)
     const [user, erased] = [`${unique()}/`, deferred()]
     // The creation takes longer than an erase with its second look.
     const slow: typeof fetch = async (url, init) => {
@@ -236,6 +240,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("leaves nothing of an answer that reaches the nodes before the second look of an erase", async () => {
+    setTimes(hangingStore)
     const [user, gate] = [`${unique()}/`, gatedFetch()]
     const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: gate.fetch })
     await chats.answer(question("c", "private"), () => streamOf(...say("a")))
@@ -248,6 +253,7 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   })
 
   it("leaves nothing of an answer that reaches the nodes after an erase with a block, and keeps other answers", async () => {
+    setTimes(hangingStore)
     const [root, gate, network, recovered] = [unique(), gatedFetch(), switchable(), deferred()]
     const start = async (user: string, connection: Parameters<typeof openServer>[1], end: (signal: AbortSignal) => Promise<void>) => {
       const server = openServer({ prefix: `${root}/${user}/chats/` }, connection)
@@ -409,6 +415,7 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
   })
 
   it("is answered with the next question if its own server dies", async () => {
+    setTimes({ precedenceMs: 50 })
     const nodes = switchable()
     const { id, agent, gate, ask } = await setUp("wait")
     await ask("one", openServer({ overlap: "wait" }, { fetch: nodes.fetch, retrySeconds: 0 }))
@@ -450,6 +457,7 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
   })
 
   it("finds a stop with its ID that has reached the nodes first", async () => {
+    setTimes(hangingStore)
     const [id, nodes] = [unique(), gatedFetch()]
     const { chats, errors, idle } = openServer({}, { fetch: nodes.fetch })
     const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))

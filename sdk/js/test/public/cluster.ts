@@ -8,6 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, Mainstem } from "../../src/index.ts"
+import "../times.ts"
 import { until } from "./support.ts"
 
 const program = join(import.meta.dirname, "../../../../bin/mainstem")
@@ -42,6 +43,9 @@ export async function freeAddresses(count: number): Promise<string[]> {
 }
 
 const env = {
+  // These two save CPU time, because the nodes have small heaps and mostly wait.
+  GOGC: "400",
+  GOMAXPROCS: "1",
   DS_STREAMS__RULES: '[{pattern = "ruled/**", ttl = "1h", wait_for_creation = true, create_on_append = true}]',
 }
 const addresses = await freeAddresses(9)

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { InvalidRequestError, PermissionError } from "../../src/index.ts"
-import { patienceMs } from "../times.ts"
+import { defaults, setTimes } from "../times.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, collect, deferred, timeout, unique, until, withLimits } from "./support.ts"
 
@@ -9,9 +9,10 @@ const mainstem = connect()
 
 describe("connection", { concurrency: true, timeout }, () => {
   it("waits for its first contact as long as retrySeconds says", async () => {
+    setTimes({ contactMs: 50 })
     const start = Date.now()
     const send: typeof fetch = (url, init) =>
-      Date.now() - start < 3500 ? Promise.reject(new TypeError("fetch failed")) : fetch(url, init)
+      Date.now() - start < 500 ? Promise.reject(new TypeError("fetch failed")) : fetch(url, init)
     assert.equal(await connect({ fetch: send, retrySeconds: Infinity }).info(unique()), undefined)
   })
 
@@ -60,7 +61,7 @@ describe("connection", { concurrency: true, timeout }, () => {
     const client = connect({ fetch: forbidden, token: () => `t${++calls}`, tokenSeconds: 600 })
     const start = Date.now()
     for (let i = 0; i < 20; i++) await assert.rejects(client.info("a"), PermissionError)
-    assert.ok(calls >= 3 && calls <= 3 + (Date.now() - start) / patienceMs, `${calls} calls`)
+    assert.ok(calls >= 3 && calls <= 3 + (Date.now() - start) / defaults.tokenMs, `${calls} calls`)
   })
 
   it("names no cause that it has not established", async () => {

@@ -11,6 +11,7 @@ import { createResumableStreamStore } from "../../src/adapters/assistant-ui.ts"
 import { createResumableStreamContext, newId } from "../../src/adapters/resumable-stream.ts"
 import { mainstemStream } from "../../src/adapters/tanstack-ai.ts"
 import { ConflictError, type ConnectionOptions, LeaseExpiredError, UnavailableError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
 import { readableOf, valuesOf } from "./streams.ts"
@@ -18,9 +19,11 @@ import {
   aborted,
   all,
   collect,
+  deafModel,
   deferred,
   failingFetch,
   gatedFetch,
+  hangingStore,
   range,
   streamOf,
   timeout,
@@ -62,6 +65,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     const idOf = /AI/.test(framework) ? unique : newId
 
     it(`${framework}: gets a token before any response of a node, and a stop from then is not lost`, async () => {
+      setTimes(hangingStore)
       const [id, nodes, settings] = [idOf(), gatedFetch(), { leaseSeconds: 60 }]
       const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, waitingModel))
       await until("the token", () => asker.values.length)
@@ -117,6 +121,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
   })
 
   it("stops the answer before it without any node", async () => {
+    setTimes(hangingStore)
     const [id, nodes] = [unique(), gatedFetch()]
     const { chats, idle } = server({ fetch: nodes.fetch })
     const first = page(await chats.answer(id, (signal) => streamOf(delta("a"), aborted(signal))))
@@ -190,6 +195,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
   })
 
   it("can stop without any node", async () => {
+    setTimes({ ...hangingStore, ...deafModel })
     const [id, nodes] = [unique(), failingFetch()]
     nodes.fail()
     const { chats, errors } = server({ fetch: nodes.fetch, retrySeconds: 0 })
@@ -225,6 +231,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     stopAfterExpiry((id) => server().chats.start(id, () => streamOf(delta("c")))))
 
   it("gets an answer that exceeds the buffer of a store that hangs", async () => {
+    setTimes({ ...hangingStore, patienceMs: 50 })
     const nodes = gatedFetch()
     const { chats, errors, idle } = server({ fetch: nodes.fetch })
     const id = unique()
@@ -270,6 +277,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
   })
 
   it("AI SDK: a source that ignores the signal is cancelled", async () => {
+    setTimes(deafModel)
     const [id, cancelled] = [unique(), deferred<unknown>()]
     const { chats } = server()
     const pull = (queue: ReadableStreamDefaultController) => sleep(50).then(() => queue.enqueue(delta("a")))
@@ -282,6 +290,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
 
   it("AI SDK: a silent answer has keep-alives, and outlasts its TTL", () =>
     withLimits([10, 40], async (ttlSeconds) => {
+      setTimes(deafModel)
       const id = unique()
       const { chats } = server({}, { keepAliveSeconds: 0.05, ttlSeconds })
       const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
@@ -389,6 +398,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
   })
 
   it("assistant-ui: tokens do not wait for the append before them", async () => {
+    setTimes(hangingStore)
     const [id, nodes] = [unique(), gatedFetch()]
     let appends = 0
     const send: typeof fetch = (url, init) =>

@@ -1,4 +1,5 @@
 // The files with tests, in their order. The last one kills the nodes.
+import "./times.test.ts"
 import "./writer.test.ts"
 import "./sharing.test.ts"
 import "./reader.test.ts"

@@ -4,6 +4,7 @@ import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { after, before, describe, it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
+import { setTimes } from "../times.ts"
 import { apiKey, connect, environments, killNodes, leader, urls } from "./cluster.ts"
 import { type Application, frameworks, isStored } from "./frameworks.ts"
 import type { Answer } from "./server.ts"
@@ -169,6 +170,7 @@ describe("adapters", () => {
   })
 
   it("all nodes killed: the user who asks gets every token", { timeout }, async (t) => {
+    setTimes({ storeWaitMs: 50 })
     const askers = subjects
       .filter(({ framework, prefix }) => prefix === "plain/" && !/direct|Workflow/.test(framework))
       .map((subject) => {

@@ -4,9 +4,10 @@ import { describe, it } from "node:test"
 import { convertToModelMessages, DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
 import { type ChatRequest, createChats, type GenerateFrom } from "../../src/adapters/ai-sdk.ts"
 import { ConflictError, InvalidRequestError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
 import { connect, environments } from "./cluster.ts"
 import { answer, message, openPage, plain, question, say, summary } from "./pages.ts"
-import { aborted, all, deferred, gatedFetch, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
+import { aborted, all, deafModel, deferred, gatedFetch, hangingStore, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
 
 const toolCall: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "search", input: {} }
 
@@ -111,6 +112,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   it("keeps the order of questions that wait for the nodes", async () => {
+    setTimes(hangingStore)
     // The requests of the first answer are the last to arrive.
     const [early, late] = [gatedFetch(), gatedFetch()]
     let nodes = late
@@ -119,12 +121,13 @@ describe("history", { concurrency: true, timeout }, () => {
     nodes = early
     early.open()
     for (const i of [2, 3]) await (await chats.answer(question(id, `q${i}`), answer(`a${i}`))).text()
-    setTimeout(late.open, 5000)
+    setTimeout(late.open, 1000) // Later questions that did not wait would have entered by then.
     await idle()
     assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1", "q2", "a2", "q3", "a3"])
   })
 
   it("lets a stopped question that reaches the nodes late neither stop nor follow the next one", async () => {
+    setTimes(hangingStore)
     const [nodes, gate] = [gatedFetch(), deferred()]
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
     const response = await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
@@ -141,6 +144,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   it("ignores a question that reaches the nodes after the next request of its page", async () => {
+    setTimes(hangingStore)
     const nodes = gatedFetch()
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
     await (await chats.answer(question(id, "q1"), answer("a1"))).text()
@@ -191,6 +195,7 @@ describe("history", { concurrency: true, timeout }, () => {
 
   for (const server of ["its own", "another"]) {
     it(`keeps the question that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
+      setTimes({ ...hangingStore, patienceMs: 5000 })
       const late = gatedFetch()
       // Another server notices only a question that has its stream.
       let send = server === "another" ? onlyForLog(late.fetch) : late.fetch
@@ -229,6 +234,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   it("renews a history that can have a TTL from a rule", async () => {
+    setTimes({ ruleTtlMs: 1000 })
     let isRenewed = false
     const { id, chats, idle } = setUp(environments["with rules"], (url, init) => {
       isRenewed ||= (url as string).endsWith("/log?offset=now")
@@ -241,6 +247,7 @@ describe("history", { concurrency: true, timeout }, () => {
 
   for (const how of ["at its own server", "at another server", "with a block"]) {
     it(`deletes a chat whose first question has not reached the log, ${how}`, async () => {
+      setTimes(hangingStore)
       const nodes = gatedFetch()
       const send = how === "at another server" ? onlyForLog(nodes.fetch) : nodes.fetch
       const { id, chats, other, idle } = setUp(environments["with rules"], send)
@@ -327,6 +334,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   it("deletes a chat during an answer, which does not bring it back", async () => {
+    setTimes(deafModel)
     const { id, chats, idle } = setUp(environments["with rules"])
     const gate = deferred()
     const messages: UIMessage[] = [{ id: "q", role: "user", parts: [] }]

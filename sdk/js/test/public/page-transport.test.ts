@@ -3,11 +3,12 @@ import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { cpSync, mkdirSync, symlinkSync } from "node:fs"
 import { join } from "node:path"
-import { describe, it, type TestContext } from "node:test"
+import { before, describe, it, type TestContext } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { FileUIPart } from "ai"
 import { build } from "esbuild"
 import * as today from "../../src/adapters/ai-sdk.ts"
+import { setTimes } from "../times.ts"
 import { apiKey, directory, importRelease, urls } from "./cluster.ts"
 import { Device, handlerOf, loseRequest, loseResponse, once, recording } from "./devices.ts"
 import { Agent, approve, message, openPage, openServer, routesOf, say, summary, switchable } from "./pages.ts"
@@ -109,6 +110,7 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
   })
 
   it("with onToolCall, takes over an open call, and claims its own", async (t) => {
+    setTimes({ claimMs: 500 })
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const record = recording(handlerOf(chats, agent.generate))
     await (await chats.answer({ id, messages: [message("look")] }, agent.generate)).text()
@@ -201,14 +203,13 @@ it("a deletion in the list ends the repetitions of its tab", { timeout }, async 
   assert.deepEqual([await device.chat.send({ text: "secret" }), device.state.failed, device.hasSavedActions], [false, [], false])
 })
 
-describe("pages and servers of different releases", { concurrency: true, timeout }, async () => {
-  const release = await importRelease("76d0d314")
+describe("pages and servers of different releases", { concurrency: true, timeout }, () => {
+  let release: typeof today
+  before(async () => void (release = await importRelease("76d0d314")))
 
-  for (const [name, pages, servers] of [
-    ["pages of 0.2.0 with today's server", release, today],
-    ["today's pages with a server of 0.2.0", today, release],
-  ] as const) {
+  for (const name of ["pages of 0.2.0 with today's server", "today's pages with a server of 0.2.0"]) {
     it(`lets ${name} follow, approve, edit, stop and rename`, async (t) => {
+      const [pages, servers] = name.startsWith("today") ? [today, release] : [release, today]
       const [id, agent, work] = [unique(), new Agent(), [] as Promise<unknown>[]]
       const options = { history: true, prefix: `${unique()}/`, leaseSeconds: 60, waitUntil: work.push.bind(work) }
       const chats = servers.createChats(new servers.Mainstem({ url: urls, token: apiKey }), options)

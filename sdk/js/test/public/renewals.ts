@@ -1,11 +1,11 @@
 import type { TestContext } from "node:test"
-import { renewMs } from "../times.ts"
+import { defaults } from "../times.ts"
 
 /** Holds the timers of the renewals until `expire` is called. */
 export function holdRenewals(t: TestContext): { timers: (() => void)[]; expire: () => void } {
   const [timers, start] = [[] as (() => void)[], setTimeout]
   const hold = (callback: () => void, ms: number, ...values: []) => {
-    if (ms !== renewMs) return start(callback, ms, ...values)
+    if (ms !== defaults.renewMs) return start(callback, ms, ...values)
     timers.push(callback)
   }
   t.mock.method(globalThis, "setTimeout", hold)

@@ -1,6 +1,7 @@
 // A server in its own process, which runs answers for frameworks.test.ts. It shares no memory with their readers.
 import { setTimeout as sleep } from "node:timers/promises"
 import { Mainstem } from "../../src/index.ts"
+import "../times.ts"
 import { frameworks, type Settings } from "./frameworks.ts"
 import { slowFetch, tokenPause } from "./support.ts"
 

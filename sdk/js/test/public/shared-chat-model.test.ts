@@ -6,6 +6,7 @@ import assert from "node:assert/strict"
 import { it } from "node:test"
 import { isDeepStrictEqual } from "node:util"
 import type { GenerateRun, HistoryPage, PendingAction } from "../../src/adapters/ai-sdk.ts"
+import { setTimes } from "../times.ts"
 import { Device, handlerOf, loseRequest, loseResponse, once } from "./devices.ts"
 import { Agent, openServer, plain, summary } from "./pages.ts"
 import { deferred, range, timeout, unique, until } from "./support.ts"
@@ -150,6 +151,7 @@ async function runChat(seed: number): Promise<void> {
 }
 
 it("each action of SharedChat is stored or shown as failed after random steps", { timeout: timeout + soakMs }, async (t) => {
+  setTimes({ claimMs: 500 })
   const end = performance.now() + soakMs
   let seed = Number(process.env.SEED ?? 1)
   do await runChat(seed++)

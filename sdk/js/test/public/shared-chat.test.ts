@@ -12,6 +12,7 @@ import {
   type SharedChatOptions,
 } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, InvalidRequestError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { Device, handlerOf, loseRequest, loseResponse, memory, once, recording } from "./devices.ts"
 import { Agent, expire, message, openServer, plain, say, summary, switchable } from "./pages.ts"
@@ -287,6 +288,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   })
 
   it("takes over the call of a page that is gone, and only sends a result that it has from before a reload", async (t) => {
+    setTimes({ claimMs: 500 })
     const { open, reload, agent } = setUp(t)
     const [begun, ended] = [deferred(), deferred()]
     t.after(() => ended.resolve()) // A running tool keeps the process alive.
@@ -312,6 +314,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   })
 
   it("sends the responses to all calls of a step together, also the error of a tool", async (t) => {
+    setTimes({ claimMs: 50 })
     const prompts: string[] = []
     const approval = (toolCallId: string): UIMessageChunk => ({ type: "tool-approval-request", toolCallId, approvalId: `p${toolCallId}` })
     const generate: GenerateRun = (_, messages) => {

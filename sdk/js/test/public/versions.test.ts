@@ -18,8 +18,9 @@ symlinkSync(join(root, "node_modules"), join(bundles, "node_modules"))
 
 async function load(version: number) {
   const outfile = join(bundles, `ai-${version}.mjs`)
-  const stdin = { contents: 'export * from "./src/adapters/ai-sdk.ts"; export * as ai from "ai"', resolveDir: root }
-  const [alias, external] = [{ ai: `ai-${version}` }, [`ai-${version}`]]
+  const contents = 'export * from "./src/adapters/ai-sdk.ts"; export * from "./test/times.ts"; export * as ai from "ai"'
+  const stdin = { contents, resolveDir: root }
+  const [alias, external] = [{ ai: `ai-${version}` }, [`ai-${version}`, "node:*"]]
   await build({ stdin, outfile, alias, external, bundle: true, format: "esm", logLevel: "error" })
   return (await import(outfile)) as typeof adapter & { ai: typeof framework }
 }
