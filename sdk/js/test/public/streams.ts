@@ -38,6 +38,7 @@ export async function* valuesOf<T>(stream: ReadableStream<T>, signal?: AbortSign
 /** Returns the result of `work`, or throws at the abort, also if `work` ignores the signal. */
 export function unlessAborted<T>(work: T | Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
+    if (signal.aborted) reject(signal.reason as Error)
     signal.addEventListener("abort", () => reject(signal.reason as Error))
     Promise.resolve(work).then(resolve, reject)
   })
