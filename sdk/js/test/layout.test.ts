@@ -32,6 +32,11 @@ describe("the files of the tests", () => {
     }
   })
 
+  it("have no describe with an async function, for the reason in untracked.ts", () => {
+    const files = [...readdirSync(import.meta.dirname).map((name) => join(import.meta.dirname, name)), ...filesIn(folder)]
+    assert.deepEqual(files.filter((file) => file.endsWith(".ts") && /^ *describe\(.*, async /m.test(read(file))), [])
+  })
+
   it("in public use only their folder, the entry points, data and times.ts", () => {
     const withoutComments = (file: string) => read(file).replace(/^\s*\/\/.*/gm, "")
     const uses = filesIn(folder).flatMap((file) => forbiddenIn(file, withoutComments(file)).map((path) => `${file}: ${path}`))
