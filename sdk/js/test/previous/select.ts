@@ -1,14 +1,32 @@
+// Delete this file, syntax.ts and unchanged.ts when 0.3.0 is no longer the previous release. Later ones have test/public.
+//
 // Turns a copy of the package of a release into a test of today's package, for test/previous:
 //
 //   select.ts DIRECTORY      It has the release, and today's src as the folder today.
 //
-// Each entry point of the release then exports today's. A test is skipped if it depends on an inner name, directly or
-// through the declarations of the tests. An inner name is one that no entry point exports, except for the functions of
-// a module without imports: tests use these as tools, and get those of the release. So is a function that lets a test
-// run npm, git or another runtime.
-import { readdirSync, readFileSync, writeFileSync } from "node:fs"
-import { dirname, join, relative, resolve } from "node:path"
+// Each entry point of the release then exports today's. The script prints what it leaves out:
+// - the tests that today's suite has unchanged, because that suite runs them;
+// - the repetitions with rules and with latency, which use no other names;
+// - the tests of the release's own packaging and references, in `omissions`;
+// - the tests that depend on an inner name, directly or through the declarations of the tests. An inner name is one that
+//   no entry point exports. `tools` and the functions of a module without imports are none: tests get the release's.
+import { execFileSync, spawnSync } from "node:child_process"
+import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
+import { basename, dirname, join, relative, resolve } from "node:path"
 import ts from "typescript"
+import { callOf, moduleOf, namesOf, parse, specifierOf, testsIn, uses, wordsOf } from "./syntax.ts"
+import { unchangedTests } from "./unchanged.ts"
+
+/** The inner names that compute what a test expects, or whose calls `omissions` removes. */
+const tools = ["settleTools", "toolsOf", "referToFiles", "unknownText", "patienceMs", "renewMs", "elect", "stopOrPrevent"]
+
+/** Each has a text of the tests, its replacement, and the reason. */
+const omissions: [RegExp, string, string][] = [
+  [/Object\.(entries|values)\(environments\)/g, "$&.slice(0, 1)", "repetitions with rules and with latency"],
+  [/describe(?=\("the packed file")/, "describe.skip", "the packed file, which would be the release's"],
+  [/await t\.test(?=\("each option)/g, "void ", "the check that the release's references have today's options"],
+  [/^ +await .*\b(elect|stopOrPrevent)\(mainstem, `\$\{folder.*\n/gm, "", "two calls of inner functions in a blocked folder"],
+]
 
 const root = resolve(process.argv[2]!)
 const [sources, tests] = [join(root, "src"), join(root, "test")]
@@ -17,13 +35,13 @@ const entries = Object.values(manifest.exports)
   .filter((file) => file.endsWith(".js"))
   .map((file) => join(root, file.replace("dist", "src").replace(/js$/, "ts")))
 
+const [today, checkout] = [join(sources, "today"), join(import.meta.dirname, "../..")]
+renameSync(join(root, "today"), today)
+// Two releases can be compared too. Today's tests and times then do not apply.
+const isCheckout = spawnSync("diff", ["-r", today, join(checkout, "src")]).status === 0
+
 type Edit = { node: ts.Node; text: string }
 
-const parse = (file: string) => ts.createSourceFile(file, readFileSync(file, "utf8"), ts.ScriptTarget.Latest, true)
-const specifierOf = (node: ts.ImportDeclaration | ts.ExportDeclaration) =>
-  (node.moduleSpecifier as ts.StringLiteral | undefined)?.text ?? ""
-const moduleOf = (node: ts.ImportDeclaration | ts.ExportDeclaration) =>
-  resolve(dirname(node.getSourceFile().fileName), specifierOf(node))
 const pathTo = (file: string, from: string) => `./${relative(dirname(from), file)}`
 
 /** The entry point that exports a name of another module, by "MODULE NAME". */
@@ -37,9 +55,33 @@ for (const entry of entries) {
 
 /** The names that depend on an inner one, for each file of the tests that has been rewritten. */
 const innerNames = new Map<string, Set<string>>()
-for (const name of readdirSync(tests).filter((name) => name.endsWith(".test.ts"))) rewrite(join(tests, name))
+const files = readdirSync(tests).filter((name) => name.endsWith(".test.ts")).map((name) => join(tests, name))
+for (const file of files) rewrite(file)
+for (const file of files) omit(file)
 for (const entry of entries) {
-  writeFileSync(entry, `export * from "${pathTo(join(root, "today", relative(sources, entry)), entry)}"\n`)
+  writeFileSync(entry, `export * from "${pathTo(join(today, relative(sources, entry)), entry)}"\n`)
+}
+
+// Some tests take an earlier release from git.
+const repository = execFileSync("git", ["rev-parse", "--absolute-git-dir"], { cwd: checkout, encoding: "utf8" })
+writeFileSync(join(root, "../../.git"), `gitdir: ${repository}`)
+if (isCheckout) prolongWaitForLog()
+
+// The tests of the release rely on the default times. But on a busy machine, a model would start without the log.
+function prolongWaitForLog(): void {
+  const [times, cluster] = [readFileSync(join(checkout, "test/times.ts"), "utf8"), join(tests, "cluster.ts")]
+  const setup = "Object.assign(usual, defaults, { logWaitMs: 10 * defaults.logWaitMs })\n"
+  writeFileSync(join(tests, "times.ts"), times.replaceAll('"../src/', '"../src/today/') + setup)
+  writeFileSync(cluster, `import "./times.ts"; ${readFileSync(cluster, "utf8")}`)
+}
+
+function omit(file: string): void {
+  let text = readFileSync(file, "utf8")
+  for (const [form, replacement, reason] of omissions) {
+    if (text.match(form)) console.log(`${basename(file)}: without ${reason}`)
+    text = text.replace(form, replacement)
+  }
+  writeFileSync(file, text)
 }
 
 function rewrite(file: string): Set<string> {
@@ -47,7 +89,10 @@ function rewrite(file: string): Set<string> {
   const [source, inner, edits] = [parse(file), new Set<string>(), [] as Edit[]]
   innerNames.set(file, inner)
   for (const node of source.statements.filter(ts.isImportDeclaration)) edits.push(...readImport(node, inner))
-  edits.push(...skipTests(source.statements, inner))
+  const unchanged = isCheckout && files.includes(file) ? unchangedTests(file) : []
+  if (unchanged.length) console.log(`${basename(file)}: without the tests that are unchanged today (${unchanged.flatMap(testsIn).length})`)
+  edits.push(...unchanged.map((node) => ({ node, text: ";" })))
+  edits.push(...skipTests(source.statements.filter((node) => !unchanged.includes(node)), inner))
   let text = source.text
   for (const edit of edits.sort((a, b) => b.node.getStart() - a.node.getStart())) {
     text = text.slice(0, edit.node.getStart()) + edit.text + text.slice(edit.node.end)
@@ -77,10 +122,9 @@ function readImport(node: ts.ImportDeclaration, inner: Set<string>): Edit[] {
 
 function isInner(node: ts.ImportDeclaration, name: string): boolean {
   const [specifier, module] = [specifierOf(node), moduleOf(node)]
-  // fork starts a further part of the test.
-  if (specifier === "node:child_process") return node.getSourceFile().fileName.endsWith(".test.ts") && name !== "fork"
   if (!/^\..*\.ts$/.test(specifier)) return false
   if (!module.startsWith(`${sources}/`)) return rewrite(module).has(name)
+  if (tools.includes(name)) return false
   const { statements } = parse(module)
   const isFunction = statements.some((one) => ts.isFunctionDeclaration(one) && one.name?.text === name)
   return !isFunction || statements.some(ts.isImportDeclaration)
@@ -102,7 +146,9 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
     const last = call?.arguments.at(-1)
     if (!call || !last || !ts.isArrowFunction(last) || isHook(node)) return []
     if (call.expression.getText() !== "describe" || !ts.isBlock(last.body)) {
-      return uses(call, inner) ? [{ node: call.expression, text: "it.skip" }] : []
+      const name = wordsOf(call).find((word) => inner.has(word))
+      if (name) console.log(`${basename(call.getSourceFile().fileName)}: without ${call.arguments[0]!.getText()}, which uses ${name}`)
+      return name ? [{ node: call.expression, text: "it.skip" }] : []
     }
     const own = new Set(inner)
     const edits = skipTests(last.body.statements, own)
@@ -114,38 +160,6 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
   })
 }
 
-/** Returns the calls that declare tests. One in a loop appears once. */
-function testsIn(node: ts.Node): ts.CallExpression[] {
-  if (ts.isCallExpression(node) && /^it(\.\w+)?$/.test(node.expression.getText())) return [node]
-  const tests: ts.CallExpression[] = []
-  node.forEachChild((child) => void tests.push(...testsIn(child)))
-  return tests
-}
-
-function callOf(node: ts.Statement): ts.CallExpression | undefined {
-  return ts.isExpressionStatement(node) && ts.isCallExpression(node.expression) ? node.expression : undefined
-}
-
 function isHook(node: ts.Statement): boolean {
   return /^(before|after)/.test(callOf(node)?.expression.getText() ?? "")
-}
-
-function namesOf(node: ts.Statement): string[] {
-  if (ts.isVariableStatement(node)) return node.declarationList.declarations.flatMap(({ name }) => wordsOf(name))
-  return (ts.isFunctionDeclaration(node) || ts.isClassDeclaration(node)) && node.name ? [node.name.text] : []
-}
-
-function uses(node: ts.Node, names: Set<string>): boolean {
-  return wordsOf(node).some((word) => names.has(word))
-}
-
-/** Returns the names of values in a piece of code, without those of members. */
-function wordsOf(node: ts.Node): string[] {
-  if (ts.isIdentifier(node)) return [node.text]
-  if (ts.isTypeNode(node) && !ts.isExpressionWithTypeArguments(node)) return []
-  if (ts.isPropertyAccessExpression(node)) return wordsOf(node.expression)
-  if (ts.isPropertyAssignment(node)) return wordsOf(node.initializer)
-  const words: string[] = []
-  node.forEachChild((child) => void words.push(...wordsOf(child)))
-  return words
 }
