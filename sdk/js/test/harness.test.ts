@@ -1,9 +1,10 @@
 // The parts of the suite on which all other tests rely.
 import assert from "node:assert/strict"
-import { spawnSync } from "node:child_process"
+import { execFile } from "node:child_process"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "node:test"
+import { promisify } from "node:util"
 import { defaultRetryMs, pauseMs } from "../src/retries.ts"
 import { deferred, timeout } from "./public/support.ts"
 import { defaults, scaleTimes, setTimes } from "./times.ts"
@@ -41,11 +42,11 @@ describe("the times of the package", () => {
   })
 })
 
-it("an uncaught error fails the run, although promises are not tracked", { timeout }, () => {
+it("an uncaught error fails the run, although promises are not tracked", { timeout }, async () => {
   const script = `await import("./public/untracked.ts")
     const { it } = await import("node:test")
     it("test", () => (void Promise.reject(new Error("lost")), new Promise((resolve) => setTimeout(resolve))))`
   const args = ["--test-force-exit", "--input-type=module", "--eval", script]
-  const { status, stderr } = spawnSync(process.execPath, args, { cwd: import.meta.dirname, encoding: "utf8" })
-  assert.deepEqual([status, /Error: lost\n +at /.test(stderr)], [1, true])
+  const run = promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname })
+  await assert.rejects(run, { code: 1, stderr: /Error: lost\n +at / })
 })
