@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { type ConnectionOptions, createToken, NotFoundError, PermissionError } from "../../src/index.ts"
 import { connect, privateKey } from "./cluster.ts"
 import { holdRenewals } from "./renewals.ts"
-import { collect, deferred, range, timeout, unique, until } from "./support.ts"
+import { collect, range, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const document = Object.assign(new EventTarget(), { hidden: false })

@@ -22,7 +22,7 @@ import { createChats, createRuns, type GenerateRun } from "../../src/adapters/ai
 import { createToken, PermissionError } from "../../src/index.ts"
 import { type Server, type Site, withSite, Worker } from "./attempts.ts"
 import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
-import { answer, plain, question, say, summary } from "./pages.ts"
+import { answer, question, say, summary } from "./pages.ts"
 import { aborted, all, streamOf, timeout, unique, until } from "./support.ts"
 
 const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
