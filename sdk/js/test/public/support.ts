@@ -113,8 +113,8 @@ export const timeout = 240_000
 /** The models of all adapters run at once. If they are faster than a busy machine, their readers never catch up. */
 export const tokenPause = 300
 
-/** The times for a test whose store hangs. Its models start, its users get their end, and its stops go on without it. */
-export const hangingStore = { logWaitMs: 50, storeWaitMs: 50, closeMs: 50 }
+/** The times for a test whose store hangs. Its models, users and stops go on without it, and no new client gives up. */
+export const hangingStore = { logWaitMs: 50, storeWaitMs: 50, closeMs: 50, contactMs: timeout }
 
 /** The times for a test whose model ignores its stop. */
 export const deafModel = { cancelMs: 50 }
