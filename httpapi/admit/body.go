@@ -239,10 +239,10 @@ type otherBodies struct {
 	run             bool // one of about its speed neither waits nor has stopped
 }
 
-// othersOf lets a body pass those that are much slower. If it is the first of its share, it also passes much larger ones.
+// othersOf lets a body pass those that will end after it, and those that are much slower. After a pause, a body seems
+// faster than it is, because the network has stored a part of it. It then passes only the latter.
 func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
-	_, running := b.target.without(b.memory.claim)
-	isSlow, pace := b.isSlow(now), b.pace(now)
+	isSlow, pace, timeLeft := b.isSlow(now), b.pace(now), b.timeLeft(now)
 	for _, other := range p.growing {
 		c := other.memory.claim
 		if other == b || c.units == 0 { // It was aborted.
@@ -253,7 +253,7 @@ func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
 			slow = c.units
 		}
 		isSlower := other.pace(now) > muchFactor*pace
-		passes := isSlower || running == 0 && other.expected > muchFactor*b.expected
+		passes := isSlower || !b.memory.wasPaused && other.timeLeft(now) > timeLeft
 		if (b.order == 0 || other.order < b.order) && !passes {
 			rest = other.expected - c.units
 		}
@@ -303,6 +303,11 @@ func (b *body) age(now time.Time) time.Duration {
 // pace returns the time that the client needs for a KiB.
 func (b *body) pace(now time.Time) time.Duration {
 	return max(0, b.age(now)-latencyMax) / time.Duration(1+b.size>>10)
+}
+
+// timeLeft returns how long the client needs for the expected rest.
+func (b *body) timeLeft(now time.Time) time.Duration {
+	return b.pace(now) * time.Duration((b.expected-b.size)>>10)
 }
 
 func without(bodies []*body, b *body) []*body {

@@ -89,7 +89,8 @@ func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan stru
 	return done
 }
 
-// The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete.
+// The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete. None may
+// wait longer than a second, or than its own transfer.
 func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
 		memory, bytes, rate int64
@@ -110,14 +111,43 @@ func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 						slow := sender{bob, c.bytes, c.rate, isChunked}.sendAll(t, l, c.count, clients)
 						for begin := time.Now(); !isClosed(slow) && !t.Failed(); time.Sleep(3 * time.Second) {
 							for _, fast := range []sender{{ann, 2 * mib, fastRate, false}, {bob, c.memory / 32, fastRate, false},
-								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}} {
-								if waited, err := fast.send(t.Context(), l); err != nil || waited > slowMin {
+								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}, {ann, 3 * mib, mib, false}} {
+								limit := time.Second * time.Duration(max(1, fast.bytes/fast.rate))
+								if waited, err := fast.send(t.Context(), l); err != nil || waited > limit {
 									t.Errorf("after %v, %+v has waited %v: %v", time.Since(begin), fast, waited, err)
 								}
 							}
 						}
 						<-slow
 					})
+				})
+			}
+		}
+	}
+}
+
+// The slow bodies have announced nearly all memory, but the other one ends before they need it.
+func TestABodyPassesThoseThatEndLater(t *testing.T) {
+	for _, c := range []struct{ slowRate, bytes, rate int64 }{
+		{300 * kib, 3 * mib, mib}, {phoneRate, 3 * mib, 120 * kib}, {phoneRate, 9 * mib, 150 * kib},
+		{phoneRate, 5 * mib, phoneRate}, {phoneRate, 200 * kib, 20 * kib},
+	} {
+		for _, clients := range []int{1, 7} {
+			for _, isChunked := range []bool{false, true} {
+				synctest.Test(t, func(t *testing.T) {
+					l := newLimits(t, Config{InFlightBytesMax: usualMemory, BodyBytesMax: 10 * mib})
+					slow := sender{bob, 9 * mib, c.slowRate, false}.sendAll(t, l, 7, clients)
+					time.Sleep(3 * time.Second)
+					var others sync.WaitGroup
+					for _, s := range []sender{{ann, c.bytes, c.rate, isChunked}, {bob, c.bytes / 2, c.rate, isChunked}} {
+						others.Go(func() {
+							if waited, err := s.send(t.Context(), l); err != nil || waited > time.Second {
+								t.Errorf("%d clients at %d: %+v has waited %v: %v", clients, c.slowRate, s, waited, err)
+							}
+						})
+					}
+					others.Wait()
+					<-slow
 				})
 			}
 		}
