@@ -12,13 +12,11 @@ import (
 type backendRights struct {
 	// streams are the patterns with the action Delete that do not depend on a claim.
 	streams []stream.Pattern
-	// ownStreams and ownSegment describe the folders of the token itself, which are excepted.
-	ownStreams []stream.Pattern
+	// The other fields describe the folders of the token itself, which are excepted.
+	ownStreams []stream.Pattern // all folders within them
+	ownRoots   []string         // of the patterns in the claim streams; not the folders within them
 	ownSegment string
 }
-
-// IsBackend reports whether a client is known to work for other clients. p is nil without access control.
-func IsBackend(p *Principal) bool { return p == nil || p.Can(Admin, "") || p.backend != nil }
 
 // MayUnblock reports whether a client may lift the block of a canonical folder for the streams that match a pattern.
 // The credential of a deleted user can outlast the deletion, so no right that is derived from a claim counts.
@@ -28,8 +26,11 @@ func MayUnblock(p *Principal, folder string, streams stream.Pattern) bool {
 	}
 	b, covers := p.backend, func(pattern stream.Pattern) bool { return pattern.Covers(streams) }
 	return b != nil && slices.ContainsFunc(b.streams, covers) && !slices.ContainsFunc(b.ownStreams, covers) &&
-		!isNamed(folder, b.ownSegment)
+		!slices.Contains(b.ownRoots, rootOf(streams)) && !isNamed(folder, b.ownSegment)
 }
+
+// rootOf returns a pattern without the wildcards at its end.
+func rootOf(pattern stream.Pattern) string { return strings.TrimRight(pattern.String(), "*/") }
 
 // isNamed reports whether the last segment of a folder is the given one. A slash can be escaped.
 func isNamed(folder, segment string) bool {
@@ -57,6 +58,11 @@ func (c jwtClaims) backendRightsOf(p *Principal, subject string, backendSubjects
 		return &backendRights{streams: b.streams}
 	case c.isOfMachine(subject), deletesAll && c.hasRightsOfBackend(p):
 		b.ownSegment, _ = stream.ParseNamePrefix(ClaimSegment(subject)) // A segment has only valid escapes.
+		if c.has("streams") && !deletesAll {
+			for _, pattern := range b.streams {
+				b.ownRoots = append(b.ownRoots, rootOf(pattern))
+			}
+		}
 		return b
 	}
 	return nil

@@ -135,11 +135,12 @@ func TestOnlyABackendLiftsABlockAndNeverThroughItsOwnClaims(t *testing.T) {
 		"account with grant": {grants{own, grant("rooms/**", all)}, `"sub":"m","client_id":"m"`, "rooms/1/", "users/m/ users/m/a/"},
 		"listed with grant": {grants{{Streams: []string{"users/{sub}/**", "rooms/**"}, Scopes: []string{"delete"}}}, `"sub":"listed"`,
 			"rooms/1/ rooms/listed/", "users/listed/ users/listed/a/"},
-		"listed":       {nil, `"sub":"listed","streams":"users/ann/**","scopes":"delete"`, "users/ann/", "users/bob/"},
-		"account":      {nil, `"sub":"app","client_id":"app","streams":"app/**","scopes":"delete"`, "app/ann/ app/webapp/", "b/"},
-		"wide streams": {nil, `"sub":"app","streams":"**","scopes":"read delete"`, "users/ann/ users%2Fann%2F", ""},
-		"wide grant":   {grants{grant("**", all)}, `"sub":"app"`, "users/ann/", ""},
-		"server":       {grants{own}, `"sub":"ann","server":true`, "users/ann/", ""},
+		"listed":              {nil, `"sub":"listed","streams":"users/ann/**","scopes":"delete"`, "users/ann/", "users/bob/"},
+		"account":             {nil, `"sub":"app","client_id":"app","streams":"app/**","scopes":"delete"`, "app/ann/ app/webapp/", "b/"},
+		"account of a tenant": {nil, `"sub":"m","client_id":"m","streams":"orgs/7/**","scopes":"delete"`, "orgs/7/ann/", "orgs/7/"},
+		"wide streams":        {nil, `"sub":"app","streams":"**","scopes":"read delete"`, "users/ann/ users%2Fann%2F", ""},
+		"wide grant":          {grants{grant("**", all)}, `"sub":"app"`, "users/ann/", ""},
+		"server":              {grants{own}, `"sub":"ann","server":true`, "users/ann/", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "key.pem")

@@ -49,7 +49,7 @@ func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
 	if p := c.Principal; p != nil {
 		cmd.Client = stream.DigestOf(cmp.Or(p.ClientID, strconv.FormatUint(p.TokenHash(), 10)))
 	}
-	if !auth.IsBackend(c.Principal) {
+	if p := c.Principal; p != nil && !p.Can(auth.Admin, "") && (p.IsUser() || p.TokenHash() != 0) {
 		cmd.BlocksMax = userBlocksMax
 	}
 	if p := c.Principal; p != nil && !p.CanAll(auth.Delete, d.allDepths()) {
