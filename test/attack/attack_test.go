@@ -12,6 +12,8 @@ const (
 	shortAttack  = 3 * time.Second  // in CI
 	soakAttack   = time.Minute      // in make soak
 	soakBaseline = 20 * time.Second // without an attack, for comparison
+	// soakSlowdown is how much the p99 latency of other clients may grow during an attack.
+	soakSlowdown = 2
 	// memoryMax is the most memory that one node may use during an attack.
 	memoryMax = 700 << 20
 )
@@ -40,8 +42,8 @@ var attacks = map[string]attack{
 }
 
 // TestOtherClientsWorkDuringAttacks runs each attack for a few seconds. With the flag -soak, each
-// attack takes a minute, and the test also prints the latency of other clients before the attack.
-// It limits no latency, because the attacker uses the same processors.
+// attack takes a minute, and the test compares the latency of other clients with the time before
+// the attack.
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
@@ -74,6 +76,9 @@ func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 			s.check(t, seen)
 			t.Logf("%d requests of other clients, p99 %v; before the attack %v", len(seen.latencies), seen.p99(),
 				baseline.p99())
+			if soak && seen.p99() > soakSlowdown*baseline.p99() {
+				t.Errorf("the p99 latency of other clients grew from %v to %v", baseline.p99(), seen.p99())
+			}
 		})
 	}
 	s.WaitEqual()
