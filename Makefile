@@ -113,9 +113,9 @@ test-sim: ##   the whole simulation
 
 # The detector needs cgo. The tag keeps the zstd of the program, so Pebble does not compile the one in C.
 RACE := -race -tags pebblegozstd
-# The packages that start goroutines or synchronise them.
+# The packages that start goroutines or synchronise them, and the public tests of client and embed.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
-  --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
+  --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
 test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
 	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$" \
 	  $(CONCURRENT) $(FLAGS)
@@ -128,7 +128,7 @@ test-apps: build npm-packages ##   the examples and the console, in Node.js and 
 test-sdk: build ##   the npm package and its adapters against three nodes
 	@node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
 
-test-python: build ##   the Python package against three nodes, also with the oldest and the newest Python
+test-python: build ##   the Python package against three nodes, and a few tests with the oldest and the newest Python
 	@sdk/python/run.sh pytest -q $(FLAGS)
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
@@ -163,7 +163,7 @@ test-release: build ##   the files of a release
 # The targets of make verify for each package. go stands for the server, client and embed.
 VERIFY_js     := check-js test-sdk names-javascript previous-javascript
 VERIFY_python := check-python test-python names-python previous-python
-VERIFY_go     := check-go test names-go previous-go
+VERIFY_go     := check-go test names-go names-names $(addprefix previous-,go requests commands live)
 verify: build npm-packages ## check a change of one package: make verify PACKAGE=js, python or go (about ten minutes)
 	@test -n "$(VERIFY_$(PACKAGE))" || { echo "usage: make verify PACKAGE=js|python|go"; exit 1; }
 	@test/each.sh $(VERIFY_$(PACKAGE))

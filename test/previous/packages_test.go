@@ -113,7 +113,8 @@ func pytest(t *testing.T, dir, folder string, skipped []string) attempt {
 			names = []string{folder}
 		}
 		cmd := command(dir, python, append(args, names...)...)
-		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "src"))
+		// Without bytecode, each process of the tests would compile the frameworks again.
+		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "src"), "PYTHONDONTWRITEBYTECODE=")
 		output, err := cmd.CombinedOutput()
 		if err != nil && cmd.ProcessState.ExitCode() != 1 { // 1 means that tests have failed.
 			t.Fatalf("the tests of the release do not run with today's code: %v\n%s", err, endOf(string(output)))
