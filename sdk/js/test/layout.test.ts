@@ -5,6 +5,7 @@ import { dirname, join, relative } from "node:path"
 import { describe, it } from "node:test"
 import ts from "typescript"
 import { root, sources } from "./public/examples.ts"
+import { defaults, type Times, usual } from "./times.ts"
 
 const folder = join(root, "test/public")
 const read = (file: string) => readFileSync(file, "utf8")
@@ -54,4 +55,11 @@ describe("the files of the tests", () => {
     const call = new RegExp(`\\.(${names.join("|")})\\(`)
     assert.deepEqual(filesIn(folder).filter((file) => call.test(read(file))), [])
   })
+})
+
+// No other test would notice a shorter limit, which can fail a program of a release.
+it("the limits that tests lengthen are as long as in the releases", () => {
+  const released = { patienceMs: 5000, closeMs: 250, logWaitMs: 1000, storeWaitMs: 1000, precedenceMs: 2000, claimMs: 2000 }
+  const lengthened = (Object.keys(usual) as (keyof Times)[]).filter((name) => usual[name] !== defaults[name])
+  assert.deepEqual(Object.fromEntries(lengthened.map((name) => [name, defaults[name]])), released)
 })

@@ -37,7 +37,7 @@ const entries = Object.values(manifest.exports)
 
 const [today, checkout] = [join(sources, "today"), join(import.meta.dirname, "../..")]
 renameSync(join(root, "today"), today)
-// Two releases can be compared too. Today's tests and times then do not apply.
+// Two releases can be compared too. Today's tests then do not apply.
 const isCheckout = spawnSync("diff", ["-r", today, join(checkout, "src")]).status === 0
 
 type Edit = { node: ts.Node; text: string }
@@ -65,15 +65,6 @@ for (const entry of entries) {
 // Some tests take an earlier release from git.
 const repository = execFileSync("git", ["rev-parse", "--absolute-git-dir"], { cwd: checkout, encoding: "utf8" })
 writeFileSync(join(root, "../../.git"), `gitdir: ${repository}`)
-if (isCheckout) prolongWaitForLog()
-
-// The tests of the release rely on the default times. But on a busy machine, a model would start without the log.
-function prolongWaitForLog(): void {
-  const [times, cluster] = [readFileSync(join(checkout, "test/times.ts"), "utf8"), join(tests, "cluster.ts")]
-  const setup = "Object.assign(usual, defaults, { logWaitMs: 10 * defaults.logWaitMs })\n"
-  writeFileSync(join(tests, "times.ts"), times.replaceAll('"../src/', '"../src/today/') + setup)
-  writeFileSync(cluster, `import "./times.ts"; ${readFileSync(cluster, "utf8")}`)
-}
 
 function omit(file: string): void {
   let text = readFileSync(file, "utf8")

@@ -113,6 +113,23 @@ def test_each_time_has_one_kind() -> None:
     assert sorted([*times.LIMITS, *times.PAUSES, *times.OTHERS, *times.FIXED]) == sorted(times.CONSTANTS)
 
 
+def test_limits_are_as_long_as_in_the_releases() -> None:
+    """All other tests lengthen them, and would not notice a shorter one, which can fail a program of a release."""
+    released = {
+        0.1: "closing",
+        1: "unlogged settle local_run end release stop",
+        2: "first_contact rescue precedence",
+        3: "explain stall keep_alive shutdown",
+        5: "impatient will cleanup known_run flush",
+        10: "blocked",
+        15: "request_silence token_call middleware_keep_alive",
+        45: "live_silence",
+        60: "retry tool_call",
+    }
+    want = {name: seconds for seconds, names in released.items() for name in names.split()}
+    assert {name: times.DEFAULTS[name] for name in times.LIMITS} == want
+
+
 def test_all_times_can_be_scaled_and_one_can_be_set() -> None:
     times.scale(2)
     times.change(tick=7)
