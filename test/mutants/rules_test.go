@@ -61,7 +61,7 @@ var ruleMutants = []mutant{
 	{
 		name:   "reason of a close stored too early",
 		breaks: "during an upgrade, old and new nodes store different states",
-		edits:  []edit{{"stream/close_reason.go", "< LabelsFeatureLevel {", "< LabelsFeatureLevel && false {"}},
+		edits:  []edit{{"stream/close_reason.go", "< LabelsFeatureLevel:", "< LabelsFeatureLevel && false:"}},
 		caught: []catcher{inUnit("stream", "TestOnlyTheFirstCloseRecordsItsReason")},
 	},
 }
