@@ -211,36 +211,41 @@ func (p *memoryPool) begin(b *body) {
 //   - The whole body fits beside the slow ones. It would otherwise take the memory that they leave, and then wait.
 //   - All bodies can still finish.
 //
-// For the last two, a slow body may count only on three quarters of the pool. The rest stays free for the fast ones.
+// For the last two, a slow body leaves the fast ones a quarter of what the heavier ones do not hold. Up to one share of
+// heavier bodies does not count for the client, which can be a backend with many phones.
 // If all other bodies of its speed have halted, a body that has begun needs only the memory for its own end.
 func (p *memoryPool) mayGrow(b *body, now time.Time) bool {
 	c, others := b.memory.claim, p.othersOf(b, now)
 	held, running := b.target.without(c)
-	held, free := held+b.wanted, p.size-p.used+c.units-b.wanted
-	isAlone := running == others.ownWaiters && free >= b.expected-b.wanted
+	exempt := min(others.ownHeavy, p.aloneMax())
+	held, free := held-exempt+b.wanted, p.size-p.used+c.units-b.wanted
+	isAlone := free >= b.expected-b.wanted &&
+		(running == others.ownWaiters || running == others.ownIdle && exempt == others.ownHeavy)
 	if !others.run && (c.units > 0 || others.held == 0) && b.most <= p.size-others.held {
 		return permits(held, free, isAlone)
 	}
 	size := p.size
 	if b.isSlow(now) {
-		size = p.aloneMax()
+		size -= (p.size - others.heavy) / (shareFactor + 1)
 	}
 	return permits(held+others.ownRests, free-others.rests, isAlone) &&
-		permits(others.ownSlow+b.expected, size-others.slow-b.expected, others.ownSlow == 0) &&
-		p.canFinish(b, size-others.held)
+		others.slow+b.expected <= size && p.canFinish(b, size-others.held)
 }
 
 // otherBodies sums up the growing bodies beside one. "own" means those of its share.
 type otherBodies struct {
 	held            int64
-	slow, ownSlow   int64 // what the slow ones hold
+	slow            int64 // what the slow ones hold
+	heavy, ownHeavy int64 // what the heavier ones hold
 	rests, ownRests int64 // what those still expect that it may not pass
 	ownWaiters      int
+	ownIdle         int  // those that wait, or are much slower or heavier
 	run             bool // one of about its speed neither waits nor has stopped
 }
 
-// othersOf lets a body pass those that will end after it, and those that are much slower. After a pause, a body seems
-// faster than it is, because the network has stored a part of it. It then passes only the latter.
+// othersOf compares a body with the others. It passes those that are much slower, will end after it, or are heavier.
+// A heavier body is slow, and either much slower or holds more than twice the size of this one and of a message.
+// After a pause, a body seems faster than it is, because the network has stored a part of it. Its speed then counts less.
 func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
 	isSlow, pace, timeLeft := b.isSlow(now), b.pace(now), b.timeLeft(now)
 	for _, other := range p.growing {
@@ -248,23 +253,30 @@ func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
 		if other == b || c.units == 0 { // It was aborted.
 			continue
 		}
-		var slow, rest int64
+		var slow, heavy, rest int64
 		if other.isSlow(now) {
 			slow = c.units
 		}
 		isSlower := other.pace(now) > muchFactor*pace
-		passes := isSlower || !b.memory.wasPaused && other.timeLeft(now) > timeLeft
-		if (b.order == 0 || other.order < b.order) && !passes {
+		if slow > 2*max(b.expected, messageBytesMax) || isSlower && !b.memory.wasPaused {
+			heavy = slow
+		}
+		isPassed := heavy > 0 || isSlower
+		endsLater := !b.memory.wasPaused && other.timeLeft(now) > timeLeft+slowMin
+		if (b.order == 0 || other.order < b.order) && !isPassed && !endsLater {
 			rest = other.expected - c.units
 		}
-		sum.held, sum.slow, sum.rests = sum.held+c.units, sum.slow+slow, sum.rests+rest
+		sum.held, sum.slow, sum.heavy, sum.rests = sum.held+c.units, sum.slow+slow, sum.heavy+heavy, sum.rests+rest
 		if c.share == b.target {
-			sum.ownSlow, sum.ownRests = sum.ownSlow+slow, sum.ownRests+rest
+			sum.ownHeavy, sum.ownRests = sum.ownHeavy+heavy, sum.ownRests+rest
 			if other.waits() {
 				sum.ownWaiters++
 			}
+			if other.waits() || isPassed {
+				sum.ownIdle++
+			}
 		}
-		if !isSlower && (slow > 0 || !isSlow) && !other.waits() && now.Sub(other.memory.movedAt) < pauseMax {
+		if !isPassed && (slow > 0 || !isSlow) && !other.waits() && now.Sub(other.memory.movedAt) < pauseMax {
 			sum.run = true
 		}
 	}

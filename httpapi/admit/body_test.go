@@ -154,6 +154,45 @@ func TestABodyPassesThoseThatEndLater(t *testing.T) {
 	}
 }
 
+// The large bodies have really delivered the share of their client, and three quarters of the memory.
+func TestSmallBodiesPassLargeOnesThatHoldTheMemory(t *testing.T) {
+	for _, s := range []sender{{ann, 3 * mib, mib, false}, {ann, 200 * kib, 60 * kib, true}, {bob, 2 * mib, fastRate, false},
+		{bob, 800 * kib, phoneRate, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLimits(t, Config{InFlightBytesMax: usualMemory, BodyBytesMax: 10 * mib})
+			large := sender{bob, 8*mib - 64*kib, 20 * kib, false}.sendAll(t, l, 6, 1)
+			for l.requestMemory.inUse() < 46*mib && !isClosed(large) {
+				time.Sleep(waitTick)
+			}
+			if isClosed(large) {
+				t.Fatal("the large bodies have not used the share of their client")
+			}
+			if waited, err := s.send(t.Context(), l); err != nil || waited > 0 {
+				t.Errorf("%+v has waited %v: %v", s, waited, err)
+			}
+			<-large
+		})
+	}
+}
+
+// Another transfer moves, and the share has room again at once. So the paused one delays nothing.
+func TestAPausedTransferSurvivesAShortLackOfMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, link := newLimits(t, Config{InFlightBytesMax: smallMemory, BodyBytesMax: 10 * mib}), new(transfer)
+		paused := startUpload(t, l, bob, WriteMemoryMin)
+		paused.RequestMemory.BeginTransfer(link)
+		paused.BeginBody(0)
+		if err := paused.GrowBody(t.Context(), mib, mib); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * pauseMax)
+		<-sender{bob, 8 * mib, 16 * mib, false}.sendAll(t, l, 3, 1)
+		if link.aborted.Load() {
+			t.Fatal("the paused transfer was aborted")
+		}
+	})
+}
+
 // If each of them got a part of the memory, they could only finish one after the other.
 func TestSlowBodiesThatDoNotFitTogetherArriveInGroups(t *testing.T) {
 	for _, clients := range []int{1, 100} {

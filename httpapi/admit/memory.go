@@ -135,14 +135,19 @@ func (m *Memory) setLocked(total int64) bool {
 }
 
 // abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. A request of the
-// needy share itself must have stopped. If nothing of that share moves, its pause is no turn of another transfer.
+// needy share itself must have stopped, and the other requests of that share must not make room soon. If nothing of that
+// share moves, its pause is no turn of another transfer.
 func (p *memoryPool) abortStalled(needy *share, fromOthers bool) bool {
 	now := time.Now()
+	if needy.lacksSince.IsZero() {
+		needy.lacksSince = now
+	}
+	isStuck := now.Sub(needy.lacksSince) >= stalledMin
 	for m := p.transfers.next; m != &p.transfers && now.Sub(m.progressAt) >= stalledMin; m = m.next {
 		if m.wasPaused && now.Sub(m.progressAt) < pauseMax {
 			continue
 		}
-		hasStopped := now.Sub(m.movedAt) >= pauseMax || now.Sub(needy.sentAt) >= stalledMin
+		hasStopped := isStuck && now.Sub(m.movedAt) >= pauseMax || now.Sub(needy.sentAt) >= stalledMin
 		if isOwn := m.share() == needy; isOwn && hasStopped || !isOwn && fromOthers {
 			m.aborted = true
 			m.transfer.Abort()
@@ -247,6 +252,9 @@ func (m *Memory) Release() {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
 	isLarge := m.claim.units > tokenBytesMax
+	if s := m.share(); s != nil {
+		s.lacksSince = time.Time{}
+	}
 	m.pool.remove(m)
 	m.pool.grant()
 	if isLarge {

@@ -76,6 +76,8 @@ type share struct {
 	rank    int64     // see reorder
 	index   int       // in pool.queue, or -1
 	pins    int       // requests that are about to use it; see pin
+
+	lacksSince time.Time // when a claim has first not fitted since a request has last returned its memory
 }
 
 // claim is what one request holds of a pool.
