@@ -23,6 +23,8 @@ const (
 	slowMin = time.Second
 	// latencyMax is the part of this time that says nothing about the speed of a link.
 	latencyMax = 100 * time.Millisecond
+	// othersPart divides the pool. A client that exceeds its share leaves so much to the others.
+	othersPart = 8
 	// refusalsMax bounds the work of grantBlocks. The other bodies try again after waitTick.
 	refusalsMax = 16
 )
@@ -158,7 +160,7 @@ func (p *memoryPool) waitForBlock(ctx context.Context, b *body, keeper Keeper) e
 	}
 	err := p.wait(ctx, b.done, blockWaitMax, keeper, func() time.Duration {
 		if !isClosed(b.done) {
-			p.makeRoom(b.target, b.memory.claim, b.most)
+			p.makeRoom(b.target, b.memory.claim, b.most, time.Since(begin))
 			p.tryBlock(b)
 		}
 		return time.Since(p.sentAt)
@@ -211,16 +213,19 @@ func (p *memoryPool) begin(b *body) {
 //   - The whole body fits beside the slow ones. It would otherwise take the memory that they leave, and then wait.
 //   - All bodies can still finish.
 //
-// For the last two, a slow body leaves the fast ones a quarter of what the heavier ones do not hold. Up to one share of
-// heavier bodies does not count for the client, which can be a backend with many phones.
+// For the last two, a slow body leaves the fast ones a quarter of what the heavier ones do not hold. A client can be
+// a backend with many phones, so its heavier bodies do not count for the rule while a part of the pool stays free.
 // If all other bodies of its speed have halted, a body that has begun needs only the memory for its own end.
 func (p *memoryPool) mayGrow(b *body, now time.Time) bool {
 	c, others := b.memory.claim, p.othersOf(b, now)
 	held, running := b.target.without(c)
-	exempt := min(others.ownHeavy, p.aloneMax())
-	held, free := held-exempt+b.wanted, p.size-p.used+c.units-b.wanted
-	isAlone := free >= b.expected-b.wanted &&
-		(running == others.ownWaiters || running == others.ownIdle && exempt == others.ownHeavy)
+	held, free, rest := held+b.wanted, p.size-p.used+c.units-b.wanted, b.expected-b.wanted
+	idle := others.ownWaiters
+	// What ClaimBody takes does not come from the client, so it returns soon.
+	if b.begin.IsZero() || free-others.rests-rest >= p.size/othersPart {
+		held, idle = held-others.ownHeavy, others.ownIdle
+	}
+	isAlone := running == idle && free >= rest
 	if !others.run && (c.units > 0 || others.held == 0) && b.most <= p.size-others.held {
 		return permits(held, free, isAlone)
 	}

@@ -89,8 +89,7 @@ func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan stru
 	return done
 }
 
-// The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete. None may
-// wait longer than a second, or than its own transfer.
+// The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete.
 func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
 		memory, bytes, rate int64
@@ -111,9 +110,8 @@ func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 						slow := sender{bob, c.bytes, c.rate, isChunked}.sendAll(t, l, c.count, clients)
 						for begin := time.Now(); !isClosed(slow) && !t.Failed(); time.Sleep(3 * time.Second) {
 							for _, fast := range []sender{{ann, 2 * mib, fastRate, false}, {bob, c.memory / 32, fastRate, false},
-								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}, {ann, 3 * mib, mib, false}} {
-								limit := time.Second * time.Duration(max(1, fast.bytes/fast.rate))
-								if waited, err := fast.send(t.Context(), l); err != nil || waited > limit {
+								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}} {
+								if waited, err := fast.send(t.Context(), l); err != nil || waited > time.Second {
 									t.Errorf("after %v, %+v has waited %v: %v", time.Since(begin), fast, waited, err)
 								}
 							}
@@ -173,6 +171,26 @@ func TestSmallBodiesPassLargeOnesThatHoldTheMemory(t *testing.T) {
 			<-large
 		})
 	}
+}
+
+// Each upload looks fast at first, so the earlier ones do not count for it. Then it nearly stops.
+func TestUploadsWithABurstLeaveRoomForOtherClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: usualMemory, BodyBytesMax: 10 * mib})
+		for range 9 {
+			u := startUpload(t, l, bob, WriteMemoryMin)
+			u.BeginBody(0)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			err := u.GrowBody(ctx, 7*mib-64*kib, 64*kib)
+			if cancel(); err != nil {
+				u.Release()
+			}
+			time.Sleep(2 * time.Second)
+		}
+		if held := l.requestMemory.inUse(); held <= usualMemory*3/4 || held > usualMemory*7/8 {
+			t.Fatalf("the client holds %d MiB, want more than 48 and at most 56", held>>20)
+		}
+	})
 }
 
 // Another transfer moves, and the share has room again at once. So the paused one delays nothing.

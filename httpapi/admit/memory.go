@@ -137,12 +137,9 @@ func (m *Memory) setLocked(total int64) bool {
 // abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. A request of the
 // needy share itself must have stopped, and the other requests of that share must not make room soon. If nothing of that
 // share moves, its pause is no turn of another transfer.
-func (p *memoryPool) abortStalled(needy *share, fromOthers bool) bool {
+func (p *memoryPool) abortStalled(needy *share, fromOthers bool, waited time.Duration) bool {
 	now := time.Now()
-	if needy.lacksSince.IsZero() {
-		needy.lacksSince = now
-	}
-	isStuck := now.Sub(needy.lacksSince) >= stalledMin
+	isStuck := min(waited, now.Sub(needy.servedAt)) >= stalledMin
 	for m := p.transfers.next; m != &p.transfers && now.Sub(m.progressAt) >= stalledMin; m = m.next {
 		if m.wasPaused && now.Sub(m.progressAt) < pauseMax {
 			continue
@@ -252,11 +249,15 @@ func (m *Memory) Release() {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
 	isLarge := m.claim.units > tokenBytesMax
-	if s := m.share(); s != nil {
-		s.lacksSince = time.Time{}
+	s, waiters := m.share(), 0
+	if s != nil {
+		waiters = s.waiting.Len()
 	}
 	m.pool.remove(m)
 	m.pool.grant()
+	if waiters > 0 && s.waiting.Len() < waiters {
+		s.servedAt = time.Now()
+	}
 	if isLarge {
 		m.pool.grantBlocks()
 	}

@@ -37,7 +37,7 @@ type pool struct {
 	full  error // the refusal
 	waits prometheus.Observer
 	// reclaim, unless nil, takes the units of one stalled request for a share. It reports whether it has found one.
-	reclaim func(needy *share, fromOthers bool) bool
+	reclaim func(needy *share, fromOthers bool, waited time.Duration) bool
 
 	mu       sync.Mutex // guards the fields below, and all shares and waiters
 	used     int64
@@ -77,7 +77,7 @@ type share struct {
 	index   int       // in pool.queue, or -1
 	pins    int       // requests that are about to use it; see pin
 
-	lacksSince time.Time // when a claim has first not fitted since a request has last returned its memory
+	servedAt time.Time // when the end of one of its requests has last made room for a waiter
 }
 
 // claim is what one request holds of a pool.
@@ -143,9 +143,10 @@ func (p *pool) await(ctx context.Context, who clientKey, total int64, keeper Kee
 	w := &waiter{target: p.pin(who, total), total: total, done: make(chan struct{})}
 	defer p.unpin(w.target)
 	p.enqueue(w)
+	begin := time.Now()
 	advance := func() time.Duration {
 		if w.place != nil && w.target.first() == w {
-			p.makeRoom(w.target, claim{}, total)
+			p.makeRoom(w.target, claim{}, total, time.Since(begin))
 		}
 		p.grant()
 		return p.standstill(w.target)
@@ -220,7 +221,7 @@ func (p *pool) try(who clientKey, c *claim, total int64) bool {
 		return true
 	}
 	s := p.pin(who, total)
-	fits := total <= c.units || p.makeRoom(s, *c, total)
+	fits := total <= c.units || p.makeRoom(s, *c, total, 0)
 	if fits {
 		p.move(c, s, total)
 	}
@@ -257,10 +258,10 @@ func (s *share) without(c claim) (held int64, running int) {
 }
 
 // makeRoom reclaims units until a claim fits, and reports whether it does.
-func (p *pool) makeRoom(s *share, c claim, total int64) bool {
+func (p *pool) makeRoom(s *share, c claim, total int64, waited time.Duration) bool {
 	for !p.fits(s, c, total) {
 		lacksRoom := p.used-c.units+total > p.size
-		if p.reclaim == nil || total > p.size || !p.reclaim(s, lacksRoom) {
+		if p.reclaim == nil || total > p.size || !p.reclaim(s, lacksRoom, waited) {
 			return false
 		}
 	}
