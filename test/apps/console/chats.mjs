@@ -124,7 +124,7 @@ await putLog("chats/dead", [{ type: "message", message: question("q") }, { type:
 await send("PUT", "chats/dead/answers/r", said("Half"), { "Stream-Lease": "1", "Stream-Will": JSON.stringify([will]) })
 await expectStream("chats/dead/log", ["q", "Half|Writer lost"])
 await page.getByRole("link", { name: "Events" }).click()
-await see("or the end of its lease")
+await see("The end of its writer's lease")
 await expectTurns(["Half|Writer lost"])
 await open("streams/chats/dead/answers/", "Writer failed")
 await open("streams/chats/", "Café")
