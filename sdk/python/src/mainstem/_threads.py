@@ -111,6 +111,8 @@ class LoopThread:
         # The functions of `defer` that the loop has not called, and whether its timer will do so.
         self._deferred: deque[Callable[[], object]] = deque()
         self._has_timer = False
+        # The loop has only weak references. The task of an abandoned iterator must live until it is cancelled.
+        self._tasks: set[asyncio.Task[Any]] = set()
 
     def submit(self, function: Callable[[], object]) -> None:
         """Lets the loop call a function, or raises an error."""
@@ -147,6 +149,8 @@ class LoopThread:
 
         def begin() -> None:
             tasks.append(asyncio.create_task(work))
+            self._tasks.add(tasks[0])
+            tasks[0].add_done_callback(self._tasks.discard)
             tasks[0].add_done_callback(partial(self.settle, future))
 
         def on_done(done: Future[T]) -> None:
