@@ -21,7 +21,7 @@ help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 	@echo
 	@echo "The durations are for two cores, after the first run."
-	@echo ".ci/run runs make test-tools, make test and make test-all (about 30 minutes)."
+	@echo ".ci/run runs make test-tools, make test and make test-all (30 to 40 minutes)."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
