@@ -161,12 +161,14 @@ test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
 # The targets of make verify for each package. go stands for the server, client and embed.
+# The tests of the previous release mostly wait, so they run beside the others.
 VERIFY_js     := check-js test-sdk names-javascript previous-javascript
 VERIFY_python := check-python test-python names-python previous-python
 VERIFY_go     := check-go test names-go names-names $(addprefix previous-,go requests commands live)
 verify: build npm-packages ## check a change of one package: make verify PACKAGE=js, python or go (about ten minutes)
 	@test -n "$(VERIFY_$(PACKAGE))" || { echo "usage: make verify PACKAGE=js|python|go"; exit 1; }
-	@test/each.sh $(VERIFY_$(PACKAGE))
+	@test/each.sh $(filter previous-%,$(VERIFY_$(PACKAGE))) & \
+	  test/each.sh $(filter-out previous-%,$(VERIFY_$(PACKAGE))); status=$$?; wait $$! && exit $$status
 names-%:
 	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises$$/^$*$$')
 previous-%:
