@@ -19,7 +19,7 @@ func TestTheCodeHasValidTypesOnMacOS(t *testing.T) {
 	harness.Plain(t)
 	listed := json.NewDecoder(strings.NewReader(mustOutput(t, harness.Root(t), "env", "GOOS=darwin", "GOARCH=arm64",
 		"CGO_ENABLED=0", "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", "./...")))
-	files, checked, ownCount := token.NewFileSet(), map[string]*types.Package{"unsafe": types.Unsafe}, 0
+	files, checked := token.NewFileSet(), map[string]*types.Package{"unsafe": types.Unsafe}
 	parsed := map[string]*ast.File{} // A package occurs once more for each test that changes one of its dependencies.
 	for listed.More() {
 		var pkg struct {
@@ -56,12 +56,9 @@ func TestTheCodeHasValidTypesOnMacOS(t *testing.T) {
 		if checked[pkg.ImportPath], err = config.Check(path, files, syntax, nil); err != nil {
 			t.Fatal(err)
 		}
-		if pkg.Module.Main {
-			ownCount++
-		}
 	}
 	if parsed[filepath.Join(harness.Root(t), "storage/raftlog/fdatasync_other.go")] == nil {
-		t.Fatalf("the %d checked packages lack the files of macOS", ownCount)
+		t.Fatalf("the %d checked packages lack the files of macOS", len(checked))
 	}
 }
 

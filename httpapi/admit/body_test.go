@@ -281,6 +281,15 @@ func TestABodyThatHasWaitedGetsTimeToResume(t *testing.T) {
 	})
 }
 
+// arrive returns the context of the request with a number, after a delay. Each fifth client leaves when its patience ends.
+func arrive(t *testing.T, number uint64, delayMs int, patience time.Duration) (context.Context, context.CancelFunc) {
+	time.Sleep(time.Duration(delayMs) * time.Millisecond)
+	if number%5 != 0 {
+		patience = time.Hour
+	}
+	return context.WithTimeout(t.Context(), patience)
+}
+
 // Clients send bodies of all sizes at all speeds, and some leave. None is refused, and the limit always holds.
 func TestRandomBodiesStayWithinThePool(t *testing.T) {
 	for seed := range uint64(20) {
@@ -290,8 +299,7 @@ func TestRandomBodiesStayWithinThePool(t *testing.T) {
 			for i := range uint64(80) {
 				random := rand.New(rand.NewPCG(seed, i))
 				running.Go(func() {
-					time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
-					ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{300 * time.Millisecond, time.Hour}[min(i%5, 1)])
+					ctx, cancel := arrive(t, i, random.IntN(3000), 300*time.Millisecond)
 					defer cancel()
 					s := sender{Client{Credential: fmt.Sprint(random.IntN(4))}, 10 * kib << random.IntN(11),
 						mib << random.IntN(7), random.IntN(2) == 0}
@@ -366,8 +374,7 @@ func TestRandomRequestsStayWithinThePool(t *testing.T) {
 			for i := range uint64(150) {
 				random := rand.New(rand.NewPCG(seed, i))
 				running.Go(func() {
-					time.Sleep(time.Duration(random.IntN(500)) * time.Millisecond)
-					ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{30 * time.Millisecond, time.Hour}[min(i%5, 1)])
+					ctx, cancel := arrive(t, i, random.IntN(500), 30*time.Millisecond)
 					defer cancel()
 					var p Permit
 					defer p.Release()

@@ -48,12 +48,12 @@ func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
 		Client: stream.DigestOf(""), BlocksMax: backendBlocksMax}
 	if p := c.Principal; p != nil {
 		cmd.Client = stream.DigestOf(cmp.Or(p.ClientID, strconv.FormatUint(p.TokenHash(), 10)))
-	}
-	if p := c.Principal; p != nil && !p.Can(auth.Admin, "") && (p.IsUser() || p.TokenHash() != 0) {
-		cmd.BlocksMax = userBlocksMax
-	}
-	if p := c.Principal; p != nil && !p.CanAll(auth.Delete, d.allDepths()) {
-		cmd.Folder = stream.FlatDigestOf(d.prefix)
+		if !p.Can(auth.Admin, "") && (p.IsUser() || p.TokenHash() != 0) {
+			cmd.BlocksMax = userBlocksMax
+		}
+		if !p.CanAll(auth.Delete, d.allDepths()) {
+			cmd.Folder = stream.FlatDigestOf(d.prefix)
+		}
 	}
 	cmd.Sealed = string(folderCipher(a.Secret()).Seal(nil, nil, []byte(d.prefix), nil))
 	out, err := a.submit(c, cmd)

@@ -1,4 +1,5 @@
 // Tools for streams and waits. They have no imports, because workerd, Bun and Deno use them too.
+// Some equal those of the package. This folder cannot import these, because the next release may change them.
 
 /**
  * Returns a stream of the values of `source`, which starts at the first read. A cancellation aborts the signal,
