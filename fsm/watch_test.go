@@ -130,6 +130,10 @@ func TestWatchersReadEveryByteOnce(t *testing.T) {
 	defer cancel()
 	var wg sync.WaitGroup
 	var fromMemory, fromCopy atomic.Int64
+	// The scheduler can run the writer far ahead of all readers. The first reader of each stream therefore keeps step with
+	// the first rounds, and the last one begins after the end.
+	const inStep = 20
+	caughtUp, written := make(chan struct{}, streams), make(chan struct{})
 	for i := range streams {
 		name := stream.Name(fmt.Sprint("s", i))
 		start := n.must(create(name, "")).Next
@@ -138,8 +142,11 @@ func TestWatchersReadEveryByteOnce(t *testing.T) {
 			wg.Go(func() {
 				look, leave := n.Watch(name)
 				defer leave()
+				if reader == readers-1 {
+					<-written
+				}
 				var got strings.Builder
-				for at, ended := start, false; !ended; {
+				for at, ended, waits := start, false, 0; !ended; {
 					chunk, changed, err := look(stream.FromOffset(at), 1+g.IntN(2000))
 					if err != nil || chunk.From != at || chunk.Next.Pos != at.Pos+uint64(chunk.Len()) {
 						t.Errorf("%s at %v: %+v, %v", name, at, chunk, err)
@@ -158,6 +165,9 @@ func TestWatchersReadEveryByteOnce(t *testing.T) {
 					}
 					if !chunk.UpToDate() || ended {
 						continue
+					}
+					if waits++; reader == 0 && waits <= inStep {
+						caughtUp <- struct{}{}
 					}
 					select {
 					case <-changed:
@@ -180,12 +190,19 @@ func TestWatchersReadEveryByteOnce(t *testing.T) {
 	for round := range rounds {
 		var batch []stream.Command
 		for i := range streams {
+			if round < inStep {
+				select {
+				case <-caughtUp:
+				case <-ctx.Done():
+				}
+			}
 			name := stream.Name(fmt.Sprint("s", i))
 			batch = append(batch, stream.Append{Name: name, ContentType: "text/plain", Close: round == rounds-1,
 				Body: stream.Payload{Data: fmt.Appendf(nil, "%s:%d;", name, round)}})
 		}
 		n.apply(batch...)
 	}
+	close(written)
 	wg.Wait()
 	if fromMemory.Load() == 0 || fromCopy.Load() == 0 {
 		t.Fatalf("%d cached reads, %d others; the test needs both", fromMemory.Load(), fromCopy.Load())
