@@ -49,8 +49,7 @@ func DocumentLimit(key string) (text string, ok bool) {
 	return code(all[i].def), true
 }
 
-// document writes the section of the setting. deploy/helm/gen reads its heading, its type and its description, and
-// test/promises_record_test.go reads its heading and its variable.
+// document writes the section of the setting. test/promises_record_test.go reads its heading and its variable.
 func (s setting) document(b *strings.Builder) {
 	fmt.Fprintf(b, "\n### `%s`\n\nType: %s. Default: %s.", s.key, s.value.documentType(), s.documentDefault())
 	if s.command != "" {

@@ -5,7 +5,7 @@
 //   - copies of the alerts and of the dashboard, because a chart can only read its own files
 //
 // The descriptions come from the comments in values.yaml. The schema of the settings below "config"
-// comes from docs/configuration.md, which is generated from the table in package settings.
+// comes from the table in package settings.
 //
 // Gen does not render templates.
 package main

@@ -4,8 +4,11 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"mainstem/node/settings"
 )
 
 const root = "../../.."
@@ -27,13 +30,10 @@ func TestGeneratedFilesAreUpToDate(t *testing.T) {
 }
 
 func TestManagedSettingsExist(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, settingsPath))
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, key := range managed {
-		if !strings.Contains(string(page), "### `"+key+"`") && !strings.Contains(string(page), "### `"+key+".") {
-			t.Errorf("%s has no setting %s", settingsPath, key)
+		isMeant := func(s settings.Description) bool { return s.Key == key || strings.HasPrefix(s.Key, key+".") }
+		if !slices.ContainsFunc(settings.Descriptions(), isMeant) {
+			t.Errorf("there is no setting %s", key)
 		}
 	}
 }
@@ -64,12 +64,13 @@ func TestSchemaHasValuesAndSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings, err := parseSettings("### `x.y_z`\n\nType: `true | false`. Default: `false`.\n\n" +
-		"Flag: `--y`. Variable: `DS_X__Y_Z`.\n\nabout y\n\n### `storage.data_dir`\n\nType: `text`.\n\ne\n")
+	config, err := settingsSchema([]settings.Description{
+		{Key: "x.y_z", Kind: "true|false", Usage: "about y"}, {Key: "storage.data_dir", Kind: "text", Usage: "e"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := v.schema(settings)
+	s, err := v.schema(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,13 +84,6 @@ func TestSchemaHasValuesAndSettings(t *testing.T) {
 		`"properties":{"y_z":{"description":"about y","type":"boolean"}},"type":"object"}},"type":"object"}}`
 	if string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
-	}
-}
-
-func TestASettingInAnotherFormIsNotSkipped(t *testing.T) {
-	_, err := parseSettings("### `x.y`\n\nType: `text`.\n\nabout y\n\n### `x.z`\n\nabout z\n")
-	if err == nil || !strings.Contains(err.Error(), "x.z") {
-		t.Errorf("got %v, want an error that names x.z", err)
 	}
 }
 

@@ -7,13 +7,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"mainstem/node/settings"
 )
 
-// Paths below the root of the repository.
-const (
-	chartDir     = "deploy/helm/mainstem"
-	settingsPath = "docs/configuration.md"
-)
+// chartDir is relative to the root of the repository.
+const chartDir = "deploy/helm/mainstem"
 
 func main() {
 	if err := run("."); err != nil {
@@ -54,19 +53,15 @@ func generate(root string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read values: %w", err)
 	}
-	table, err := os.ReadFile(filepath.Join(root, settingsPath))
+	config, err := settingsSchema(settings.Descriptions())
 	if err != nil {
-		return nil, fmt.Errorf("read settings: %w", err)
-	}
-	settings, err := parseSettings(string(table))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", settingsPath, err)
+		return nil, fmt.Errorf("settings: %w", err)
 	}
 	values, err := parseValues(source)
 	if err != nil {
 		return nil, fmt.Errorf("values.yaml: %w", err)
 	}
-	schema, err := renderSchema(values, settings)
+	schema, err := renderSchema(values, config)
 	if err != nil {
 		return nil, err
 	}
@@ -81,15 +76,15 @@ func generate(root string) (map[string][]byte, error) {
 	return files, nil
 }
 
-func renderSchema(values *value, settings schema) ([]byte, error) {
-	s, err := values.schema(settings)
+func renderSchema(values *value, config schema) ([]byte, error) {
+	s, err := values.schema(config)
 	if err != nil {
 		return nil, fmt.Errorf("values.yaml: %w", err)
 	}
 	s["$schema"] = "http://json-schema.org/draft-07/schema#"
 	s["title"] = "Values of the chart mainstem"
 	s["properties"].(schema)["global"] = schema{"type": "object"} // Helm adds it if this chart is a dependency of another one.
-	if err := addOldValues(s, settings); err != nil {
+	if err := addOldValues(s, config); err != nil {
 		return nil, err
 	}
 	out, err := json.MarshalIndent(s, "", "  ")

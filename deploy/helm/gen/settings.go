@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mainstem/internal/oldnames"
+	"mainstem/node/settings"
 )
 
 // managed lists the settings, and the sections of settings, that the chart sets itself. The schema
@@ -29,34 +29,17 @@ func isManaged(key string) bool {
 	return slices.ContainsFunc(managed, func(m string) bool { return key == m || strings.HasPrefix(key, m+".") })
 }
 
-// settingForm matches the section of a setting. Its groups are the key, the mark of a list, the type and the description.
-var settingForm = regexp.MustCompile("^`(.+)`\n\nType: (list of )?`([^`]+)`.*\n\n(?:(?:Flag|Variable): .*\n\n)?(.+)")
-
-// parseSettings returns the schema for the settings in docs/configuration.md. Each heading below those of the sections
-// must begin a setting.
-func parseSettings(page string) (schema, error) {
-	parts := regexp.MustCompile("(?m)^###+ ").Split(page, -1)[1:]
-	if len(parts) == 0 {
-		return nil, errors.New("there are no settings")
-	}
+// settingsSchema returns the schema for the settings below config.
+func settingsSchema(all []settings.Description) (schema, error) {
 	root := newSection()
-	for _, part := range parts {
-		m := settingForm.FindStringSubmatch(part)
-		if m == nil {
-			heading, _, _ := strings.Cut(part, "\n")
-			return nil, fmt.Errorf("%s: the section has no key, no type or no description", heading)
-		}
-		key, kind := m[1], strings.ReplaceAll(m[3], " | ", " or ")
-		if isManaged(key) {
+	for _, s := range all {
+		if isManaged(s.Key) {
 			continue
 		}
-		if m[2] != "" {
-			kind += ",…"
-		}
-		leaf := kindSchema(kind)
-		leaf["description"] = m[4]
-		if err := insert(root, strings.Split(key, "."), leaf); err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
+		leaf := kindSchema(s.Kind)
+		leaf["description"] = s.Usage
+		if err := insert(root, strings.Split(s.Key, "."), leaf); err != nil {
+			return nil, fmt.Errorf("%s: %w", s.Key, err)
 		}
 	}
 	return root, nil
@@ -92,11 +75,11 @@ func insert(section schema, path []string, leaf schema) error {
 	return insert(next, path[1:], leaf)
 }
 
-// kindSchema returns the schema for a kind of setting in docs/configuration.md. It finds obvious
-// mistakes. Mainstem checks the value completely when it starts.
+// kindSchema returns the schema for a kind of setting. It finds obvious mistakes.
+// Mainstem checks the value completely when it starts.
 func kindSchema(kind string) schema {
 	switch {
-	case kind == "true or false":
+	case kind == "true|false":
 		return schema{"type": "boolean"}
 	case kind == "number" || kind == "port":
 		return schema{"type": "integer"}
@@ -112,15 +95,15 @@ func kindSchema(kind string) schema {
 		return schema{"type": "string", "pattern": "^[0-9.]+(ns|us|ms|s|m|h|d)([0-9.]+(ns|us|ms|s|m|h))*$"}
 	case strings.HasSuffix(kind, ",…"):
 		return schema{"type": []string{"string", "array"}, "items": schema{"type": "string"}}
-	case strings.Contains(kind, " or "):
-		return schema{"enum": strings.Split(kind, " or ")}
+	case strings.Contains(kind, "|"):
+		return schema{"enum": strings.Split(kind, "|")}
 	}
 	return schema{"type": "string"}
 }
 
 // addOldValues adds the values and the settings of released versions to the schema of the chart. The
 // chart has never accepted the section cluster of these settings below config.
-func addOldValues(chart, settings schema) error {
+func addOldValues(chart, config schema) error {
 	for _, n := range oldnames.Table() {
 		leaf := schema{"type": []string{"string", "number"}, "description": "Deprecated: " + cmp.Or(n.Advice, "use "+n.New) + "."}
 		if n.Values != nil {
@@ -131,7 +114,7 @@ func addOldValues(chart, settings schema) error {
 		case n.Kind == oldnames.HelmValue:
 			err = insert(chart, strings.Split(n.Old, "."), leaf)
 		case n.Kind == oldnames.Setting && !strings.HasPrefix(n.Old, "cluster."):
-			err = insert(settings, strings.Split(n.Old, "."), leaf)
+			err = insert(config, strings.Split(n.Old, "."), leaf)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", n.Old, err)
