@@ -3,9 +3,9 @@ import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { describe, it } from "node:test"
 import type { UIMessage } from "ai"
-import { KeptEvents } from "../src/adapters/ai-sdk/kept-events.ts"
-import type { Step } from "../src/adapters/ai-sdk/log.ts"
-import { build } from "../src/adapters/ai-sdk/messages.ts"
+import { KeptEvents } from "../src/chats/format/kept-events.ts"
+import type { Step } from "../src/chats/log/log.ts"
+import { build } from "../src/chats/format/messages.ts"
 
 interface Case {
   format: string

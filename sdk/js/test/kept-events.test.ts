@@ -4,8 +4,8 @@ import { describe, it } from "node:test"
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { readUIMessageStream as readWith6 } from "ai-6"
 import scenarios from "../../chat-scenarios.json" with { type: "json" }
-import { chunksOfEvents } from "../src/adapters/ai-sdk/formats.ts"
-import { KeptEvents } from "../src/adapters/ai-sdk/kept-events.ts"
+import { chunksOfEvents } from "../src/chats/format/formats.ts"
+import { KeptEvents } from "../src/chats/format/kept-events.ts"
 import { valuesOf } from "../src/streams.ts"
 import { range, streamOf } from "./public/support.ts"
 

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "node:test"
 import type { UIMessageChunk } from "ai"
-import { replay } from "../src/adapters/ai-sdk/messages.ts"
-import { Progress } from "../src/adapters/ai-sdk/progress.ts"
-import { Rewinder } from "../src/adapters/ai-sdk/rewinder.ts"
+import { replay } from "../src/chats/format/messages.ts"
+import { Progress } from "../src/chats/format/progress.ts"
+import { Rewinder } from "../src/chats/format/rewinder.ts"
 import { plain, say, summary } from "./public/pages.ts"
 
 describe("what an attempt keeps", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict"
 import { it } from "node:test"
-import { downloadFile, uploadFile } from "../src/adapters/ai-sdk/uploads.ts"
+import { downloadFile, uploadFile } from "../src/chats/browser/uploads.ts"
 import { openServer } from "./public/pages.ts"
 import { timeout, unique } from "./public/support.ts"
 

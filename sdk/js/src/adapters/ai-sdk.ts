@@ -37,13 +37,13 @@ import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { within } from "../streams.ts"
 import { answerTimes, times } from "../times.ts"
-import type { ChatListPage } from "./ai-sdk/chat-list.ts"
-import { Chat, type ChatsOptions, handleSilenceSeconds, type Overlap } from "./ai-sdk/chat.ts"
-import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
-import { asksForFile, type CheckFile, serveFile } from "./ai-sdk/file-routes.ts"
-import { checkFileOptions } from "./ai-sdk/files.ts"
-import { isFields } from "./ai-sdk/formats.ts"
-import { type ChatBody, handle, type HandleOptions } from "./ai-sdk/handler.ts"
+import type { ChatListPage } from "../chats/browser/chat-list.ts"
+import { Chat, type ChatsOptions, handleSilenceSeconds, type Overlap } from "../chats/store/chat.ts"
+import { filesOf, referToFiles } from "../chats/format/file-parts.ts"
+import { asksForFile, type CheckFile, serveFile } from "../chats/routes/file-routes.ts"
+import { checkFileOptions } from "../chats/store/files.ts"
+import { isFields } from "../chats/format/formats.ts"
+import { type ChatBody, handle, type HandleOptions } from "../chats/routes/serve.ts"
 import {
   addMessages,
   type Branch,
@@ -53,34 +53,34 @@ import {
   openBranch,
   type PageOptions,
   readPage,
-} from "./ai-sdk/history.ts"
-import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
-import type { Outcome } from "./ai-sdk/log.ts"
-import { idLengthMax } from "./ai-sdk/log.ts"
-import type { Metadata } from "./ai-sdk/metadata.ts"
-import type { Answer, ModelRun, RunningAnswer } from "./ai-sdk/model-call.ts"
-import { checkQuestion } from "./ai-sdk/page-input.ts"
-import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.ts"
-import type { ChatRequest } from "./ai-sdk/placement.ts"
-import { forAsker } from "./ai-sdk/replay.ts"
-import { cutAt, errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
-import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
-import { Run, type RunOptions, runsOf, settleRuns } from "./ai-sdk/run.ts"
-import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "./ai-sdk/runs.ts"
-import type { Steering } from "./ai-sdk/steering.ts"
-import { partOf } from "./ai-sdk/uploads.ts"
+} from "../chats/store/history.ts"
+import { type ListChatsOptions, Listing } from "../chats/store/listing.ts"
+import type { Outcome } from "../chats/log/log.ts"
+import { idLengthMax } from "../chats/log/log.ts"
+import type { Metadata } from "../chats/log/metadata.ts"
+import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
+import { checkQuestion } from "../chats/log/browser-input.ts"
+import { describe, missingText, patchChat, patchListed } from "../chats/routes/patches.ts"
+import type { ChatRequest } from "../chats/log/placement.ts"
+import { forAsker } from "../chats/routes/joining.ts"
+import { cutAt, errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "../chats/routes/responses.ts"
+import { follow, pollSecondsMax, resume } from "../chats/routes/resume.ts"
+import { Run, type RunOptions, runsOf, settleRuns } from "../chats/run/run.ts"
+import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "../chats/attempts/runner.ts"
+import type { Steering } from "../chats/run/steering.ts"
+import { partOf } from "../chats/browser/uploads.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
-export { ChatList } from "./ai-sdk/chat-list.ts"
-export type { ChatListOptions, ChatListPage, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
-export type { ListChatsOptions } from "./ai-sdk/list.ts"
-export type { Metadata } from "./ai-sdk/metadata.ts"
-export type { Prepared, PrepareOptions } from "./ai-sdk/prepare.ts"
-export type { InterruptedCall } from "./ai-sdk/progress.ts"
-export type { AttemptInfo, RunsOptions } from "./ai-sdk/runs.ts"
-export type { Versions } from "./ai-sdk/versions.ts"
-export { directFetch } from "./ai-sdk/responses.ts"
+export { ChatList } from "../chats/browser/chat-list.ts"
+export type { ChatListOptions, ChatListPage, ChatListState, ChatState, ListedChat } from "../chats/browser/chat-list.ts"
+export type { ListChatsOptions } from "../chats/store/listing.ts"
+export type { Metadata } from "../chats/log/metadata.ts"
+export type { Prepared, PrepareOptions } from "../chats/attempts/prepare.ts"
+export type { InterruptedCall } from "../chats/format/progress.ts"
+export type { AttemptInfo, RunsOptions } from "../chats/attempts/runner.ts"
+export type { Versions } from "../chats/log/versions.ts"
+export { directFetch } from "../chats/routes/responses.ts"
 export type { ChatBody, HandleOptions, ModelRun, Outcome }
 export type {
   AskOptions,
@@ -93,9 +93,9 @@ export type {
   SharedChatState,
   SharedChatStatus,
   ToolOutput,
-} from "./ai-sdk/page-types.ts"
-export { SharedChat } from "./ai-sdk/shared-chat.ts"
-export { type FollowOptions, SharedChatTransport, type SharedState } from "./ai-sdk/transport.ts"
+} from "../chats/browser/interface.ts"
+export { SharedChat } from "../chats/browser/shared-chat.ts"
+export { type FollowOptions, SharedChatTransport, type SharedState } from "../chats/browser/compat/transport.ts"
 export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, PageOptions, RunningAnswer, Steering }
 
 /** Starts the model. The signal is aborted when a client stops the answer. */

@@ -1,11 +1,11 @@
 "use client"
 // A program that uses only the list need not have the package `ai`, so no file that this one imports may import it.
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from "react"
-import { ChatHandle } from "./ai-sdk/chat-handle.ts"
-import { ChatList, type ChatListOptions, type ChatListState } from "./ai-sdk/chat-list.ts"
-import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "./ai-sdk/page-types.ts"
+import { ChatHandle } from "../chats/browser/chat-handle.ts"
+import { ChatList, type ChatListOptions, type ChatListState } from "../chats/browser/chat-list.ts"
+import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "../chats/browser/interface.ts"
 
-export type { ChatListOptions, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
+export type { ChatListOptions, ChatListState, ChatState, ListedChat } from "../chats/browser/chat-list.ts"
 export type {
   AskOptions,
   FailedAction,
@@ -17,7 +17,7 @@ export type {
   SharedChatState,
   SharedChatStatus,
   ToolOutput,
-} from "./ai-sdk/page-types.ts"
+} from "../chats/browser/interface.ts"
 
 const loading: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 

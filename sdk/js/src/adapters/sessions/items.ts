@@ -7,7 +7,7 @@ import type { Mainstem } from "../../mainstem.ts"
 import { canonicalName } from "../../names.ts"
 import { noop, sleep } from "../../streams.ts"
 import { answerTimes, backoffMs } from "../../times.ts"
-import { type Entry, isDamage, Log } from "../ai-sdk/log.ts"
+import { type Entry, isDamage, Log } from "../../chats/log/log.ts"
 import { checkKey, folderOf, segmentOf } from "./names.ts"
 
 export interface SessionOptions {

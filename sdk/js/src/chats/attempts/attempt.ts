@@ -1,0 +1,206 @@
+// What a run that can continue has beyond another one: the record from which a server continues it, its lease stream,
+// and its hand-over. One object is one attempt. It ends with the run, or it is released, and then changes nothing more.
+import type { UIMessageChunk } from "ai"
+import { AuthenticationError, ClosedError, ConflictError, PermissionError, UnavailableError, WrongUrlError } from "../../errors.ts"
+import type { CreateOptions } from "../../mainstem.ts"
+import { noop } from "../../streams.ts"
+import { leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
+import type { Delivery } from "../../adapters/delivery.ts"
+import { lacksRoom, report, ttlOf } from "../../adapters/shared.ts"
+import type { Chat, Overlap } from "../store/chat.ts"
+import { format, will } from "../format/events.ts"
+import type { LeaseId, Leases } from "./leases.ts"
+import { type ChatRequest, hasApproval } from "../log/placement.ts"
+import type { Kept } from "../format/progress.ts"
+import { Steps } from "./steps.ts"
+import type { Turn } from "../run/turn.ts"
+
+/** The field `job` of the first record. docs/chat-format.md describes it. */
+export interface Job {
+  incarnation: string
+  deadline: number
+  history: boolean
+  format: string
+  key: string
+  data?: unknown
+  body?: Record<string, unknown> | undefined
+  continues?: string | undefined
+  files?: true | undefined
+  waits?:
+    | {
+        overlap: Overlap
+        context: "page" | "store"
+        request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & { message_id?: string | undefined; context?: "store" | undefined }
+      }
+    | undefined
+}
+
+/** What an attempt has after a takeover. */
+export interface Taken {
+  runId: string
+  job: Job
+  writer: Writer
+  lease: Writer
+  kept: Kept
+}
+
+type Settings = CreateOptions & LeaseOptions
+
+const nothingKept: Kept = { events: [], interrupted: [], isComplete: false }
+// The folders whose function has got the warning about its tools.
+const warned = new WeakSet<Leases>()
+
+/** Reports whether an error leaves the run to another attempt. A stop, a full store and a refused event end it. */
+export function isForAnother(error: unknown): boolean {
+  const types = [UnavailableError, WrongUrlError, AuthenticationError, PermissionError]
+  return isFenced(error) || (types.some((type) => error instanceof type) && !lacksRoom(error))
+}
+
+/** Returns the options for the writer of an attempt. */
+export function writerOptions(chat: Chat, runId: string, number: number, epoch: number, deadline: number): Settings {
+  // A closed stream does not show a fence. Only a stop of this very attempt lets it add its events to the log.
+  const explain = async (error: Error) => {
+    if (!(error instanceof ClosedError)) return error
+    const info = await chat.mainstem.info(chat.runs.nameOf(runId)).catch(noop)
+    if (info?.labels.outcome === "stopped" && Number(info.labels.attempt ?? 1) === number) return error
+    return new ConflictError("The run has ended without this attempt.", { reason: "PRODUCER_FENCED", cause: error })
+  }
+  return { ...ttlOf(chat.options), leaseSeconds: deadline, will, attempt: { epoch, explain } }
+}
+
+export class Attempt {
+  readonly number: number
+  readonly data: unknown
+  readonly taken: Taken | undefined
+  /** Is aborted when the attempt leaves its run to another one. */
+  readonly released: AbortSignal
+  /** It exists from `bind` on. */
+  steps!: Steps
+  readonly #released = new AbortController()
+  readonly #leases: Leases
+  readonly #id: LeaseId
+  readonly #deadline: number
+  readonly #onEnd: () => void
+  #chat!: Chat
+  #delivery!: Delivery<UIMessageChunk>
+  #lease: Promise<Writer | undefined> | undefined
+  // "entering": the log lacks the request, so no other server could continue it.
+  #state: "entering" | "entered" | "ended" = "entering"
+  #handOver: { timer: ReturnType<typeof setTimeout>; isOverdue: boolean } | undefined
+
+  constructor(leases: Leases, id: LeaseId, source: { data: unknown; deadline: number; taken?: Taken }, onEnd: () => void) {
+    this.number = id.number
+    this.data = source.data
+    this.taken = source.taken
+    this.released = this.#released.signal
+    this.#leases = leases
+    this.#id = id
+    this.#deadline = source.deadline
+    this.#onEnd = onEnd
+  }
+
+  /** Connects the attempt with its run. */
+  bind(chat: Chat, delivery: Delivery<UIMessageChunk>): void {
+    this.#chat = chat
+    this.#delivery = delivery
+    this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, () => this.#releaseIfDue())
+  }
+
+  /** Returns the writer of the run. The first attempt creates it with `create`, and stores what a later one needs. */
+  async open(chat: Chat, turn: Turn, overlap: Overlap, create: (settings: Settings) => Promise<Writer>): Promise<Writer> {
+    if (this.taken) return (this.#hold(Promise.resolve(this.taken.lease)), this.taken.writer)
+    const { leaseSeconds } = chat.options
+    const settings = writerOptions(chat, turn.id, 1, 0, this.#deadline)
+    this.#hold(this.#leases.create(this.#id, { chat: chat.name, answerId: turn.id }, leaseSeconds, false))
+    // The deadline begins only with the record, because no server can continue a run without it.
+    const writer = await create({ ...settings, headers: leaseHeaders({ leaseSeconds, will }) })
+    try {
+      await this.#lease
+      await writer.writeAll([{ mainstem: "job", job: this.#jobOf(chat, turn, overlap, writer) }], leaseHeaders(settings))
+    } catch (error) {
+      await writer.fail().catch(noop)
+      // A repetition of the request must be able to start again.
+      if (turn.isNamed) await chat.runs.release(turn.id).catch(noop)
+      if (!(error instanceof ClosedError)) throw error
+    }
+    return writer
+  }
+
+  /** Takes note that a framework runs the tools. The first result of one that `prepare` has not got is then reported. */
+  expectPrepared(): void {
+    this.steps.onUnprepared = () => {
+      if (warned.has(this.#leases)) return
+      warned.add(this.#leases)
+      const text = "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
+      report(new Error(text), this.#chat.options)
+    }
+  }
+
+  /** Takes note that the log has the request, as a run or as a waiting one. */
+  onEntered(): void {
+    if (this.#state === "entering") this.#state = "entered"
+    this.#releaseIfDue()
+  }
+
+  /** Releases the attempt as soon as it has no running call, and at the latest after the grace. */
+  handOver(graceMs: number): void {
+    if (this.#state === "ended" || this.#handOver) return
+    const expire = () => ((this.#handOver!.isOverdue = true), this.#releaseIfDue())
+    this.#handOver = { timer: setTimeout(expire, graceMs), isOverdue: false }
+    this.#releaseIfDue()
+  }
+
+  /** Aborts the model, and leaves the stream open. `error` is the cause, unless it is a hand-over. */
+  release(error?: unknown): void {
+    if (this.released.aborted || this.#state === "ended") return
+    if (error && !isFenced(error)) report(error, this.#chat.options)
+    this.#released.abort(error)
+    this.#delivery.release()
+  }
+
+  /** Calls a function when the attempt is released. The result cancels this. */
+  onRelease(listener: () => void): () => void {
+    if (this.released.aborted) listener()
+    this.released.addEventListener("abort", listener)
+    return () => this.released.removeEventListener("abort", listener)
+  }
+
+  /** Deletes the lease stream of a run that has ended, and closes that of a released attempt. */
+  async end(): Promise<void> {
+    this.#state = "ended"
+    clearTimeout(this.#handOver?.timer)
+    const lease = await this.#lease?.catch(noop)
+    try {
+      if (this.released.aborted) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
+      else if (lease) await lease.leave().catch(noop).then(() => this.#leases.delete(this.#id))
+    } catch (error) {
+      report(error, this.#chat.options)
+    } finally {
+      this.#onEnd()
+    }
+  }
+
+  #hold(lease: Promise<Writer | undefined>): void {
+    this.#lease = lease
+    const onLoss = ({ signal }: Writer) => !this.#delivery.recording.hasEnded && this.release(signal.reason)
+    lease.then((writer) => (writer?.signal.aborted ? onLoss(writer) : writer?.signal.addEventListener("abort", () => onLoss(writer))), noop)
+  }
+
+  #releaseIfDue(): void {
+    if (!this.#handOver || this.#state !== "entered" || this.#delivery.recording.hasEnded) return
+    if (this.#handOver.isOverdue || !this.steps.hasRunningCall) this.release()
+  }
+
+  #jobOf({ options }: Chat, { request, continues, isNamed }: Turn, overlap: Overlap, { incarnation }: Writer): Job {
+    const { messages, trigger, messageId, seen, mainstem } = request
+    const body = { ...request, messages: undefined, message: undefined }
+    const last = { messages: messages.slice(-1), trigger, message_id: messageId, seen, context: mainstem && ("store" as const) }
+    const waits = overlap !== "replace" || hasApproval(request) ? { overlap, context: options.context ?? "page", request: last } : undefined
+    const files = isNamed || undefined
+    return { incarnation, deadline: this.#deadline, history: true, format, key: this.#id.key, data: this.data, body, continues, files, waits }
+  }
+}
+
+function isFenced(error: unknown): boolean {
+  return error instanceof ConflictError && error.reason === "PRODUCER_FENCED"
+}

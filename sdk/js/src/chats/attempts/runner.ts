@@ -1,0 +1,298 @@
+// Runs that outlive their server. The files for them are:
+//
+//   runner.ts               the object of the application: it follows the folder, and hands its runs over
+//   leases.ts               the streams in this folder
+//   takeover.ts             from a closed lease stream to the next attempt
+//   progress.ts             what this attempt keeps
+//   attempt.ts              one attempt, from its start to its end or release
+//   steps.ts, prepare.ts    the order of tools and storage
+//   repetition.ts           how an idempotent call runs again
+//   records.ts, rewinder.ts what a reader does at an attempt
+import { AuthenticationError, InvalidRequestError, PermissionError } from "../../errors.ts"
+import type { Mainstem } from "../../mainstem.ts"
+import { escapeName } from "../../names.ts"
+import { childOf, noop, sleep, within } from "../../streams.ts"
+import { backoffMs, times, writeTimes } from "../../times.ts"
+import { WebhookError } from "../../webhooks.ts"
+import { inBackground, report } from "../../adapters/shared.ts"
+import { Attempt, type Job } from "./attempt.ts"
+import { Chat, type ChatsOptions, handleSilenceSeconds } from "../store/chat.ts"
+import { type LeaseId, Leases } from "./leases.ts"
+import type { Generate } from "../run/model-call.ts"
+import type { ChatRequest } from "../log/placement.ts"
+import type { InterruptedCall } from "../format/progress.ts"
+import { cutAt } from "../routes/responses.ts"
+import { Run } from "../run/run.ts"
+import { type Takeover, takeOver } from "./takeover.ts"
+
+export interface RunsOptions {
+  /**
+   * The folder of the streams that show a dead server, such as `"runs/chat/"`. Give each function its own, outside the
+   * folders of users. The token needs the scopes `read`, `append`, `create` and `delete` there.
+   */
+  folder: string
+  /** A run fails when this many attempts have lost their server, or this many in a row have stored no step. Default: 10. */
+  maxAttempts?: number
+  /** A run is lost if it has no server for this time. Default: 600. */
+  deadlineSeconds?: number
+  /** Is called when this server begins the second or a later attempt of a run. */
+  onAttempt?: (attempt: AttemptInfo) => void
+}
+
+export interface AttemptInfo {
+  /** The prefix and the escaped ID of the chat. */
+  chat: string
+  answerId: string
+  attempt: number
+  /** The lease of the last server has ended, or this server has handed the run over. */
+  cause: "lost" | "handover"
+  interrupted: InterruptedCall[]
+}
+
+export interface RunsControls {
+  /** Checks the rights of the token, and from then on continues the runs of other servers. It ends with `handOver`. */
+  start: () => Promise<void>
+  /**
+   * Leaves all runs to other servers, also those of later requests. A running tool gets `graceSeconds` (20) for its
+   * result. When it returns, the process can exit.
+   */
+  handOver: (options?: { graceSeconds?: number }) => Promise<void>
+  /** Responds to the webhook of a subscription to the folder, for hosts without `start`. The runs go to `waitUntil`. */
+  handleWake: (request: Request) => Promise<Response>
+  /** Resolves when this object has no run. */
+  idle: () => Promise<void>
+}
+
+const dataBytesMax = 16 * 1024
+const concurrentTakeovers = 4
+const deadlineSecondsMax = 86_400
+
+const runners = new WeakMap<object, Runner>()
+
+/** Returns a function like `generate`. The chats recognise it, so they need no second kind of argument. */
+export function withRunner(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions): Generate & RunsControls {
+  const runner = new Runner(mainstem, options, generate, own)
+  const controls: RunsControls = {
+    start: () => runner.start(),
+    handOver: (more) => runner.handOver(more),
+    handleWake: (request) => runner.handleWake(request),
+    idle: () => runner.idle(),
+  }
+  const runs = Object.assign((...args: Parameters<Generate>) => generate(...args), controls)
+  runners.set(runs, runner)
+  return runs
+}
+
+export function runnerOf(generate: object): Runner | undefined {
+  return runners.get(generate)
+}
+
+class Runner implements RunsControls {
+  readonly #generate: Generate
+  readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<RunsOptions, "onAttempt">
+  readonly #attempts = new Map<Attempt, Promise<void>>()
+  readonly #takeovers = new Set<Promise<unknown>>()
+  // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due again.
+  readonly #closed = new Map<string, { id: LeaseId; isDue: boolean; failures: number }>()
+  #takers = 0
+  // Each ends a response after the hand-over. A signal would warn of so many listeners.
+  readonly #responses = new Set<() => void>()
+  // Is aborted when the hand-over begins.
+  readonly #leaving = new AbortController()
+  #hasLeft = false
+  #graceMs = 0
+  #started: Promise<void> | undefined
+
+  constructor(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions) {
+    const { folder, maxAttempts = 10, deadlineSeconds: deadline = 600, onAttempt } = own ?? {}
+    if (typeof folder !== "string" || !folder.endsWith("/") || !escapeName(folder)) {
+      throw new InvalidRequestError('The option folder is invalid. Pass a name that ends with a slash, such as "runs/chat/".')
+    }
+    if (!(maxAttempts >= 1)) throw new InvalidRequestError("The option maxAttempts is invalid. Pass a number of at least 1.")
+    const { leaseSeconds = 10 } = options
+    if (!(leaseSeconds > 0 && Number.isInteger(deadline) && deadline > leaseSeconds && deadline <= deadlineSecondsMax)) {
+      throw new InvalidRequestError(`Runs need 0 < leaseSeconds < deadlineSeconds <= ${deadlineSecondsMax}, in whole seconds.`)
+    }
+    if (deadline > (options.ttlSeconds || Infinity)) {
+      throw new InvalidRequestError("A run would expire before its deadline. Pass a deadlineSeconds of at most ttlSeconds.")
+    }
+    this.#generate = generate
+    this.#settings = { leases: new Leases(mainstem, folder, deadline), options, maxAttempts, deadline, onAttempt }
+  }
+
+  start(): Promise<void> {
+    const { leases, options } = this.#settings
+    const start = async () => {
+      try {
+        await leases.check().catch((error: unknown) => throwWithRights(error, `${leases.folder}**`))
+        // Without a prefix, the requests can have their own ones.
+        const chat = options.prefix === undefined ? undefined : new Chat(leases.mainstem, options.prefix, crypto.randomUUID(), options)
+        if (chat) await leases.mainstem.info(chat.logName).catch((error: unknown) => throwWithRights(error, `${options.prefix}**`))
+      } catch (error) {
+        this.#started = undefined
+        throw error
+      }
+      void this.#follow()
+    }
+    return (this.#started ??= start())
+  }
+
+  async handOver({ graceSeconds = 20 }: { graceSeconds?: number } = {}): Promise<void> {
+    if (!(graceSeconds >= 0 && graceSeconds <= deadlineSecondsMax)) {
+      throw new InvalidRequestError(`graceSeconds is invalid. Pass a number from 0 to ${deadlineSecondsMax}.`)
+    }
+    this.#graceMs = graceSeconds * 1000
+    this.#leaving.abort()
+    for (const attempt of this.#attempts.keys()) attempt.handOver(this.#graceMs)
+    // Without the nodes, the leases hand the runs over.
+    await within(this.#graceMs + times.patienceMs, this.idle())
+    this.#hasLeft = true
+    for (const end of this.#responses) end()
+  }
+
+  async handleWake(request: Request): Promise<Response> {
+    const { leases, options } = this.#settings
+    try {
+      const { streams } = await leases.mainstem.verifyWebhook(request)
+      const ids = streams.flatMap(({ path, closed }) => (closed && leases.idOf(path)) || [])
+      const take = async () => {
+        for (let id; (id = ids.shift());) if (!(await this.#take(id))) return false
+        return true
+      }
+      const results = await Promise.all(Array.from({ length: concurrentTakeovers }, take))
+      if (results.every(Boolean)) return Response.json({ done: true })
+    } catch (error) {
+      if (error instanceof WebhookError) return new Response(error.message, { status: 401 })
+      report(error, options)
+    }
+    return new Response("A run could not be taken. Send the wake again.", { status: 503 })
+  }
+
+  async idle(): Promise<void> {
+    while (this.#attempts.size || this.#takeovers.size) await Promise.allSettled([...this.#attempts.values(), ...this.#takeovers])
+  }
+
+  /** Starts the first attempt of a run. `create` returns its `Run`. */
+  begin(data: unknown, create: (attempt: Attempt) => Run): Run {
+    const text = JSON.stringify(data) as string | undefined
+    if (new TextEncoder().encode(text).length > dataBytesMax) {
+      // This is no mistake of the page, so `handle` throws it.
+      throw new RangeError(`The option data has more than ${dataBytesMax} bytes as JSON. Store an ID in place of the value.`)
+    }
+    const source = { data: text && (JSON.parse(text) as unknown), deadline: this.#settings.deadline }
+    return this.#add({ key: crypto.randomUUID().replaceAll("-", ""), number: 1 }, source, create)
+  }
+
+  /** Ends the response to a GET with the hand-over, so that its page asks another server. */
+  async serve(request: Request, respond: (request: Request) => Promise<Response>): Promise<Response> {
+    if (request.method !== "GET" || this.#hasLeft) return respond(request)
+    const polling = childOf(request.signal)
+    const forget = this.#onLeft(() => polling.abort())
+    const own = new Request(request.url, { headers: request.headers, signal: polling.signal })
+    const response = await respond(own).finally(forget)
+    return cutAt(response, (cut) => this.#onLeft(cut), new URL(request.url).searchParams.has("answer"))
+  }
+
+  #onLeft(listener: () => void): () => void {
+    if (this.#hasLeft) listener()
+    else this.#responses.add(listener)
+    return () => this.#responses.delete(listener)
+  }
+
+  #add(id: LeaseId, source: ConstructorParameters<typeof Attempt>[2], create: (attempt: Attempt) => Run): Run {
+    let onEnd!: () => void
+    const ended = new Promise<void>((resolve) => (onEnd = resolve))
+    const attempt = new Attempt(this.#settings.leases, id, source, () => (this.#attempts.delete(attempt), onEnd()))
+    const run = create(attempt)
+    this.#attempts.set(attempt, ended)
+    if (this.#leaving.signal.aborted) attempt.handOver(this.#graceMs)
+    return run
+  }
+
+  async #follow(): Promise<void> {
+    const [{ leases, options }, { signal }] = [this.#settings, this.#leaving]
+    for (let failures = 0; !signal.aborted; await sleep(pauseMs(failures++), signal)) {
+      try {
+        for await (const { streams } of leases.mainstem.follow(leases.folder, { shallow: true, signal })) {
+          failures = 0
+          const closed = new Set(streams.filter(({ closed }) => closed).map(({ name }) => name))
+          for (const name of this.#closed.keys()) if (!closed.has(name)) this.#closed.delete(name)
+          for (const name of closed) {
+            const id = !this.#closed.has(name) && leases.idOf(name)
+            if (id) this.#closed.set(name, { id, isDue: true, failures: 0 })
+          }
+          for (let i = 0; i < concurrentTakeovers; i++) void this.#takeClosed()
+        }
+      } catch (error) {
+        report(error, options)
+      }
+    }
+  }
+
+  async #takeClosed(): Promise<void> {
+    const { signal } = this.#leaving
+    if (this.#takers === concurrentTakeovers) return
+    this.#takers++
+    while (!signal.aborted) {
+      // With a random order and delay, the servers share the runs, and seldom meet in an election.
+      const due = [...this.#closed].filter(([, { isDue }]) => isDue)
+      const [name, lease] = due[Math.floor(Math.random() * due.length)] ?? []
+      if (!name || !lease) break
+      lease.isDue = false
+      await sleep((Math.random() * writeTimes.tickMs) / Math.ceil(due.length / concurrentTakeovers), signal)
+      if (!this.#closed.has(name) || (await this.#take(lease.id))) continue
+      // A run that cannot be taken must not hold up the others.
+      void sleep(pauseMs(lease.failures++), signal).then(() => ((lease.isDue = true), this.#takeClosed()))
+    }
+    this.#takers--
+  }
+
+  // Returns `false` if the takeover has to be repeated.
+  async #take(id: LeaseId): Promise<boolean> {
+    if (this.#leaving.signal.aborted) return false
+    const work = takeOver(this.#settings, id).then((taken) => taken && this.#continue(taken))
+    this.#takeovers.add(work)
+    try {
+      const streams = `${this.#settings.leases.folder}** and for all chats. Without them, this server cannot continue a run`
+      return await work.then(() => true, (error: unknown) => throwWithRights(error, streams))
+    } catch (error) {
+      report(error, this.#settings.options)
+      return false
+    } finally {
+      this.#takeovers.delete(work)
+    }
+  }
+
+  #continue(taken: Takeover): void {
+    const { id, cause, job, runId } = taken
+    const { options, onAttempt } = this.#settings
+    const { context = "page", overlap = "replace" } = job.waits ?? {}
+    const silenceSeconds = options.silenceSeconds ?? (job.files ? handleSilenceSeconds : 0)
+    const request = requestOf(job, taken.chat.id)
+    const chat = taken.chat.with({ context: request.mainstem ? "store" : job.waits ? context : options.context, silenceSeconds })
+    const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
+    const source = { data: job.data, deadline: job.deadline, taken }
+    const run = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
+    inBackground(this.#attempts.get(run.attempt!)!, options)
+    run.start(this.#generate).catch(noop) // The run has reported its error.
+    const info = { chat: chat.name, answerId: runId, attempt: id.number, cause, interrupted: run.attempt!.steps.interrupted }
+    new Promise((resolve) => resolve(onAttempt?.(info))).catch((error: unknown) => report(error, options))
+  }
+}
+
+function throwWithRights(error: unknown, streams: string): never {
+  if (!(error instanceof PermissionError || error instanceof AuthenticationError)) throw error
+  const text = `Runs need the scopes read, append, create and delete for ${streams}. ${error.message}`
+  throw new (error.constructor as typeof PermissionError)(text, { status: error.status, reason: error.reason, cause: error })
+}
+
+// Python stores `null` for a missing field.
+function requestOf({ body, waits }: Job, id: string): ChatRequest {
+  if (!waits) return { id, ...body, messages: [] }
+  const { messages, trigger, message_id, seen } = waits.request
+  return { id, ...body, messages, trigger: trigger ?? undefined, messageId: message_id ?? undefined, seen: seen ?? undefined }
+}
+
+function pauseMs(failures: number): number {
+  return Math.min(backoffMs(failures) + failures * times.beatMs, times.silenceMs)
+}

@@ -1,0 +1,93 @@
+// What a user can do to a chat: how each action looks before its confirmation, and how the stored chat confirms it.
+import type { UIMessage } from "ai"
+import type { ToolResult } from "../log/log.ts"
+import { isOpen, type ToolPart, toolsOf, withResults } from "../format/results.ts"
+import { hasQuestion, isEqual, type Stored } from "./snapshot.ts"
+
+/** An action as JSON. A file of its message has the URL of a blob until its upload. */
+export type Change =
+  /** `message` is the question. The `messageId` of a regeneration is that of the answer that it replaces, if any. */
+  | { type: "send" | "edit" | "regenerate"; messageId: string; message: UIMessage }
+  | { type: "results"; messageId: string; results: ToolResult[] }
+  | { type: "stop"; messageId?: undefined; answerIds: string[] }
+  | { type: "version"; messageId: string; branch: string }
+  | { type: "metadata"; messageId: string | undefined; values: Record<string, unknown> }
+
+/** An action that starts an answer. */
+export type Ask = Extract<Change, { message: UIMessage } | { type: "results" }>
+
+export function isAsk(change: Change): change is Ask {
+  return "message" in change || change.type === "results"
+}
+
+/** Returns the messages as they will be. The stored chat can already have the change. */
+export function withChange(messages: UIMessage[], change: Change): UIMessage[] {
+  if (change.type === "results") {
+    return messages.map((message) => (message.id === change.messageId ? withResults(message, change.results) : message))
+  }
+  if (!("message" in change)) return messages
+  const index = messages.findIndex(({ id }) => id === change.message.id)
+  if (change.type === "send") return index < 0 ? [...messages, change.message] : messages
+  return index < 0 ? messages : [...messages.slice(0, index), change.message]
+}
+
+/** Reports whether the stored chat shows the effect of a request with this `answerId`. */
+export function isStored(change: Ask, answerId: string, stored: Stored): boolean {
+  if (stored.answerId === answerId) return true
+  if (change.type === "send") return hasQuestion(stored, change.messageId)
+  if (change.type === "results") return missingResults(change, stored).length === 0
+  const index = stored.messages.findIndex(({ id }) => id === change.message.id)
+  if (index < 0) return false
+  if (change.type === "edit") return isEqual(stored.messages[index]!.parts, change.message.parts)
+  const answer = stored.messages[index + 1]
+  return answer?.role === "assistant" && answer.id === answerId
+}
+
+/** Reports whether a regeneration has taken place, after its response has ended. A model can choose the ID of its message. */
+export function hasRegenerated(change: Change, answer: { message?: UIMessage; error?: Error }, stored: Stored): boolean {
+  if (change.type !== "regenerate") return false
+  if (answer.message) return true
+  const replacesAnswer = change.messageId !== change.message.id
+  if (replacesAnswer) return !stored.messages.some(({ id }) => id === change.messageId)
+  return !answer.error || stored.outcomes[change.messageId] === "failed"
+}
+
+/**
+ * Returns what becomes of results while no answer is running. A model needs a response to each call, so "incomplete"
+ * results wait for the others. "obsolete": another response or a later message has come first.
+ */
+export function fateOf(change: Extract<Change, { type: "results" }>, stored: Stored): "due" | "incomplete" | "obsolete" {
+  const last = stored.messages.at(-1)
+  if (last?.id !== change.messageId) return "obsolete"
+  const calls = new Map(toolsOf(last).map((call) => [call.toolCallId, call]))
+  const takes = ({ toolCallId, state }: ToolResult) => {
+    const call = calls.get(toolCallId)
+    return !!call && (state === "approval-responded" ? call.state === "approval-requested" : isOpen(call.state))
+  }
+  if (!missingResults(change, stored).every(takes)) return "obsolete"
+  return toolsOf(withResults(last, change.results)).some(needsResponse) ? "incomplete" : "due"
+}
+
+/** Reports whether an answer cannot continue without a response of a page to this call. */
+export function needsResponse({ state, providerExecuted }: ToolPart): boolean {
+  return state === "approval-requested" || (state === "input-available" && !providerExecuted)
+}
+
+/** Returns an answer with only the calls that have a new response. The server compares the number of its parts. */
+export function onlyResponses(answer: UIMessage, results: ToolResult[]): UIMessage {
+  const parts = answer.parts.map((part) => {
+    const isNeeded = "toolCallId" in part ? results.some(({ toolCallId }) => toolCallId === part.toolCallId) : part.type === "step-start"
+    return isNeeded ? part : { type: "text" as const, text: "" }
+  })
+  return { id: answer.id, role: answer.role, parts }
+}
+
+function missingResults({ messageId, results }: Extract<Change, { type: "results" }>, stored: Stored): ToolResult[] {
+  const calls = toolsOf(stored.messages.find(({ id }) => id === messageId))
+  const has = (call: ToolPart, { toolCallId, state, approval, output, errorText }: ToolResult) => {
+    if (call.toolCallId !== toolCallId) return false
+    if (state === "approval-responded") return call.approval?.approved === approval?.approved
+    return call.state === state && isEqual(call.output, output) && call.errorText === errorText
+  }
+  return results.filter((result) => !calls.some((call) => has(call, result)))
+}

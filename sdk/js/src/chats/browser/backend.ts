@@ -1,0 +1,197 @@
+// The requests of a page to its application. docs/chat-routes.md has the routes.
+import type { UIMessageChunk } from "ai"
+import { toBase64Url } from "../../base64.ts"
+import { uploadMs } from "../../retries.ts"
+import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
+import { backoffMs, times } from "../../times.ts"
+import { isAttempt } from "../format/records.ts"
+import type { SharedChatOptions } from "./interface.ts"
+
+/** The response to a question has the ID of its answer in this header. */
+export const answerHeader = "Mainstem-Answer"
+
+/** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
+export const movedChunk = { type: "error", errorText: "The answer continues on another server. Reload the page.", mainstem: "moved" }
+
+/** Sends a request to one route, with the headers and credentials of the page. */
+export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
+
+/** The error for a response without success. */
+export interface StatusError extends Error {
+  status: number
+  /** The body of the response. */
+  text: string
+}
+
+type Options = Pick<SharedChatOptions, "api" | "headers" | "credentials" | "fetch">
+
+/** Returns the URL of the list, or with an ID that of the chat. */
+export function urlOf({ api = "/api/chat" }: Options, chatId?: string): string {
+  if (chatId === undefined) return api
+  return api.replace(/\/?(?=\?|$)/, () => `/${encodeURIComponent(chatId)}/stream`)
+}
+
+// `crypto.randomUUID` is missing in a page without HTTPS.
+export function newId(): string {
+  return toBase64Url(crypto.getRandomValues(new Uint8Array(16)))
+}
+
+export function withQuery(url: string, query: Record<string, string>): string {
+  const text = `${new URLSearchParams(query)}`
+  return text ? `${url}${url.includes("?") ? "&" : "?"}${text}` : url
+}
+
+/** Returns the requests to a URL. They throw unless they succeed. */
+export function routeOf(url: string, options: Options): Send {
+  return checked(async (query, init = {}) => {
+    const { credentials, headers: given, fetch: send = fetch } = options
+    const headers = new Headers(typeof given === "function" ? await given() : given)
+    if (typeof init.body === "string") headers.set("Content-Type", "application/json")
+    new Headers(init.headers).forEach((value, name) => headers.set(name, value))
+    return send(withQuery(url, query), { ...init, headers: Object.fromEntries(headers), credentials })
+  })
+}
+
+/** Lets requests throw if they do not succeed, or if the network falls silent. */
+export function checked(send: Send): Send {
+  return async (query, init = {}) => {
+    const end = childOf(init.signal)
+    const body = init.body instanceof Blob ? ({ length: init.body.size } as string) : init.body
+    const limitMs = times.liveSilenceMs + uploadMs(body, 1)
+    const timer = setTimeout(() => end.abort(new TypeError("The server does not respond.")), limitMs)
+    let response
+    try {
+      response = withSilenceLimit(await send(query, { ...init, signal: end.signal }), () => end.abort())
+    } catch (error) {
+      end.abort()
+      throw error
+    } finally {
+      clearTimeout(timer)
+    }
+    if (response.ok) return response
+    const [{ status }, text] = [response, await response.text()]
+    throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, text })
+  }
+}
+
+/** Sends a request whose response has no content. */
+export async function change(send: Send, query: Record<string, string>, method: string, body?: object): Promise<void> {
+  await (await send(query, { method, ...(body && { body: JSON.stringify(body) }) })).text()
+}
+
+/** Repeats a request until it reaches the application, but not after the time `end` or after `signal` is aborted. */
+export async function repeat<T>(
+  request: () => Promise<T>,
+  { end, signal, onError }: { end: number; signal?: AbortSignal | undefined; onError: (error: Error | undefined) => void },
+): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    try {
+      const result = await request()
+      if (failures) onError(undefined)
+      return result
+    } catch (error) {
+      if (!isUnreachable(error) || Date.now() >= end || signal?.aborted) throw error
+      onError(error as Error)
+      await pause(failures, signal)
+      signal?.throwIfAborted()
+    }
+  }
+}
+
+/** Waits before the next attempt. */
+export function pause(failures: number, signal: AbortSignal | undefined): Promise<void> {
+  return sleep(backoffMs(failures + 1) * (1 + Math.random()), signal)
+}
+
+/**
+ * Returns each record of a run once, beginning with those of `first`. After a break, it asks for the rest. `onError`
+ * gets the reason of each break, and `undefined` after a success.
+ */
+export async function* recordsOfRun(
+  send: Send,
+  answer: string | undefined,
+  { signal, onError }: { signal: AbortSignal; onError: (error: Error | undefined) => void },
+  first?: AsyncIterable<UIMessageChunk>,
+): AsyncGenerator<UIMessageChunk, void> {
+  // The last attempt, and how many records the page has from there on. After a break, a server sends these again.
+  let attempt = { number: undefined as number | undefined, count: 0 }
+  for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
+    let last: UIMessageChunk | undefined
+    let repeated = 0
+    try {
+      const records = first ?? recordsOf(await send({ answer: answer!, from: `${count}` }, { signal }), signal)
+      onError(undefined)
+      for await (const record of records) {
+        const mainstem = (record as { mainstem?: string } | null)?.mainstem
+        // What follows in the first response is meant for a page that cannot resume.
+        if (first && answer && (mainstem === "attempt" || mainstem === "moved")) break
+        if (isAttempt(record)) {
+          repeated = record.number !== undefined && record.number === attempt.number ? attempt.count : 0
+          if (!repeated) attempt = { number: record.number, count: 0 }
+        }
+        if (repeated-- > 0) continue
+        count++
+        attempt.count++
+        failures = 0
+        yield (last = record)
+      }
+      // The first response does not show whether a proxy has ended it early.
+      if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
+    } catch (error) {
+      if (signal.aborted) return
+      if (!answer || isPermanent(error)) throw error
+      onError(error as Error)
+      await pause(failures++, signal)
+    }
+  }
+}
+
+/** Returns the records of a response with SSE. The server writes each as one line of data. */
+export async function* recordsOf(response: Response, signal: AbortSignal): AsyncGenerator<UIMessageChunk, void> {
+  const decoder = new TextDecoder()
+  let incomplete = ""
+  for await (const bytes of valuesOf(response.body!, signal)) {
+    const lines = decoder.decode(bytes, { stream: true }).split("\n")
+    lines[0] = incomplete + lines[0]
+    incomplete = lines.pop()!
+    for (const line of lines) {
+      if (line === "data: [DONE]") return
+      if (line.startsWith("data: ")) yield JSON.parse(line.slice("data: ".length)) as UIMessageChunk
+    }
+  }
+  throw new TypeError("The response has ended early.")
+}
+
+/** A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer. */
+export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
+  const { body } = response
+  // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its request.
+  if (!body || response.status === 204) return (onEnd(), body ? new Response(null, response) : response)
+  async function* chunks(cancelled: AbortSignal) {
+    const end = childOf(cancelled)
+    const watch = () => setTimeout(() => end.abort(new TypeError("The network is silent.")), times.liveSilenceMs)
+    let timer = watch()
+    try {
+      for await (const chunk of valuesOf(body!, end.signal)) {
+        clearTimeout(timer)
+        yield chunk
+        timer = watch()
+      }
+    } finally {
+      clearTimeout(timer)
+      onEnd()
+    }
+  }
+  return new Response(readableOf(chunks), response)
+}
+
+// Each other status is a decision of the application, such as a limit of its user, and the user must see it.
+function isUnreachable(error: unknown): boolean {
+  const { status, statusCode = status } = (error ?? {}) as { status?: number; statusCode?: number }
+  return statusCode === undefined ? error instanceof TypeError : [408, 502, 503, 504].includes(statusCode)
+}
+
+function isPermanent(error: unknown): boolean {
+  const { status = 500, name } = error as { status?: number; name?: string }
+  return (status < 500 && status !== 408 && status !== 429) || !!name?.startsWith("AI_")
+}

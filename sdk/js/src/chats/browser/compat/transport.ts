@@ -1,0 +1,157 @@
+// Shows a follower in a page with `useChat`. There, `useChat` owns the messages, builds its own answers and runs the
+// tools. The follower writes the messages only while no request of the page is changing them.
+import {
+  type ChatTransport,
+  DefaultChatTransport,
+  type HttpChatTransportInitOptions,
+  readUIMessageStream,
+  type UIMessage,
+  type UIMessageChunk,
+} from "ai"
+import { InvalidRequestError } from "../../../errors.ts"
+import { readableOf, valuesOf } from "../../../streams.ts"
+import { times } from "../../../times.ts"
+import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "../backend.ts"
+import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
+import { toolsOf } from "../../format/results.ts"
+import { restartChunk, Rewinder } from "../../format/rewinder.ts"
+
+export type { FollowOptions, SharedState }
+
+type Question<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
+
+/** A transport for `useChat` that continues a broken response, and with `follow` shows what other devices do. */
+export class SharedChatTransport<M extends UIMessage = UIMessage> implements ChatTransport<M> {
+  readonly #options: HttpChatTransportInitOptions<M>
+  readonly #own = new Set<OwnRequest>()
+  #count = 0
+  #mirror: Mirror<M> | undefined
+
+  /** The options are those of `DefaultChatTransport`. */
+  constructor(options: HttpChatTransportInitOptions<M> = {}) {
+    this.#options = options
+  }
+
+  /** Keeps the messages of the page equal to the chat, until the returned function is called. */
+  follow(options: FollowOptions<M>): () => void {
+    const earlier = this.#mirror
+    const mirror = new Mirror(options, this.#routeOf(options.id), this.#own, () => Promise.resolve(readUIMessageStream))
+    this.#mirror = mirror
+    // The application still shows the state of the other chat.
+    if (earlier && earlier.id !== options.id) mirror.notify()
+    return () => mirror.close()
+  }
+
+  /** Stops the answer that the page shows, on whichever server it runs. It cannot hit a later one. */
+  async stop(): Promise<void> {
+    if (!this.#mirror) throw new InvalidRequestError("The transport has no chat. Call follow first.")
+    await this.#mirror.stop()
+  }
+
+  /** Adds the page of messages before the first one. */
+  async loadOlder(): Promise<void> {
+    await this.#mirror?.loadOlder()
+  }
+
+  async sendMessages(question: Question<M>): Promise<ReadableStream<UIMessageChunk>> {
+    const { chatId, abortSignal: signal, trigger, messageId } = question
+    const message = question.messages.at(-1)
+    const isNew = trigger === "submit-message" && !messageId && message?.role === "user"
+    const own: OwnRequest = { number: this.#count++, chatId, message, isNew, state: "asking", toolCallIds: new Set() }
+    const { seen } = this.#mirrorOf(own) ?? {}
+    this.#own.add(own)
+    this.#mirrorOf(own)?.onRequest(own)
+    signal?.addEventListener("abort", () => own.state !== "asking" && this.#moveTo(own, "left"))
+    try {
+      // The log takes an approval only once. Each other request could get a second answer, so the user decides on it.
+      const hasApproval = toolsOf(message).some(({ state }) => state === "approval-responded")
+      const end = hasApproval && this.#mirrorOf(own) ? Date.now() + times.outageMs : 0
+      const chunks = await repeat(() => this.#ask(question, own, seen), { end, signal, onError: this.#reporterOf(own) })
+      this.#moveTo(own, signal?.aborted ? "left" : "accepted")
+      return readableOf((signal) => this.#receive(own, chunks, signal))
+    } catch (error) {
+      this.#moveTo(own, "failed")
+      throw error
+    }
+  }
+
+  /** `follow` shows a running answer, so the option `resume` of `useChat` has no effect. */
+  reconnectToStream(): Promise<null> {
+    return Promise.resolve(null)
+  }
+
+  #ask(question: Question<M>, own: OwnRequest, seen: string[] | undefined): Promise<ReadableStream<UIMessageChunk>> {
+    const send: typeof fetch = async (url, init) => {
+      // The application can build the body itself, so the field is added last.
+      const text = init!.body as string
+      const body = seen && text.startsWith("{") ? JSON.stringify({ seen, ...(JSON.parse(text) as object) }) : text
+      const response = await (this.#options.fetch ?? fetch)(url, { ...init, body })
+      own.answerId = response.headers.get(answerHeader) ?? undefined
+      return withSilenceLimit(response)
+    }
+    return new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(question)
+  }
+
+  async *#receive(own: OwnRequest, chunks: ReadableStream<UIMessageChunk>, signal: AbortSignal) {
+    signal.addEventListener("abort", () => this.#moveTo(own, "left"))
+    const options = { signal, onError: this.#reporterOf(own) }
+    const records = recordsOfRun(this.#routeOf(own.chatId).send, own.answerId, options, valuesOf(chunks, signal))
+    const rewinder = new Rewinder(own.message?.role === "assistant")
+    try {
+      for await (const record of records) {
+        const rewound = await rewinder.add(record)
+        if (!rewound) return yield* this.#leave(own, records)
+        for (const chunk of rewound) {
+          if (chunk.type === "start") own.answerMessageId = chunk.messageId
+          if (chunk.type === "text-start") own.hasText = true
+          if (chunk.type === "tool-input-available") own.toolCallIds.add(chunk.toolCallId)
+          if (own.state === "accepted" || chunk.type === "start") this.#moveTo(own, "streaming")
+          yield chunk
+        }
+      }
+      this.#moveTo(own, "received")
+    } finally {
+      this.#moveTo(own, "left")
+    }
+  }
+
+  // `useChat` cannot follow an attempt, so the mirror shows the rest. `useChat` still waits for the end, because it could
+  // otherwise send the half answer back.
+  async *#leave(own: OwnRequest, records: AsyncIterable<UIMessageChunk>): AsyncGenerator<UIMessageChunk, void, void> {
+    if (!this.#mirrorOf(own)) return yield restartChunk
+    this.#moveTo(own, "left")
+    for await (const record of records) if (record.type === "error") return yield record
+  }
+
+  #moveTo(own: OwnRequest, state: OwnRequest["state"]): void {
+    if (!this.#own.has(own)) return
+    own.state = state
+    if (state === "received" || state === "left" || state === "failed") this.#own.delete(own)
+    this.#mirrorOf(own)?.onRequest(own)
+  }
+
+  // A request can outlast the time in which the page shows its chat.
+  #mirrorOf({ chatId }: OwnRequest): Mirror<M> | undefined {
+    return this.#mirror?.id === chatId ? this.#mirror : undefined
+  }
+
+  #reporterOf(own: OwnRequest): (error: Error | undefined) => void {
+    return (error) => this.#mirrorOf(own)?.setError(error)
+  }
+
+  // `DefaultChatTransport` finds the URL, the headers and the credentials of each request in the options.
+  #routeOf(chatId: string): { send: Send; url: string } {
+    const send: Send = async (query, init) => {
+      let response!: Response
+      const capture: typeof fetch = async (url, defaults) => {
+        route.url = url as string
+        response = await (this.#options.fetch ?? fetch)(withQuery(route.url, query), { ...defaults, ...init })
+        return new Response(null, { status: 204 })
+      }
+      await new DefaultChatTransport({ ...this.#options, fetch: capture }).reconnectToStream({ chatId })
+      return response
+    }
+    const route = { send: checked(send), url: "" }
+    return route
+  }
+}

@@ -1,0 +1,248 @@
+// Keeps the stored messages and the running answer of one chat up to date. `SharedChat` and `SharedChatTransport` both
+// show what it has. It gets the function of the AI SDK from its owner, because react.ts must load without that package.
+import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
+import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
+import { times } from "../../times.ts"
+import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
+import { Copies, isAttempt } from "../format/records.ts"
+import { type Need, Poller } from "./polling.ts"
+import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./snapshot.ts"
+
+export type LoadReader = () => Promise<typeof readUIMessageStream>
+
+/** An answer whose events the page reads. */
+export interface LiveAnswer {
+  readonly id: string
+  readonly end: AbortController
+  /** It resolves after the last event. */
+  ended: Promise<void>
+  hasEvents?: boolean
+  message?: UIMessage
+  /** The number of its last attempt, if it has several. */
+  attempt?: number | undefined
+  /** The first error among its events. */
+  error?: Error
+}
+
+interface Owner {
+  loadReader: LoadReader
+  /** Is called after each change. `isToken`: only the message of a running answer has changed. */
+  onChange: (isToken: boolean) => void
+  onEvent?: (answerId: string, event: UIMessageChunk) => void
+}
+
+export class Follower {
+  /** `undefined` until the first response. */
+  stored: Stored | undefined
+  /** Why the page is not following the chat at the moment. */
+  error: Error | undefined
+  readonly #send: Send
+  readonly #owner: Owner
+  readonly #poller: Poller<PageResponse>
+  // The answer that was running at the last response.
+  #running: LiveAnswer | undefined
+  // The answers to the requests of this page that the stored chat has not shown yet. Those of waiting questions stay long.
+  readonly #requested = new Map<string, LiveAnswer>()
+  #last: LiveAnswer | undefined
+
+  constructor(send: Send, owner: Owner) {
+    this.#send = send
+    this.#owner = owner
+    this.#poller = new Poller({
+      request: (query, signal) => send(query, { signal }),
+      onResponse: (response) => this.#apply(response),
+      onError: this.setError,
+      mistake: "The response is no chat. Pass the request to handle or serve.",
+    })
+  }
+
+  /** The stored messages with the running answer. */
+  get messages(): UIMessage[] {
+    return withMessage(this.stored?.messages ?? [], this.runningMessage)
+  }
+
+  get runningMessage(): UIMessage | undefined {
+    return this.#running?.message
+  }
+
+  /** The attempts of the stored messages, and of the running answer. */
+  get attempts(): Stored["attempts"] {
+    const [{ attempts } = nothingStored, { message, attempt = 1 } = {} as LiveAnswer] = [this.stored, this.#running ?? this.#last]
+    return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
+  }
+
+  /** The error among the events of the last answer, if the page has read them. */
+  get answerError(): Error | undefined {
+    return this.#last?.error
+  }
+
+  /** The last response has come from a backend of version 0.2.0. */
+  get isOutdated(): boolean {
+    return this.#poller.isOutdated
+  }
+
+  setNeed(need: Need): void {
+    this.#poller.setNeed(need)
+  }
+
+  /** Waits until `stored` is at least as new as this call. */
+  refresh(): Promise<void> {
+    return this.#poller.refresh()
+  }
+
+  /** Returns the chat as it is now, with a request of its own. Unlike `refresh`, it fails if the server is away. */
+  async peek(): Promise<Stored | undefined> {
+    const known = this.stored ?? nothingStored
+    const response = await this.#send({ after: known.position, wait: "0", changes: "1" })
+    return response.status === 204 ? known : withChanges(known, (await response.json()) as PageResponse)
+  }
+
+  readonly setError = (error: Error | undefined): void => {
+    if (!error && !this.error) return
+    this.error = error
+    this.#owner.onChange(false)
+  }
+
+  /** Adds the messages before the first one, and returns them. */
+  async loadOlder(): Promise<UIMessage[]> {
+    const before = this.stored?.before
+    if (!before) return []
+    const response = (await (await this.#send({ before, changes: "1" })).json()) as PageResponse
+    if (this.stored?.before !== before) return []
+    const count = this.stored.messages.length
+    this.stored = withOlder(this.stored, response)
+    return this.stored.messages.slice(0, this.stored.messages.length - count)
+  }
+
+  /** Reads an answer from the response to its question, which has each token before the store does. */
+  receive(id: string, response: Response, continued: UIMessage | undefined): LiveAnswer {
+    const known = this.#running?.id === id ? this.#running : this.#requested.get(id)
+    if (known?.hasEvents && !known.end.signal.aborted) {
+      response.body?.cancel().catch(noop)
+      return known
+    }
+    known?.end.abort()
+    const answer = this.#read(id, continued, response)
+    if (this.#poller.signal.aborted) answer.end.abort()
+    return this.#expect(answer)
+  }
+
+  /** Takes note of an answer that its owner has read to the end. */
+  skip(id: string): void {
+    if (this.#running?.id === id) this.#running.end.abort()
+    this.#expect({ id, end: new AbortController(), ended: Promise.resolve() })
+  }
+
+  #expect(answer: LiveAnswer): LiveAnswer {
+    if (this.stored?.answerId === answer.id) this.#setRunning(answer)
+    else this.#requested.set(answer.id, (this.#last = answer))
+    // A response that is newer than the end of an answer shows it as running only if its writer has died.
+    void answer.ended.then(async () => {
+      await sleep(times.momentMs, this.#poller.signal)
+      if (this.#requested.get(answer.id) === answer) await this.refresh()
+      if (this.#requested.get(answer.id) === answer) this.#requested.delete(answer.id)
+    })
+    return answer
+  }
+
+  #apply(response: PageResponse | undefined): boolean {
+    const stored = response ? withChanges(this.stored ?? nothingStored, response) : this.stored
+    if (!stored) return false
+    const hasChanged = stored !== this.stored || !!this.error
+    ;[this.stored, this.error] = [stored, undefined]
+    const { answerId, messages, outcomes } = stored
+    if (this.#running && (this.#running.id !== answerId || this.#running.end.signal.aborted)) {
+      // Only the events have the text of an error.
+      if (outcomes[messages.at(-1)?.id ?? ""] !== "failed") this.#running.end.abort()
+      this.#running = undefined
+    }
+    if (hasChanged && answerId) this.#adopt(answerId)
+    if (hasChanged) this.#owner.onChange(false)
+    // The owner can have paused the requests, because it reads this answer itself.
+    if (answerId && !this.#running && !this.#poller.signal.aborted) {
+      this.#setRunning(this.#read(answerId, messages.at(-1)?.role === "assistant" ? messages.at(-1) : undefined))
+    }
+    return true
+  }
+
+  #adopt(id: string): void {
+    const answer = this.#requested.get(id)
+    this.#requested.delete(id)
+    if (answer && !answer.end.signal.aborted) this.#setRunning(answer)
+  }
+
+  #setRunning(answer: LiveAnswer): void {
+    this.#running = this.#last = answer
+    // The log changes after the end of an answer, unless the writer has died. A read then derives the end.
+    void answer.ended.then(async () => {
+      await sleep(times.momentMs, answer.end.signal)
+      if (this.#running === answer) void this.refresh()
+    })
+  }
+
+  #read(id: string, continued: UIMessage | undefined, response?: Response): LiveAnswer {
+    const answer: LiveAnswer = { id, end: childOf(this.#poller.signal), ended: Promise.resolve() }
+    const { signal } = answer.end
+    const release = () => void response?.body?.cancel().catch(noop)
+    // With the option `direct`, the response only names the stream of the answer.
+    const hasEvents = response?.headers.get("Content-Type")?.startsWith("text/event-stream")
+    const first = hasEvents ? recordsOf(response!, signal) : undefined
+    const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, first)
+    answer.ended = this.#build(answer, records, continued)
+      .catch((error: unknown) => {
+        answer.end.abort() // The next response begins it again.
+        this.setError(error as Error)
+      })
+      .finally(release)
+    return answer
+  }
+
+  async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined) {
+    const owner = this.#owner
+    const readMessages = await owner.loadReader()
+    const copies = new Copies()
+    // `copy` has the events with which the message begins again.
+    let [copy, failure] = [[] as UIMessageChunk[] | undefined, undefined as Error | undefined]
+    // Returns the next event. The AI SDK would swallow an error of the request.
+    async function next(): Promise<UIMessageChunk | undefined> {
+      for (;;) {
+        const record = await records.next().catch((error: Error) => void (failure = error))
+        if (!record || record.done) return
+        const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record.value)
+        if (isAttempt(event)) {
+          answer.attempt = event.number
+          return void (copy = kept)
+        }
+        if (typeof event?.type !== "string" || event.mainstem !== undefined || event.type === "data-mainstem") continue
+        if (event.type === "error") answer.error ??= new Error(event.errorText)
+        answer.hasEvents = true
+        owner.onEvent?.(answer.id, event)
+        return event
+      }
+    }
+    async function* attempt(): AsyncGenerator<UIMessageChunk, void> {
+      for (let event; (event = await next()) && event.type !== "error";) yield event
+    }
+    while (copy) {
+      const kept = copy
+      copy = undefined
+      answer.error = undefined
+      let message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
+      if (kept.length) {
+        // The page shows the copy in one change.
+        const stream = new ReadableStream<UIMessageChunk>({ start: (all) => (kept.forEach((event) => all.enqueue(event)), all.close()) })
+        for await (message of valuesOf(readMessages({ message, stream, onError: noop })));
+        answer.message = structuredClone(message)
+        answer.hasEvents = true
+        if (!answer.end.signal.aborted) owner.onChange(false)
+      }
+      for await (answer.message of valuesOf(readMessages({ message, stream: readableOf(attempt), onError: noop }))) {
+        if (!answer.end.signal.aborted) owner.onChange(true)
+      }
+      if (answer.error) owner.onChange(false)
+      // A run can go on after an error.
+      while (!copy && (await next()));
+    }
+    if (failure) throw failure
+  }
+}

@@ -1,0 +1,138 @@
+// What the next attempt of a run keeps. sdk/attempt-cases.json has these rules as data.
+import type { UIMessageChunk } from "ai"
+import { hasEffect } from "../../adapters/effects.ts"
+import { type AttemptCause, Copies, isAttempt } from "./records.ts"
+import { controlOf } from "./events.ts"
+import { typeOf } from "./formats.ts"
+import { KeptEvents } from "./kept-events.ts"
+
+/** A call whose server has stopped before its result was stored. It may or may not have taken effect. */
+export interface InterruptedCall {
+  toolCallId: string
+  toolName: string
+  input: unknown
+}
+
+export type Call = InterruptedCall & { dynamic?: boolean | undefined; providerExecuted?: boolean | undefined }
+
+export interface Kept {
+  events: UIMessageChunk[]
+  interrupted: Call[]
+  /** The attempt only ends the run, without the model. */
+  isComplete: boolean
+}
+
+const endTypes = ["finish", "error", "abort"]
+
+/** Takes the records of a run in their order. It holds only the message and the events of its last step. */
+export class Progress {
+  /** The number of the last attempt. */
+  number = 1
+  readonly #copies = new Copies()
+  #finished = new KeptEvents()
+  #unfinished: UIMessageChunk[] = []
+  #hasEvents = false
+  // The last attempt has stored a step of its own.
+  #hasAdvanced = false
+  // Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
+  #counts = { lost: 0, fruitless: 0 }
+
+  add(record: unknown): void {
+    if (isAttempt(record) && record.number !== this.number) {
+      this.#counts = this.countsAfter(record.cause)
+      this.number = record.number ?? this.number + 1
+      this.#hasAdvanced = false
+    }
+    const [first, ...copy] = this.#copies.add(record)
+    if (isAttempt(first)) {
+      this.#finished = new KeptEvents()
+      this.#unfinished = []
+      for (const event of copy) this.#finished.add(event)
+    } else if (controlOf(first) === "saved") this.#finishStep()
+    else if (controlOf(first) === undefined && typeOf(first)) this.#addEvent(first as UIMessageChunk)
+  }
+
+  /** Returns the two counts for the limit of attempts, if the last one has ended for this cause. */
+  countsAfter(cause: AttemptCause | undefined): { lost: number; fruitless: number } {
+    const { lost, fruitless } = this.#counts
+    return { lost: lost + Number(cause !== "handover"), fruitless: this.#hasAdvanced ? 0 : fruitless + 1 }
+  }
+
+  /** `approved` has the approved calls of the message that the run continues. None starts before the first event. */
+  kept(approved: Call[] = []): Kept {
+    const finished = this.#finished.list as UIMessageChunk[]
+    const start = finished.some(isStart) ? [] : this.#unfinished.filter(isStart).slice(0, 1)
+    const whole = new Set(finished.filter(isWholeInput).map(callIdOf))
+    const isHalf = (event: UIMessageChunk) => event.type.startsWith("tool-input-") && !whole.has(callIdOf(event))
+    const events = [...start, ...finished.filter((event) => !isHalf(event))]
+    if (events.some(({ type }) => endTypes.includes(type))) return { events, interrupted: [], isComplete: true }
+    const { running, waits } = callsOf(events, this.#hasEvents ? approved : [])
+    return { events: [...events, ...endsOfOpenText(events)], interrupted: running, isComplete: waits }
+  }
+
+  #addEvent(event: UIMessageChunk): void {
+    this.#hasEvents = true
+    // The last step of an answer has no successor. A model could not go on after it, so it is repeated.
+    if (this.#unfinished.at(-1)?.type === "finish-step") this.#finishStep()
+    if (event.type === "tool-output-available" && event.preliminary) return
+    this.#unfinished.push(event)
+    const isToolEvent = hasEffect(event) && event.type !== "steering-message"
+    if (isToolEvent || event.type === "reset-step" || endTypes.includes(event.type)) this.#finishStep()
+  }
+
+  #finishStep(): void {
+    for (const event of this.#unfinished.splice(0)) this.#finished.add(event)
+    this.#hasEvents = this.#hasAdvanced = true
+  }
+}
+
+/** Returns the events that close the texts which these events leave open. */
+export function endsOfOpenText(events: UIMessageChunk[]): UIMessageChunk[] {
+  const ends = new Map<string, UIMessageChunk>()
+  for (const event of events) {
+    if (event.type === "finish-step" || event.type === "reset-step") ends.clear()
+    if (event.type === "text-end" || event.type === "reasoning-end") ends.delete(event.type + event.id)
+    if (event.type !== "text-start" && event.type !== "reasoning-start") continue
+    const type = event.type === "text-start" ? "text-end" : "reasoning-end"
+    ends.set(type + event.id, { type, id: event.id })
+  }
+  return [...ends.values()]
+}
+
+/** Returns the ID of the call that has its final result with this event. */
+export function endedCallOf(event: UIMessageChunk): string | undefined {
+  const isFinal = event.type.startsWith("tool-output-") && !(event as { preliminary?: boolean }).preliminary
+  return isFinal || event.type === "tool-input-error" ? callIdOf(event) : undefined
+}
+
+export function callIdOf(event: UIMessageChunk): string | undefined {
+  return "toolCallId" in event ? event.toolCallId : undefined
+}
+
+// Returns the calls that may have started and have no result, and whether another one waits for its user.
+function callsOf(events: UIMessageChunk[], approved: Call[]): { running: Call[]; waits: boolean } {
+  const calls = new Map(approved.map((call) => [call.toolCallId, { call, step: -1, waits: false }]))
+  const approvals = new Map<string, string>()
+  let step = 0
+  for (const event of events) {
+    if (event.type === "start-step") step++
+    if (event.type === "reset-step") for (const [id, call] of calls) if (call.step === step) calls.delete(id)
+    if (event.type === "tool-input-available") calls.set(event.toolCallId, { call: event, step, waits: false })
+    if (event.type === "tool-approval-request") approvals.set(event.approvalId, event.toolCallId)
+    const id = "approvalId" in event ? approvals.get(event.approvalId) : undefined
+    const concerned = id === undefined ? undefined : calls.get(id)
+    if (concerned) concerned.waits = event.type === "tool-approval-request" && !event.isAutomatic
+    const ended = event.type === "tool-approval-response" && !event.approved ? id : endedCallOf(event)
+    if (ended !== undefined) calls.delete(ended)
+  }
+  const open = [...calls.values()]
+  return { running: open.filter(({ waits }) => !waits).map(({ call }) => call), waits: open.some(({ waits }) => waits) }
+}
+
+function isStart({ type }: UIMessageChunk): boolean {
+  return type === "start"
+}
+
+function isWholeInput({ type }: UIMessageChunk): boolean {
+  return type === "tool-input-available" || type === "tool-input-error"
+}

@@ -1,0 +1,55 @@
+// The results and approvals that a page adds to the tool calls of an answer. Pages and servers use these functions.
+import type { UIMessage } from "ai"
+import type { ToolResult } from "../log/log.ts"
+
+type Part = UIMessage["parts"][number]
+export type ToolPart = Extract<Part, { toolCallId: string }>
+
+export function toolsOf(message: UIMessage | undefined): ToolPart[] {
+  return message?.parts.filter((part) => "toolCallId" in part) ?? []
+}
+
+export function nameOf(call: ToolPart): string {
+  return call.type === "dynamic-tool" ? call.toolName : call.type.slice("tool-".length)
+}
+
+/** Returns the results and approvals that the page has for the open tool calls of the stored message. */
+export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
+  const calls = new Map(toolsOf(ofPage).map((call) => [call.toolCallId, call]))
+  return toolsOf(stored).flatMap((before): ToolResult[] => {
+    const { toolCallId } = before
+    const call = calls.get(toolCallId)
+    if (!call || !isOpen(before.state)) return []
+    const { state } = call
+    const approval = decisionOf(before, call)
+    if (state === "output-available") return [{ toolCallId, state, output: call.output, approval }]
+    if (state === "output-error") return [{ toolCallId, state, errorText: textOrNone(call.errorText) ?? "", approval }]
+    const isDecision = state === "approval-responded" && before.state === "approval-requested"
+    return isDecision && approval ? [{ toolCallId, state, approval }] : []
+  })
+}
+
+// A page can only respond to the approval that the server has requested, and only once.
+function decisionOf(stored: ToolPart, ofPage: ToolPart): ToolResult["approval"] {
+  if (!stored.approval || stored.approval.id !== ofPage.approval?.id) return undefined
+  const { approved, reason } = (stored.approval.approved === undefined ? ofPage : stored).approval ?? {}
+  return typeof approved === "boolean" ? { approved, reason: textOrNone(reason) } : undefined
+}
+
+function textOrNone(value: unknown): string | undefined {
+  return typeof value === "string" ? value : undefined
+}
+
+export function withResults<M extends UIMessage>(message: M, results: ToolResult[]): M {
+  const parts = message.parts.map((part) => {
+    const result = "toolCallId" in part && isOpen(part.state) && results.find((r) => r.toolCallId === part.toolCallId)
+    if (!result) return part
+    const approval = result.approval && { ...part.approval, ...result.approval }
+    return { ...part, ...result, approval } as Part
+  })
+  return { ...message, parts }
+}
+
+export function isOpen(state: string): boolean {
+  return state === "input-available" || state === "approval-requested" || state === "approval-responded"
+}

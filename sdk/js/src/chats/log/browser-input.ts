@@ -1,0 +1,78 @@
+// What a page may add to a chat whose context comes from the store: questions, approvals, and the results of its own
+// tools. A page that supplies the context can tell the model anything, so these rules would not restrict it.
+import type { UIMessage } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import { noop } from "../../streams.ts"
+import { chunksOfEvents, isFields, typeOf } from "../format/formats.ts"
+import type { Step, ToolResult } from "./log.ts"
+import { build, toolsOf } from "../format/messages.ts"
+import type { Node } from "./tree.ts"
+
+const answerPart = /^(tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message)$/s
+// The AI SDK runs the tools of a step only after such an end.
+const toolReasons: unknown[] = ["stop", "tool-calls"]
+
+/** Throws if a question has a part that only a model makes. Pages and applications would take it for the model's. */
+export function checkQuestion({ role, parts }: UIMessage): void {
+  if (role === "user" && parts.some((part) => answerPart.test(part.type) || "toolCallId" in part)) {
+    throw new InvalidRequestError("The user message has a part of an answer, such as a tool call. Send text, files and data.")
+  }
+}
+
+/** Returns the approvals, and the results of the tools of the page. */
+export async function permittedResults(node: Node, results: ToolResult[], pageTools?: readonly string[]): Promise<ToolResult[]> {
+  if (!results.length) return []
+  const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToPage(node))
+  return results.filter(({ toolCallId, state }) => state === "approval-responded" || own.has(toolCallId))
+}
+
+/** Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID. */
+export async function callsAwaitingPage(node: Node): Promise<Map<string, number>> {
+  if (node.role !== "assistant" || !node.steps.some(mayLeaveCall)) return new Map()
+  const own = await callsLeftToPage(node)
+  const calls = own.size ? toolsOf(await build(node.id, node.steps, noop)) : []
+  const isOpen = (state: string) => state === "input-available" || state === "approval-responded"
+  return new Map(calls.flatMap(({ toolCallId, state }, i) => (own.has(toolCallId) && isOpen(state) ? [[toolCallId, i]] : [])))
+}
+
+// Most answers have a result for each call, and need not be built.
+function mayLeaveCall(step: Step): boolean {
+  if (step.type !== "end") return step.type === "message" && toolsOf(step.message).length > 0
+  const open = new Set<string>()
+  for (const chunk of chunksOfEvents(step.events, "sse")) {
+    if (!("toolCallId" in chunk)) continue
+    if (chunk.type.startsWith("tool-output-")) open.delete(chunk.toolCallId)
+    else open.add(chunk.toolCallId)
+  }
+  return open.size > 0
+}
+
+async function callsOf({ id, steps }: Node, tools: readonly string[]): Promise<Set<string>> {
+  const calls = toolsOf(await build(id, steps, noop)).filter((call) =>
+    tools.some((name) => (call.type === "dynamic-tool" ? call.toolName === name : call.type === `tool-${name}`)),
+  )
+  return new Set(calls.map(({ toolCallId }) => toolCallId))
+}
+
+// The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
+// finished run could have run, and has not, is one of the page.
+async function callsLeftToPage({ id, steps }: Node): Promise<Set<string>> {
+  // No run has seen the approvals after the last one.
+  const settled = steps.slice(0, steps.map(({ type }) => type !== "results").lastIndexOf(true) + 1)
+  const leftToPage = new Set<string>()
+  for (const { toolCallId, state, approval, providerExecuted } of toolsOf(await build(id, settled, noop))) {
+    const couldRun = state === "input-available" || (state === "approval-responded" && approval?.approved)
+    if (couldRun && !providerExecuted && !isWithheld(settled.at(-1)!, toolCallId)) leftToPage.add(toolCallId)
+  }
+  return leftToPage
+}
+
+// Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
+// sources state no reason for their end, and the tools of their pages must work.
+function isWithheld(step: Step, toolCallId: string): boolean {
+  return (step.type === "end" ? step.events.filter(isFields) : []).some((event) => {
+    if (typeOf(event) === "finish") return !!event.finishReason && !toolReasons.includes(event.finishReason)
+    const interrupts: unknown = typeOf(event) === "RUN_FINISHED" && isFields(event.outcome) && event.outcome.interrupts
+    return Array.isArray(interrupts) && interrupts.some((one) => isFields(one) && one.toolCallId === toolCallId)
+  })
+}

@@ -1,0 +1,229 @@
+// Decides where the messages of a request belong. docs/chat-format.md has the rules.
+import type { UIMessage } from "ai"
+import { noop } from "../../streams.ts"
+import type { ChatsOptions } from "../store/chat.ts"
+import { typeOf } from "../format/formats.ts"
+import type { Log, Step } from "./log.ts"
+import { build, resultsOf, type ToolPart, toolsOf } from "../format/messages.ts"
+import { permittedResults } from "./browser-input.ts"
+import { deletedIds, isSame, lastNodes, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
+
+/** The body that `useChat` sends. */
+export interface ChatRequest<M extends UIMessage = UIMessage> {
+  id: string
+  messages: M[]
+  trigger?: string | undefined
+  messageId?: string | undefined
+  /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
+  seen?: string[] | undefined
+  /**
+   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the ID
+   * of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a stop
+   * can name the run before the response.
+   */
+  mainstem?: { answerId?: string | undefined } | undefined
+}
+
+/**
+ * "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
+ * repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
+ */
+export type Placement = "placed" | "late" | "stale" | "unpermitted"
+
+/** The newest stored message that the request has too. */
+interface Match {
+  node?: Node
+  /** Its position in the request, or -1. */
+  index: number
+  /** The messages of the current branch that follow it, newest first. */
+  later: Node[]
+}
+
+// A request with only a new question has nothing to search for. These messages show whether it is a repetition.
+const recentMessages = 16
+const resultStates = ["output-available", "output-error", "output-denied"]
+
+/** Adds the messages of a request to the log, whose last run must have its end. */
+export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
+  const trustsPage = options.context !== "store"
+  const { messages, seen } = request
+  const last = messages.at(-1)!
+  const match = await findMatch(log, request)
+  const { node, index } = match
+  if (match.later.some(({ steered }) => steered.includes(last.id)) || node?.steered.includes(last.id)) return "late"
+  const deleted = await deletedIds(log)
+  const hidden = node ? match.later.filter((later) => !deleted.has(later.id) && isShown(later)) : []
+  const hasSeenAll = !hidden.length || seen?.includes(hidden[0]!.id)
+  const isStored = index === messages.length - 1
+
+  if (last.role === "assistant") {
+    if (hidden.length || deleted.has(last.id) || (!isStored && !trustsPage)) return "stale"
+    const placement = isStored ? await placeContinuation(node!, last, options) : "placed"
+    if (placement !== "placed") return placement
+    await goBack(log, match, messages, options)
+    if (!isStored) addMissing(log, match, request, trustsPage, true)
+    return "placed"
+  }
+  if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
+
+  // Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
+  // may hide them, so the question of such a page goes to the end of the chat.
+  if (hasSeenAll) await goBack(log, match, messages, options)
+  addMissing(log, match, request, trustsPage, !!hasSeenAll)
+  return "placed"
+}
+
+/** Returns the start and the end of a run that has answered the last message of a request, in any branch. */
+export async function findRun(log: Log, { messages }: ChatRequest, id: string): Promise<Step[] | undefined> {
+  const recent = await lastNodes(log, recentMessages)
+  const own = recent.find((node) => node.id === messages.at(-1)?.id)
+  const fork = own?.parent ?? -1
+  if (own) {
+    for await (const leaf of otherLeaves(log, fork)) {
+      for await (const node of nodesFrom(log, leaf)) {
+        if (node.last <= fork) break
+        recent.push(node)
+      }
+    }
+  }
+  for (const { steps } of recent) {
+    const index = steps.findIndex((step) => step.type === "run" && step.id === id)
+    if (index >= 0) return steps.slice(index, index + 2)
+  }
+  return log.state.run?.id === id ? [] : undefined
+}
+
+/** Reports whether a request can only add a question, or repeat one that has done so. */
+export function isQuestion({ messages, trigger, messageId }: ChatRequest): boolean {
+  return messages.at(-1)?.role !== "assistant" && trigger !== "regenerate-message" && !messageId
+}
+
+/** Reports whether the answer to a request carries out an approval. */
+export function hasApproval({ messages }: ChatRequest): boolean {
+  const last = messages.at(-1)
+  // The AI SDK runs each approved call that has no result, whatever its state is.
+  const isDecided = ({ state, approval }: ToolPart) =>
+    state === "approval-responded" || (!!approval?.approved && !resultStates.includes(state))
+  return last?.role === "assistant" && toolsOf(last).some(isDecided)
+}
+
+function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {
+  const message = request.messages.at(-1)!
+  const isEdit = !isSame(node, message)
+  const revised = node.steps.some((step) => step.type === "message" && step.revised) || undefined
+  // An edit or a regeneration has overtaken the request that first asked the question.
+  if (revised && isQuestion(request)) return "late"
+  // A later request of the page has brought the question and its answer first.
+  if (!isEdit && isQuestion(request) && hidden.some(({ steps }) => steps[0]!.type === "message")) return "late"
+  // Without an ID, regenerate means the last answer that the page has.
+  const meansLast = !isEdit && !request.messageId
+  const isRepetition = !isEdit && isQuestion(request)
+  if (!isRepetition && !(hasSeenAll ?? !(meansLast && hidden.some(({ role }) => role === "user")))) return "stale"
+  moveHead(log, isEdit ? node.parent : node.last)
+  if (isEdit) log.extend({ type: "message", message, revised })
+  return "placed"
+}
+
+async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
+  const { messages } = request
+  const indexes = new Map(messages.map(({ id }, i) => [id, i]))
+  const indexOf = (node: Node) => {
+    const index = indexes.get(node.id) ?? -1
+    const isEdit = index === messages.length - 1 && node.role === "user" && messages[index]!.role === "user"
+    return index >= 0 && (isEdit || isSame(node, messages[index]!)) ? index : -1
+  }
+  const match: Match = { index: -1, later: [] }
+  for await (const node of nodesFrom(log, log.state.head)) {
+    match.index = indexOf(node)
+    if (match.index >= 0) match.node = node
+    if (match.node) break
+    if (match.later.push(node) >= recentMessages && messages.length === 1 && isQuestion(request)) break
+  }
+  if (match.index >= messages.length - (isQuestion(request) ? 2 : 1)) return match
+
+  // The page can show another branch.
+  const fork = match.node?.last ?? -1
+  for await (const leaf of otherLeaves(log, fork)) {
+    for await (const node of nodesFrom(log, leaf)) {
+      if (node.last <= fork) break
+      if (indexOf(node) > match.index) Object.assign(match, { node, index: indexOf(node) })
+      if (indexOf(node) >= 0) break
+    }
+  }
+  return match
+}
+
+// Continues the chat after the match.
+async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], options: ChatsOptions): Promise<void> {
+  if (!node) return
+  moveHead(log, node.last)
+  await complete(log, node, messages[index]!, options)
+}
+
+// Adds the messages that the page has and the log lacks.
+function addMissing(log: Log, match: Match, request: ChatRequest, trustsPage: boolean, followsMatch: boolean): void {
+  const { messages } = request
+  const { node, index, later } = match
+  // An answer needs its question before it. A greeting before the first question belongs to the application.
+  const first = node && followsMatch ? index + 1 : messages.findIndex(({ role }, i) => i > index && role === "user")
+  const steered = new Set([node, ...later].flatMap((other) => other?.steered ?? []))
+  for (const message of messages.slice(trustsPage ? first : -1)) {
+    const isAllowed = message.role === "user" || message.role === "assistant"
+    const revised = (message === messages.at(-1) && message.role === "user" && !isQuestion(request)) || undefined
+    if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message, revised })
+  }
+}
+
+// Adds the tool results of the page to an answer, or the tokens that the store has missed.
+async function complete(log: Log, node: Node, ofPage: UIMessage, options: ChatsOptions): Promise<void> {
+  const trustsPage = options.context !== "store"
+  if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofPage).length)) return
+  const stored = await build(node.id, node.steps, noop)
+  const offered = stored ? resultsOf(stored, ofPage) : []
+  const results = trustsPage ? offered : await permittedResults(node, offered, options.pageTools)
+  if (trustsPage && isAhead(node, stored, ofPage)) log.extend({ type: "message", message: ofPage, replaces: true })
+  else if (results.length) log.extend({ type: "results", results })
+}
+
+async function placeContinuation(node: Node, ofPage: UIMessage, { context, pageTools }: ChatsOptions): Promise<Placement> {
+  const trustsPage = context !== "store"
+  const stored = await build(node.id, node.steps, noop)
+  if (stored && countParts(stored) > countParts(ofPage)) return "stale"
+  const results = stored ? resultsOf(stored, ofPage) : []
+  if (!trustsPage && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
+  const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
+  const areApprovalsValid = toolsOf(ofPage).every(({ toolCallId, state, approval }) => {
+    const call = calls.get(toolCallId)
+    if (state !== "approval-responded") return true
+    if (call?.state === "approval-requested") return results.some((result) => result.toolCallId === toolCallId)
+    if (call?.approval?.approved === undefined) return trustsPage && isAhead(node, stored, ofPage)
+    // A run has ended without a result for this call, and the page has completed another one.
+    return call.state === state && call.approval.approved === approval?.approved && !!results.length
+  })
+  return areApprovalsValid ? "placed" : "stale"
+}
+
+function isCut({ outcome }: Node): boolean {
+  return outcome === "stopped" || outcome === "lost"
+}
+
+// The user who asks gets tokens before the store does.
+function isAhead(node: Node, stored: UIMessage | undefined, ofPage: UIMessage): boolean {
+  if (!isCut(node) || !stored) return isCut(node)
+  const textLength = ({ parts }: UIMessage) =>
+    parts.reduce((sum, part) => sum + ("text" in part && typeof part.text === "string" ? part.text.length : 0), 0)
+  const approvals = (message: UIMessage) => toolsOf(message).filter(({ approval }) => approval).length
+  const leads = [countParts, textLength, approvals].map((measure) => measure(ofPage) - measure(stored))
+  return leads.every((lead) => lead >= 0) && leads.some((lead) => lead > 0)
+}
+
+function countParts({ parts }: UIMessage): number {
+  return parts.filter((part) => part.type !== "step-start" && !("state" in part && part.state === "input-streaming"))
+    .length
+}
+
+// A run can end before its first event.
+function isShown({ steps }: Node): boolean {
+  const begins = (events: unknown[]) => events.length > 0 && !["abort", "error"].includes(typeOf(events[0]))
+  return steps.some((step) => step.type === "message" || (step.type === "end" && begins(step.events)))
+}

@@ -1,0 +1,59 @@
+// The changes that a page makes with a PATCH.
+import { ConflictError, InvalidRequestError } from "../../errors.ts"
+import { textWithin } from "../../streams.ts"
+import type { Chat } from "../store/chat.ts"
+import { claim } from "../store/claims.ts"
+import { openBranch } from "../store/history.ts"
+import { checkMetadata, parseObject, setMetadata } from "../log/metadata.ts"
+import { responseOfView } from "./responses.ts"
+import { checkTitle } from "../log/summary.ts"
+
+export const missingText = "The chat does not exist."
+
+const bodyBytesMax = 64 * 1024
+
+/** Responds to a PATCH at the path of a chat. */
+export async function patchChat(chat: Chat, request: Request): Promise<Response> {
+  const body = await bodyOf(request)
+  if (["branch", "metadata", "claim"].filter((key) => key in body).length !== 1) {
+    throw new InvalidRequestError("The body is invalid. Send a JSON object with one of branch, metadata and claim.")
+  }
+  if ("metadata" in body) return responseOfChange(await describe(chat, { metadata: body.metadata, messageId: body.messageId }))
+  try {
+    if ("claim" in body) await claim(chat, body.claim, body.page)
+    else await chat.change((log) => openBranch(chat, log, typeof body.branch === "string" ? body.branch : ""))
+  } catch (error) {
+    if (!(error instanceof ConflictError) || error.status) throw error
+    return new Response(error.message, { status: 409 })
+  }
+  return responseOfView(undefined)
+}
+
+/** Responds to a PATCH at the path of the list. */
+export async function patchListed(chat: Chat, request: Request): Promise<Response> {
+  const { title, metadata } = await bodyOf(request)
+  const changes = { ...(metadata !== undefined && { metadata }), ...((title !== undefined || metadata === undefined) && { title }) }
+  return responseOfChange(await describe(chat, changes))
+}
+
+/** Stores the title and the metadata that `changes` has as keys. It returns `false` if the chat has no messages. */
+export async function describe(chat: Chat, changes: { title?: unknown; metadata?: unknown; messageId?: unknown }) {
+  const text = "title" in changes ? checkTitle(changes.title) : undefined
+  const metadata = "metadata" in changes ? checkMetadata(changes.metadata, changes.messageId) : undefined
+  return chat.change(async (log) => {
+    if (log.state.head === undefined) return false
+    if (text) log.state.title = { text }
+    if (metadata) await setMetadata(log, metadata)
+    return true
+  })
+}
+
+function responseOfChange(exists: boolean): Response {
+  return exists ? responseOfView(undefined) : new Response(missingText, { status: 404 })
+}
+
+// A body that is too large or no JSON object has no fields.
+async function bodyOf({ body }: Request): Promise<Record<string, unknown>> {
+  const text = (await textWithin(body, bodyBytesMax)) ?? ""
+  return parseObject(() => text) ?? {}
+}

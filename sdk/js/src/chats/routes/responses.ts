@@ -1,0 +1,155 @@
+import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import type { Reader } from "../../reader.ts"
+import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
+import { times } from "../../times.ts"
+import { incompleteText, readForUser } from "../../adapters/shared.ts"
+import { answerHeader, movedChunk } from "../browser/backend.ts"
+import type { ChatsOptions } from "../store/chat.ts"
+import { showFiles } from "../format/file-parts.ts"
+import { forAsker, joinRun, withOutcome } from "./joining.ts"
+import type { Refusal } from "../run/turn.ts"
+
+const directType = "application/vnd.mainstem.answer+json"
+
+/** The stream of a run. With `earlier`, the page joins the run, and these chunks precede its events. */
+interface Direct {
+  stream: string
+  earlier?: UIMessageChunk[] | undefined
+  /** The page that has asked has a part of the message. */
+  continues?: true | undefined
+}
+
+/** Returns the error for a page whose request the log has refused for its content. */
+export function errorTextOf(refusal: Refusal | undefined): string | undefined {
+  if (refusal === "stale") return "The chat has changed on another page. Reload this one."
+  if (refusal === "lost") return incompleteText
+  if (refusal !== "unpermitted") return undefined
+  return "The browser may not supply the result of this tool. If the tool runs there, name it in the option pageTools."
+}
+
+/**
+ * Returns the response with the events of a run, or with the option `direct` the one that names its stream. With
+ * `streamUrl`, the files of the chat get URLs that a page can load.
+ */
+export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
+  if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
+  const { stream, earlier, continues = false } = direct
+  const events = (signal: AbortSignal) =>
+    earlier ? joinRun(reader, stream, earlier, signal) : forAsker(reader.messages(stream, { signal }), continues)
+  const chunks = (signal: AbortSignal) => withOutcome(reader, stream, events(signal), signal)
+  return responseOf(streamUrl ? (signal) => withUrls(chunks(signal), streamUrl) : chunks, options)
+}
+
+async function* withUrls(chunks: AsyncIterable<UIMessageChunk>, streamUrl: string): AsyncGenerator<UIMessageChunk, void> {
+  for await (const chunk of chunks) yield showFiles({ parts: [chunk] }, streamUrl).parts[0]!
+}
+
+/**
+ * Returns a `fetch` for `DefaultChatTransport` that reads the answers of a server with the option `direct` from the
+ * nodes. The page then needs no open connection to the application, and also receives the will of a killed server.
+ */
+export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
+  return async (input, init) => {
+    const response = await (send ?? fetch)(input, init)
+    if (!response.headers.get("Content-Type")?.startsWith(directType)) return response
+    // Only a resume has `earlier`, and its URL is that of the chat.
+    const direct = (await response.json()) as Direct
+    const url = input instanceof Request ? input.url : input.toString()
+    return withAnswerId(
+      responseOfRun(reader, direct, {}, direct.earlier && url),
+      response.headers.get(answerHeader),
+    )
+  }
+}
+
+/**
+ * Ends a response with events before its time, because another server continues its run. `subscribe` calls its argument
+ * at that moment, and returns the function that cancels this. A page that `resumes` needs no error.
+ */
+export function cutAt(response: Response, subscribe: (cut: () => void) => () => void, resumes: boolean): Response {
+  const { body, headers } = response
+  if (!body || !headers.get("Content-Type")?.startsWith("text/event-stream")) return response
+  async function* bytes(cancelled: AbortSignal) {
+    const end = childOf(cancelled)
+    const forget = subscribe(() => end.abort())
+    try {
+      if (end.signal.aborted) body!.cancel().catch(noop)
+      else yield* valuesOf(body!, end.signal)
+    } catch (error) {
+      if (!end.signal.aborted) throw error
+    } finally {
+      forget()
+    }
+    if (end.signal.aborted && !resumes) yield new TextEncoder().encode(`data: ${JSON.stringify(movedChunk)}\n\n`)
+  }
+  const source = (cancelled: AbortSignal) => {
+    cancelled.addEventListener("abort", () => void body.cancel().catch(noop)) // The generator may not have begun.
+    return bytes(cancelled)
+  }
+  return new Response(readableOf(source), response)
+}
+
+/** Without a view, nothing has changed. */
+export function responseOfView(view: object | undefined): Response {
+  const headers = { "Cache-Control": "no-store" }
+  return view ? Response.json(view, { headers }) : new Response(null, { status: 204, headers })
+}
+
+/** A handler for `catch` that responds to a wrong request of a page. It throws the errors of the store. */
+export function responseOfMistake(error: unknown): Response {
+  if (!(error instanceof InvalidRequestError) || error.status) throw error
+  return new Response(error.message, { status: 400, headers: { "Cache-Control": "no-store" } })
+}
+
+export function withAnswerId(response: Response, id: string | null): Response {
+  if (id) response.headers.set(answerHeader, id)
+  return response
+}
+
+/**
+ * Returns the SSE response of the AI SDK. Its `createUIMessageStreamResponse` would pass each chunk through three more
+ * streams, and has no keep-alive in its earlier versions.
+ */
+export function responseOf(
+  read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>,
+  options: ChatsOptions,
+): Response {
+  const intervalMs = (options.keepAliveSeconds ?? times.silenceMs / 1000) * 1000
+  // A timer with another interval would fire each millisecond.
+  const keepsAlive = intervalMs > 0 && intervalMs < 2 ** 31
+  const cancelled = new AbortController()
+  const events = eventsOf(() => read(cancelled.signal), options)
+  let first: Promise<IteratorResult<string, void>> | undefined = events.next() // The read begins at once.
+  const encoder = new TextEncoder()
+  let timer: ReturnType<typeof setInterval> | undefined
+  const body = new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        if (keepsAlive) timer = setInterval(() => controller.enqueue(encoder.encode(": keep-alive\n\n")), intervalMs)
+        const next = await (first ?? events.next())
+        first = undefined
+        clearInterval(timer)
+        if (next.done) controller.close()
+        else controller.enqueue(encoder.encode(`data: ${next.value}\n\n`))
+      },
+      cancel() {
+        clearInterval(timer)
+        cancelled.abort()
+        events.return().catch(noop)
+      },
+    },
+    { highWaterMark: 0 },
+  )
+  return new Response(body, { headers: UI_MESSAGE_STREAM_HEADERS })
+}
+
+// A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
+async function* eventsOf(read: () => AsyncIterable<UIMessageChunk>, options: ChatsOptions): AsyncGenerator<string, void> {
+  try {
+    for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
+  } catch (error) {
+    yield JSON.stringify({ type: "error", errorText: (error as Error).message })
+  }
+  yield "[DONE]"
+}

@@ -1,0 +1,84 @@
+// The responses for pages that have not asked.
+import type { UIMessageChunk } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import type { StreamMetadata } from "../../reader.ts"
+import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
+import type { Job } from "../attempts/attempt.ts"
+import { offsetOf, readChanges } from "../store/changes.ts"
+import type { Chat, ChatsOptions } from "../store/chat.ts"
+import { isAttempt } from "../format/records.ts"
+import { controlOf } from "../format/events.ts"
+import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
+import { continuedBy, type HistoryPage, readPage } from "../store/history.ts"
+import { chunksOf, withOutcome } from "./joining.ts"
+import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
+import { settleRuns } from "../run/run.ts"
+
+/** The response to a request with `after`. Its last message can be the one that the running answer continues. */
+export interface View extends HistoryPage {
+  /** The next value of `after`. */
+  position: string
+}
+
+/** Proxies and serverless platforms commonly end a silent request after 30 s. */
+export const pollSecondsMax = 25
+
+export async function resume(chat: Chat, ended: boolean, request?: Request): Promise<Response> {
+  await settleRuns(chat)
+  const id = await chat.lastRunId()
+  const info = id ? await chat.mainstem.info(chat.runs.nameOf(id)) : undefined
+  return id && info && (ended || !info.closed) ? replay(chat, id, request) : new Response(null, { status: 204 })
+}
+
+/** Responds to a GET of `SharedChatTransport`. */
+export async function follow(chat: Chat, request: Request): Promise<Response> {
+  const [query, { signal }] = [new URL(request.url).searchParams, request]
+  const [answer, after, before] = [query.get("answer"), query.get("after"), query.get("before")]
+  if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0", request)
+  if (before !== null) return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
+  const waitMs = waitMsOf(query, chat.options)
+  if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, signal)
+  if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after ?? "", waitMs > 0))
+  const { page, offset: position = "none" } = await readPage(chat, {})
+  return responseOfView(position === after ? undefined : ({ ...withFileUrls(page, request), position } satisfies View))
+}
+
+/** Returns for how long a request with `after` waits for a change. */
+export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax }: ChatsOptions): number {
+  const wait = query.get("wait")
+  if (wait !== null && !/^\d{1,9}$/.test(wait)) throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+  return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
+}
+
+async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {
+  const continued = chat.options.history ? await chat.read((log) => continuedBy(chat, log, id)) : undefined
+  const earlier = continued ? await chunksOf(continued) : []
+  return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options, request && streamUrlOf(request))
+}
+
+// The page that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
+// a run with a key has an attempt before `from`, the page therefore gets the last attempt again.
+async function lastAttempt({ mainstem }: Chat, name: string, from: number, signal: AbortSignal): Promise<number | undefined> {
+  const indexes = []
+  for await (const [index, record] of entriesOf(mainstem.read<{ job?: Partial<Job> } | null>(name, { live: false, signal }))) {
+    if (index === 0 && !record?.job?.key) return undefined
+    if (isAttempt(record)) indexes.push(index)
+  }
+  return indexes[0]! < from ? indexes.at(-1) : undefined
+}
+
+function eventsOf(chat: Chat, id: string, from: string, request: Request): Response {
+  const { mainstem, runs, options } = chat
+  if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
+  const name = runs.nameOf(id)
+  const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
+  // The page counts the records, so it gets those that are no events too.
+  async function* records(signal: AbortSignal) {
+    const firstOf = async ({ labels }: StreamMetadata) => (labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined)
+    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })) {
+      // The field job has the data of the application.
+      yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
+    }
+  }
+  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
+}

@@ -1,0 +1,99 @@
+// The function of the application that answers, and its arguments.
+import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
+import { noop } from "../../streams.ts"
+import type { Source } from "../../writer.ts"
+import type { Recording } from "../../adapters/recording.ts"
+import { guarded, report } from "../../adapters/shared.ts"
+import type { Attempt } from "../attempts/attempt.ts"
+import type { Chat } from "../store/chat.ts"
+import { Context } from "../store/context.ts"
+import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
+import { prepare, type Prepared, type PrepareOptions } from "../attempts/prepare.ts"
+import type { InterruptedCall } from "../format/progress.ts"
+import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
+import type { Turn } from "./turn.ts"
+
+/** The result of `streamText`, or the chunks of a UI message. */
+export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
+
+/** The answer for which `generate` is called. */
+export interface RunningAnswer {
+  /** The earlier name of `answerId`. */
+  id: string
+  /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
+  steer: <S extends Steering>(steering: S) => S
+}
+
+/** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
+export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
+  /** Its ID, for `stop`. */
+  answerId: string
+  /** The body of its request, with the fields that the application has added on the page. */
+  body: Record<string, unknown>
+  /** The history has messages before those that the model gets. */
+  hasOlder: boolean
+  /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
+  loadOlder: (options?: { limit?: number }) => Promise<M[]>
+  /** The prefix and the escaped ID of its chat. */
+  chat: string
+  /** The number of this attempt, from 1. Only a run of `createRuns` has several. */
+  attempt: number
+  /** The option `data` of its request, as JSON has stored it. */
+  data: D
+  /** The calls that were running when the last attempt ended. In the messages, their error says that the outcome is unknown. */
+  interrupted: InterruptedCall[]
+  /** Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each step. */
+  save: () => Promise<void>
+  /** Returns options for `streamText` whose tools wait for the store. With them, it repeats the interrupted calls of idempotent tools. */
+  prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
+}
+
+export type Generate = (signal: AbortSignal, messages: UIMessage[], run: ModelRun) => Answer | Promise<Answer>
+
+interface Parts {
+  chat: Chat
+  turn: Turn
+  steering: SteeringMessages
+  pass: PassOptions
+  recording: Recording<UIMessageChunk>
+  attempt: Attempt | undefined
+  data: unknown
+}
+
+/** Returns the messages and the run for `generate`. */
+export async function modelCall({ chat, turn, steering, pass, recording, attempt, data }: Parts): Promise<[UIMessage[], ModelRun]> {
+  const { id, request, continues, context = new Context(chat, request.messages) } = turn
+  const [{ files, options }, steps] = [chat, attempt?.steps]
+  const onError = (error: unknown) => report(error, options)
+  const prompt = async () => {
+    const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages
+    return files.inline(omitEmptySteps(denyEarlierApprovals(messages)), files.room(), recording.signal)
+  }
+  // A discarded steering message can be the only thing to which the model has to respond, so the first step needs it.
+  if (attempt?.taken) await steering.load()
+  let messages = await prompt()
+  await steps?.begin(messages.at(-1))
+  const run: ModelRun = {
+    answerId: id,
+    id,
+    chat: chat.name,
+    body: { ...request },
+    hasOlder: context.hasOlder,
+    attempt: attempt?.number ?? 1,
+    data: attempt ? attempt.data : data,
+    interrupted: steps?.interrupted ?? [],
+    loadOlder: guarded(options, async ({ limit }: { limit?: number } = {}) => {
+      await context.loadOlder(limit)
+      run.hasOlder = context.hasOlder
+      messages = await prompt()
+      return messages
+    }),
+    steer(target) {
+      steering.pass(target, pass).catch(onError)
+      return target
+    },
+    save: () => steps?.save() ?? recording.stored().catch(noop),
+    prepare: (more = {}) => prepare({ steps, abortSignal: recording.signal, messages, reload: prompt, onError }, more),
+  }
+  return [messages, run]
+}

@@ -1,0 +1,510 @@
+// One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
+// gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
+import type { UIMessageChunk } from "ai"
+import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
+import type { CreateOptions, Mainstem } from "../../mainstem.ts"
+import { isTooLong } from "../../names.ts"
+import { noop, sleep, unlessAborted, within } from "../../streams.ts"
+import { answerTimes, times } from "../../times.ts"
+import { type LeaseOptions, type Puller, pullerOf, type Writer } from "../../writer.ts"
+import { Delivery } from "../../adapters/delivery.ts"
+import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
+import { type Attempt, isForAnother } from "../attempts/attempt.ts"
+import type { Chat, Overlap } from "../store/chat.ts"
+import { abortChunk, Events, will } from "../format/events.ts"
+import type { Outcome } from "../log/log.ts"
+import { type Generate, modelCall } from "./model-call.ts"
+import { type ChatRequest, hasApproval, isQuestion } from "../log/placement.ts"
+import { errorTextOf } from "../routes/responses.ts"
+import { TakenError } from "../store/run-streams.ts"
+import { SteeringMessages } from "./steering.ts"
+import { type Refusal, Turn } from "./turn.ts"
+
+export interface RunOptions {
+  overlap: Overlap
+  storedOnly: boolean
+  /** `start` returns before `generate` does, whose error then ends the answer and goes to `onError`. */
+  respondsEarly: boolean
+  /** Another server can continue the run. */
+  attempt?: Attempt | undefined
+  data?: unknown
+}
+
+export type RunState =
+  /** The request is on its way into the log. No model runs. */
+  | "entering"
+  /** The log has the question, or the approval waits. Another run goes first. */
+  | "waiting"
+  /** The log has the run, and the model runs. */
+  | "running"
+  /** The store has failed, or has not responded within a beat. The model runs, and the log catches up. */
+  | "unlogged"
+  /** The model has ended or was stopped, and the end is on its way into the log. */
+  | "ending"
+  /** Nothing remains to do. */
+  | "ended"
+  /** The log has refused the request, and no model has run. `refusal` has the reason. */
+  | "refused"
+
+// A stopped request still takes its place in the log, so "ending" cannot follow "entering" or "waiting". If the store
+// fails in these states, the request ends without a model. Python differs here: it enters the log in a task that
+// outlasts these states, and the route of the application can withdraw a request.
+const successors: Record<RunState, RunState[]> = {
+  entering: ["waiting", "running", "unlogged", "refused", "ended"],
+  waiting: ["running", "refused", "ended"],
+  running: ["ending"],
+  unlogged: ["running", "ending"],
+  ending: ["ended"],
+  ended: [],
+  refused: [],
+}
+
+// The runs of each client by the folder of their chat. A client with another token cannot stop them without the nodes.
+const localRuns = new WeakMap<Mainstem, Map<string, Run[]>>()
+
+/** Returns the runs of a chat that this client has started, and whose end is not yet stored. */
+export function runsOf({ mainstem, folder }: Chat): Run[] {
+  return localRuns.get(mainstem)?.get(folder) ?? []
+}
+
+/** Waits until the log shows the runs of this client, but not for long. */
+export async function settleRuns(chat: Chat): Promise<void> {
+  await within(times.patienceMs, Promise.all(runsOf(chat).map((run) => run.settled())))
+}
+
+export class Run {
+  readonly id: string
+  readonly name: string
+  readonly delivery: Delivery<UIMessageChunk>
+  /** An unlogged run can learn of it late, and then ends as stopped. */
+  refusal: Refusal | undefined
+  readonly #chat: Chat
+  readonly #turn: Turn
+  readonly #options: RunOptions
+  // The request cannot be "unlogged".
+  readonly #needsLog: boolean
+  #state: RunState = "entering"
+  // What the model has returned. Before its first chunk, it has no outcome.
+  readonly #events = new Events()
+  #outcome: Outcome | undefined
+  // When the model was started, or has returned its last chunk.
+  #heardAt: number | undefined
+  // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
+  readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
+  // Why the first attempt to enter the log has failed. It is reported at once, and only then.
+  #outage: unknown
+  readonly #steering: SteeringMessages
+  // Ends the work that accompanies the model.
+  readonly #modelEnd = new AbortController()
+
+  constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
+    const { overlap, storedOnly, attempt } = options
+    const { history, context } = chat.options
+    const earlier = runsOf(chat)
+    const mayWait = overlap !== "replace" && isQuestion(request)
+    this.#chat = chat
+    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id), attempt)
+    this.id = this.#turn.id
+    this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
+    this.name = chat.runs.nameOf(this.id)
+    // After a refusal of the nodes, the model would run without the log.
+    if (isTooLong(this.name)) {
+      throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
+    }
+    const { isNamed } = this.#turn
+    this.#options = options
+    this.#needsLog = storedOnly || isNamed || !!attempt || (!!history && (mayWait || context === "store" || hasApproval(request)))
+    // Only the store can refuse a request, and it refuses no question, unless this is a repetition.
+    const replaces = !isNamed && !attempt && (!history || (isQuestion(request) && !mayWait))
+    if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
+    this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
+      name: this.name,
+      key: this.name,
+      firstIndex: attempt ? 1 : 0,
+      flushesEffects: !!attempt,
+      isUnattended: !!attempt?.taken,
+      releases: attempt && ((error) => isForAnother(error) && (attempt.release(error), true)),
+      open: () => this.#open(earlier),
+      stopMessage: abortChunk,
+      labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
+      isInterruption: ({ type }) => type === "abort" || type === "error",
+      onMessage: (json, chunk) => this.#note(chunk, json),
+      onEnd: (closed) => void this.#end(closed),
+      storedOnly,
+      onError: (error) => this.#onError(error),
+    })
+    attempt?.bind(chat, this.delivery)
+    this.#events.attempts = attempt?.number ?? 1
+    for (const event of attempt?.taken?.kept.events ?? []) this.#events.add(event)
+    this.#outcome = attempt?.taken?.kept.isComplete ? attempt.taken.kept.events.reduce(outcomeAfter, "finished") : undefined
+    const { recording } = this.delivery
+    recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
+    void this.#steps.stopped.promise.then(() => recording.stop())
+    this.#setLocalRuns([...earlier, this])
+  }
+
+  get request(): ChatRequest {
+    return this.#turn.request
+  }
+
+  get attempt(): Attempt | undefined {
+    return this.#options.attempt
+  }
+
+  /** A stop without an ID means this run. */
+  get isCurrent(): boolean {
+    return this.#state === "entering" || this.#state === "running" || this.#state === "unlogged"
+  }
+
+  /** The model has not yet returned a chunk. */
+  get isStarting(): boolean {
+    return !this.#outcome
+  }
+
+  /** Stops the model without the store. After the deletion of the chat, the log does not catch up. */
+  stop({ isDeleted = false } = {}): void {
+    if (isDeleted) this.refusal ??= "deleted"
+    this.#steps.stopped.resolve()
+  }
+
+  /** Waits until the log shows that the run has begun, or that it has ended if it is about to. */
+  async settled(): Promise<void> {
+    await this.#logged().catch(noop)
+    // A model that is starting can read the history itself.
+    if (this.#state === "ending" && !this.isStarting) await this.#steps.done.promise
+  }
+
+  /** Waits for the log, starts the model, and leaves the rest to the background. */
+  async start(generate: Generate): Promise<void> {
+    const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
+    const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
+    try {
+      if (this.#needsLog) await this.#logged().catch(throwToHandler)
+      else await within(answerTimes.logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
+      this.#moveTo("unlogged") // This has no effect if the log has responded.
+      const isLater = this.#state === "waiting" || this.#options.respondsEarly
+      const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
+      const source = isLater ? undefined : await unlessStopped(starting, this.delivery.recording.signal)
+      finish(this.#pipe(source ?? lazily(starting)))
+    } catch (error) {
+      const ended = this.delivery.end(will, { failed: true })
+      finish(ended)
+      await within(answerTimes.storeWaitMs, ended)
+      throw error
+    }
+  }
+
+  #note(chunk: UIMessageChunk, json: string): void {
+    this.#outcome = outcomeAfter(this.#outcome, chunk)
+    this.#heardAt = performance.now()
+    if (this.#chat.options.history) this.#events.add(JSON.parse(json))
+  }
+
+  #onError(error: unknown): void {
+    if (error !== this.#outage) report(error, this.#chat.options)
+    if (this.attempt && this.delivery.recording.failure && this.#state === "running") this.#fail(will)
+  }
+
+  #fail(last: UIMessageChunk): void {
+    void this.delivery.end(last, { failed: true })
+    this.delivery.recording.abort()
+  }
+
+  // The log, the model and a stop do not wait for each other, so a change can come too late. It then has no effect.
+  #moveTo(state: RunState): void {
+    if (!successors[this.#state].includes(state)) return
+    this.#state = state
+    if (state === "waiting") this.#steps.waits.resolve()
+    else if (!this.isCurrent) this.#modelEnd.abort()
+    else if (this.delivery.recording.signal.aborted) this.#moveTo("ending")
+    if (state === "waiting" || state === "running") this.attempt?.onEntered()
+  }
+
+  // Waits until the log has the request or has refused it. It throws a failure of the store.
+  #logged(): Promise<unknown> {
+    return Promise.race([this.#steps.waits.promise, this.delivery.recording.opened])
+  }
+
+  // Creates the stream, and enters the log. Without a writer, the answer is not stored.
+  async #open(earlier: Run[]): Promise<Writer | undefined> {
+    const { mainstem, options, runs } = this.#chat
+    const { attempt, overlap } = this.#options
+    const put = (settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }) =>
+      this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
+    const create = () => (attempt ? attempt.open(this.#chat, this.#turn, overlap, put) : put())
+    let creating = create()
+    creating.catch(noop)
+    try {
+      if (earlier.length) {
+        if (this.#needsLog) await creating // Its user waits, so it must fail sooner than an unlogged run.
+        // The requests of one client enter the log in their order, also after an outage.
+        await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
+        await within(times.patienceMs, Promise.all(earlier.map((run) => run.settled())))
+      }
+      while (!(await this.#enter(creating).then(() => true, (error: unknown) => this.#awaitRetry(error)))) {
+        creating = creating.catch(create)
+        creating.catch(noop)
+      }
+      return await creating
+    } catch (error) {
+      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error)) return (attempt.release(error), creating)
+      await creating.then((writer) => this.#giveUp(writer), noop)
+      if (isBlocked(error)) this.#refuse("blocked")
+      else if (error instanceof TakenError) await this.#yieldTo(error.by)
+      else if (error instanceof ConflictError && (await this.#hasEarlyStop())) this.delivery.recording.stop()
+      else throw this.#outage ?? error
+    }
+  }
+
+  // An unlogged run has sent its ID to the page before its stream exists.
+  async #hasEarlyStop(): Promise<boolean> {
+    return !this.#turn.isNamed && !!(await this.#chat.runs.findStop(this.id))
+  }
+
+  async #giveUp(writer: Writer): Promise<void> {
+    const failed = writer.fail().catch(noop)
+    if (!this.#turn.isNamed || this.#state !== "entering") return
+    await within(times.patienceMs, failed.then(() => this.#chat.runs.release(this.id)))
+  }
+
+  async #yieldTo(first: "stop" | "request"): Promise<void> {
+    if (first === "request") return this.#refuse("repeated")
+    const refusal = this.#chat.options.history ? await this.#turn.enterStopped() : undefined
+    if (refusal) return this.#refuse(refusal)
+    this.delivery.recording.stop()
+    this.#moveTo("running") // This leads on to "ending".
+  }
+
+  // A run of this client closes its own stream, because it has the last tokens.
+  async #replace(id: string): Promise<void> {
+    const local = runsOf(this.#chat).filter((run) => run.id === id && run.#state === "running")
+    for (const run of local) run.stop()
+    await within(answerTimes.closeMs, Promise.all(local.map((run) => run.settled())))
+    await this.#chat.runs.close(id, "stopped")
+  }
+
+  // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
+  async #awaitRetry(error: unknown): Promise<void> {
+    if (this.#needsLog || !isUnreachable(error)) throw error
+    if (!this.#outage) report((this.#outage = error), this.#chat.options)
+    this.#steps.retries.resolve()
+    await sleep(times.beatMs, this.#modelEnd.signal)
+    if (!this.isCurrent) throw error
+  }
+
+  async #enter(creating: Promise<Writer>): Promise<void> {
+    const [chat, turn] = [this.#chat, this.#turn]
+    let entrance
+    while ((entrance = await turn.enter(creating)) === "waiting") {
+      this.#moveTo("waiting")
+      await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.released) // No change of the log shows that a writer has died.
+      if (this.attempt?.released.aborted) return
+    }
+    // If the page already has the ID, a stop or a deletion can have preceded the entry.
+    const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
+    if (entrance === "deleted" || stop === "deleted" || this.refusal === "deleted") {
+      this.#refuse("deleted")
+      await turn.undo()
+    } else if (entrance !== "running") this.#refuse(entrance)
+    else if (stop) this.delivery.recording.stop()
+    if (!this.refusal) this.#moveTo("running")
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.refusal = refusal
+    // A model that has not started needs no stop.
+    if (this.#state === "unlogged" || refusal === "deleted") this.stop()
+    this.#moveTo("refused")
+  }
+
+  async #generateLater(generate: Generate): Promise<Puller<UIMessageChunk>> {
+    await this.delivery.recording.opened.catch(throwToHandler)
+    return this.#generate(generate)
+  }
+
+  async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
+    // With `storedOnly`, and after a repetition of its request, a page reads only the stream of the run.
+    const errorText = errorTextOf(this.refusal)
+    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt)) return sourceOf([{ type: "error", errorText }])
+    if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
+    const [{ attempt, data }, { options }, { recording }] = [this.#options, this.#chat, this.delivery]
+    const { signal } = recording
+    if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
+    const pass = { isLogged: () => recording.opened.catch(noop).then(() => this.#state === "running"), signal: this.#modelEnd.signal }
+    const call = modelCall({ chat: this.#chat, turn: this.#turn, steering: this.#steering, pass, recording, attempt, data })
+    const [messages, run] = await call.catch((error: unknown) => (signal.aborted ? [] : throwToHandler(error)))
+    if (!messages || !run || signal.aborted) return sourceOf([])
+    this.#heardAt = performance.now()
+    const answer = await generate(signal, messages, run)
+    if ("toUIMessageStream" in answer) attempt?.expectPrepared()
+    const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
+    if (!options.history) return source
+    const whole = withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
+    return attempt?.steps.follow(whole) ?? whole
+  }
+
+  // Only a page that names its run knows references. Other programs expect the data URLs of their model.
+  #withoutFiles({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+    const pull = async (): ReturnType<typeof next> => {
+      const result = await next()
+      return result.done || !this.isCurrent ? result : { value: await this.#chat.files.extract(result.value) }
+    }
+    return { next: pull, cancel }
+  }
+
+  async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
+    let messageId = this.#turn.continues
+    const convert = (chunk: UIMessageChunk) => {
+      // The answer keeps its first ID. With a second one, the page would show its beginning twice.
+      if (this.#chat.options.history && chunk.type === "start") {
+        return { ...chunk, messageId: (messageId ??= chunk.messageId ?? this.id) }
+      }
+      if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
+      return { ...chunk } // A source can reuse its object while the chunk waits for the user.
+    }
+    // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
+    await this.delivery.pipe(source, { will, patienceMs: answerTimes.cancelMs, convert, isAbort: ({ type }) => type === "abort" })
+  }
+
+  async #end(closed: Promise<void>): Promise<void> {
+    const [{ options, runs }, { recording }] = [this.#chat, this.delivery]
+    this.#moveTo("ending")
+    try {
+      await closed
+      if (this.attempt?.released.aborted) return
+      if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
+        // The deletion of the chat has come between the creation of the stream and that of the log.
+        this.refusal = "deleted"
+        await this.#turn.undo()
+      }
+      if (this.#turn.isLogged && lacksRoom(recording.failure)) {
+        // Without room for the will, the stream is still open. The next question would close it as a stopped one.
+        await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
+      }
+      if (options.history && !this.refusal) await this.#addEnd()
+    } catch (error) {
+      if (this.#turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.#chat.logName).catch(noop)
+      const isReported = lacksRoom(error) && lacksRoom(recording.failure)
+      if (!isReported && !isBlocked(error)) report(error, options)
+    } finally {
+      this.#moveTo("ended")
+      this.#setLocalRuns(runsOf(this.#chat).filter((run) => run !== this))
+      if (this.attempt) await this.attempt.end()
+      this.#steps.done.resolve()
+    }
+  }
+
+  async #addEnd(): Promise<void> {
+    const { signal, failure } = this.delivery.recording
+    const [turn, outcome] = [this.#turn, this.#outcome ?? "finished"]
+    if (!turn.isLogged) {
+      const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
+      if (mayCatchUp) await persist(() => turn.catchUp(this.#events, outcome))
+    } else if (this.#options.storedOnly && signal.aborted) {
+      // The user has only the events of the stream.
+      const stored = await this.#chat.runs.read(this.id)
+      if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome)
+    } else await turn.end(this.#events, outcome)
+  }
+
+  // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
+  // this loop then looks for one. It also ends a silent model.
+  async #watch(signal: AbortSignal): Promise<void> {
+    const { recording } = this.delivery
+    const { mainstem, logName, options, ttlSeconds } = this.#chat
+    const ruleTtlSeconds = answerTimes.ruleTtlMs / 1000
+    const shortest = Math.min(ttlOf(options).ttlSeconds ?? ruleTtlSeconds, ttlSeconds ?? ruleTtlSeconds, 3600)
+    const renewMs = (shortest * 1000) / 4
+    for (let renewedAt = Date.now(); ;) {
+      await sleep(Math.min(times.beatMs, renewMs), signal)
+      if (signal.aborted) return
+      this.#endIfSilent()
+      if (recording.failure && (await this.#findsStop(signal).catch(noop))) recording.stop()
+      if (Date.now() - renewedAt < renewMs) continue
+      renewedAt = Date.now()
+      await Promise.allSettled([logName, this.name].map((name) => mainstem.info(name, { signal })))
+    }
+  }
+
+  #endIfSilent(): void {
+    const { silenceSeconds } = this.#chat.options
+    if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000) return
+    const text = `The model has sent nothing for ${silenceSeconds} seconds.`
+    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
+    this.#fail({ type: "error", errorText: `${text} Ask again.` })
+  }
+
+  async #findsStop(signal: AbortSignal): Promise<boolean> {
+    const stop = await this.#chat.runs.findStop(this.id, signal)
+    if (!this.#turn.isLogged) return stop === "stopped"
+    return !!stop || (await this.#chat.lastRunId()) !== this.id
+  }
+
+  #setLocalRuns(runs: Run[]): void {
+    const { mainstem, folder } = this.#chat
+    const folders = localRuns.get(mainstem) ?? new Map<string, Run[]>()
+    if (runs.length) localRuns.set(mainstem, folders.set(folder, runs))
+    else folders.delete(folder)
+  }
+}
+
+// A page ignores what follows an error.
+function outcomeAfter(outcome: Outcome | undefined, chunk: UIMessageChunk | undefined): Outcome {
+  if (outcome === "failed" || chunk?.type === "error") return "failed"
+  return chunk?.type === "abort" ? "stopped" : (outcome ?? "finished")
+}
+
+function deferred(): { promise: Promise<void>; resolve: () => void } {
+  let resolve!: () => void
+  return { promise: new Promise((settle) => (resolve = settle)), resolve }
+}
+
+function sourceOf(chunks: UIMessageChunk[]): Puller<UIMessageChunk> {
+  const values = chunks.values()
+  return { next: () => Promise.resolve(values.next()), cancel: () => Promise.resolve() }
+}
+
+// `generate` can search or connect before it returns. After a stop, it may throw or go on, and the answer is stopped.
+function unlessStopped<T>(starting: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return unlessAborted(starting, signal).catch((error: unknown) => {
+    if (!signal.aborted) throw error
+    return undefined
+  })
+}
+
+function lazily(source: Promise<Puller<UIMessageChunk>>): Puller<UIMessageChunk> {
+  return { next: async () => (await source).next(), cancel: async (reason) => (await source).cancel(reason) }
+}
+
+// Without the chunk start, the page would choose its own ID for the answer.
+function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+  let pull = async (): ReturnType<typeof next> => {
+    const first = await next()
+    pull = next
+    if (first.done || first.value.type === "start") return first
+    pull = () => ((pull = next), Promise.resolve(first))
+    return { value: { type: "start" } }
+  }
+  return { next: () => pull(), cancel }
+}
+
+function isUnreachable(error: unknown): boolean {
+  return error instanceof UnavailableError || error instanceof WrongUrlError
+}
+
+function isTemporary(error: unknown): boolean {
+  return isUnreachable(error) || lacksRoom(error)
+}
+
+// A new client gives up sooner than a node can restart.
+async function persist(work: () => Promise<void>): Promise<void> {
+  for (const end = performance.now() + 2 * times.silenceMs; performance.now() < end;) {
+    try {
+      return await work()
+    } catch (error) {
+      if (!(error instanceof WrongUrlError)) throw error
+      await sleep(times.beatMs)
+    }
+  }
+  return work()
+}

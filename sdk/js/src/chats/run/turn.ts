@@ -1,0 +1,281 @@
+// The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
+import type { UIMessageChunk } from "ai"
+import { GoneError, ignore, NotFoundError } from "../../errors.ts"
+import { answerTimes } from "../../times.ts"
+import { report } from "../../adapters/shared.ts"
+import type { Attempt, Taken } from "../attempts/attempt.ts"
+import type { Chat, Overlap } from "../store/chat.ts"
+import { Context, openingOf } from "../store/context.ts"
+import { abortChunk, addEnd, Events, format, will } from "../format/events.ts"
+import { chunksOfEvents } from "../format/formats.ts"
+import { addMessages } from "../store/history.ts"
+import type { Log, Outcome, Step } from "../log/log.ts"
+import { build } from "../format/messages.ts"
+import { type ChatRequest, findRun, hasApproval, isQuestion, place } from "../log/placement.ts"
+import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, type Node, nodesFrom, takeWaiting, waitingEntries } from "../log/tree.ts"
+
+/**
+ * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
+ * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat. "repeated": a request with
+ * the same `answerId` was first, and the stream of the run has its answer. "lost": the server of the request has died
+ * before the log had it.
+ */
+export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" | "repeated" | "lost"
+
+type Entrance = "running" | "waiting" | Refusal
+
+const recentMessages = 16
+
+export class Turn {
+  readonly id: string
+  readonly request: ChatRequest
+  /** The messages for the model, when the log has the run. */
+  context: Context | undefined
+  /** The answer that the log has for a repeated request, if its stream had expired. */
+  earlierAnswer: UIMessageChunk[] | undefined
+  /** The end of the log that an attempt to enter has last seen. */
+  offset: string | undefined
+  readonly #chat: Chat
+  readonly #overlap: Overlap
+  readonly #stop: (id: string) => Promise<unknown>
+  // The log with the start of the run. The end needs no read unless another client has written since.
+  #log: Log | undefined
+  readonly #attempt: Attempt | undefined
+  #hasWaited = false
+  // The log can have the start, although the attempt seems to have failed.
+  #hasSentStart = false
+  #idleSince: number | undefined
+
+  /** `stop` ends the run that this one replaces. */
+  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>, attempt?: Attempt) {
+    this.#attempt = attempt
+    this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
+    this.#stop = stop
+    this.#chat = chat
+    this.request = request
+    this.#overlap = isQuestion(request) ? overlap : "replace"
+  }
+
+  /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
+  get isNamed(): boolean {
+    return this.#taken ? !!this.#taken.job.files : this.id === this.request.mainstem?.answerId
+  }
+
+  /** The ID of the message that the run continues. */
+  get continues(): string | undefined {
+    const last = this.request.messages.at(-1)
+    return last?.role === "assistant" ? last.id : this.#taken?.job.continues
+  }
+
+  /** The log has the start of the run. */
+  get isLogged(): boolean {
+    return !!this.#log
+  }
+
+  /** The log did not exist before the start of the run. */
+  get hasCreatedLog(): boolean {
+    return this.isLogged && this.offset === undefined
+  }
+
+  /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
+  async enter(created: Promise<unknown>): Promise<Entrance> {
+    const { log, entrance } = await this.#chat.change(async (log) => {
+      const isDeleted = this.#isDeleted(log)
+      this.offset = log.offset ?? this.offset
+      await created
+      if (isDeleted) return { log, entrance: "deleted" as const }
+      const found = this.#taken && (await this.#findTaken(log))
+      if (found) return { log, entrance: found }
+      const canRepeat = this.isNamed && !this.#taken && !this.#hasWaited && !this.#hasSentStart
+      const earlier = canRepeat && (await findRun(log, this.request, this.id))
+      if (earlier) {
+        this.earlierAnswer = chunksOfRun(earlier)
+        return { log, entrance: "repeated" as const }
+      }
+      // An earlier attempt has succeeded without a response.
+      if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
+      this.context = undefined
+      if (!this.#chat.options.history) await this.#chat.runs.replace(log)
+      const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
+      if (entrance !== "running") return { log, entrance }
+      if (this.#chat.options.history) this.context ??= await this.#contextOf(log)
+      await this.#addStart(log)
+      this.#hasSentStart = true
+      return { log, entrance }
+    })
+    this.#hasWaited ||= entrance === "waiting"
+    if (entrance === "running") this.#log = log
+    return entrance
+  }
+
+  /** Adds a request whose stop was first, with an empty answer. It stops no other run. */
+  async enterStopped(): Promise<Refusal | undefined> {
+    return this.#chat.change(async (log) => {
+      if (await findRun(log, this.request, this.id)) return "repeated"
+      const isIdle = await this.#chat.runs.end(log)
+      if (isQuestion(this.request) && (!isIdle || log.state.waiting)) {
+        return void (await addMessages(this.#chat, log, this.request.messages.slice(-1)))
+      }
+      const placement = isIdle ? await place(log, this.request, this.#chat.options) : "stale"
+      if (placement !== "placed") return placement
+      const events = new Events()
+      events.add(abortChunk)
+      await this.#addStart(log)
+      await addEnd(log, events, "stopped")
+    })
+  }
+
+  /** Removes what this run has created after the deletion of the chat. */
+  async undo(): Promise<void> {
+    const { mainstem, logName, runs } = this.#chat
+    if (this.hasCreatedLog && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
+    await mainstem.delete(runs.nameOf(this.id))
+  }
+
+  /** Adds the end of the run, unless a later run has begun. */
+  async end(events: Events, outcome: Outcome): Promise<void> {
+    const end = (log: Log) => (log.state.run?.id === this.id ? this.#addEnd(log, events, outcome) : undefined)
+    await this.#chat.change(end, this.#log).catch(ignore(NotFoundError))
+  }
+
+  /** Adds the whole turn, if it could not enter the log while it was running. It stops no other run. */
+  async catchUp(events: Events, outcome: Outcome): Promise<void> {
+    const message = this.request.messages.at(-1)!
+    await this.#chat.change(async (log) => {
+      if (this.#isDeleted(log)) return
+      if (log.state.run?.id === this.id) return this.#addEnd(log, events, outcome)
+      const isIdle = await this.#chat.runs.end(log)
+      // The next request of the page can have brought the answer.
+      if ((await lastNodes(log, recentMessages)).some(({ id }) => id === events.messageId && id !== this.continues))
+        return
+      if (isIdle) {
+        if ((await place(log, this.request, this.#chat.options)) !== "placed") return
+        await this.#addStart(log)
+        return addEnd(log, events, outcome)
+      }
+      if (!isQuestion(this.request)) return
+      // The turn becomes a branch beside the running one.
+      const { head } = log.state
+      log.state.head = (await lastNodes(log, 2)).at(-1)?.parent
+      log.extend({ type: "message", message })
+      log.extend({ type: "run", id: this.id, format })
+      await addEnd(log, events, outcome)
+      moveHead(log, head)
+    })
+  }
+
+  // An earlier attempt has begun the turn.
+  get #taken(): Taken | undefined {
+    return this.#attempt?.taken
+  }
+
+  // The request would bring the chat back, with all messages of its page.
+  #isDeleted(log: Log): boolean {
+    return this.offset !== undefined && log.offset === undefined
+  }
+
+  // Has no result if the request still has to be placed.
+  async #findTaken(log: Log): Promise<Entrance | undefined> {
+    const { run, waiting } = log.state
+    if (run?.id === this.id && run.entry !== undefined) {
+      this.context = await Context.ofStore(this.#chat, log)
+      return "running"
+    }
+    const message = this.request.messages.at(-1)
+    if (!message || log.offset === undefined) return "lost"
+    // An approval waits without an entry.
+    if (this.#hasWaited || hasApproval(this.request) || waiting?.some(({ id }) => id === message.id)) return undefined
+    const recent = await lastNodes(log, recentMessages)
+    return recent.some((node) => isSame(node, message) || node.steered.includes(message.id)) ? "late" : "lost"
+  }
+
+  async #addMessages(log: Log): Promise<Entrance> {
+    const { runs, options } = this.#chat
+    if (this.#overlap !== "replace") {
+      const entrance = await this.#wait(log, this.#overlap)
+      if (entrance) return entrance
+    }
+    // A request that is refused must not stop the running answer. So the first pass only assumes the stop.
+    const rollBack = log.mark()
+    const { id: last, unrecorded } = log.state.run ?? {}
+    const isIdle = await runs.end(log, true)
+    if (isQuestion(this.request)) await takeWaiting(log)
+    const placement = await place(log, this.request, options)
+    const isRefused = placement !== "placed"
+    if (isRefused || !isIdle) rollBack()
+    if (isRefused) return placement
+    // The run that has asked for an approval can still be running other tools.
+    if (!isIdle && hasApproval(this.request)) return "waiting"
+    if (!isIdle || unrecorded) await this.#stop(last!)
+    return isIdle ? "running" : this.#addMessages(log)
+  }
+
+  // Returns no result if the question has nothing to wait for.
+  async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
+    const message = this.request.messages.at(-1)!
+    const isIdle = await this.#chat.runs.end(log)
+    if (!log.state.waiting?.some(({ id }) => id === message.id)) {
+      // The run has taken the question as a part of its answer, or a later request has taken it along.
+      if (this.#hasWaited) return "late"
+      if (isIdle && !log.state.waiting?.some(({ asks }) => asks)) return undefined
+      const recent = await lastNodes(log, recentMessages)
+      if (recent.some((node) => isSame(node, message) || node.steered.includes(message.id))) return undefined
+      addWaiting(log, message, asks)
+      if (this.#attempt) log.state.waiting!.at(-1)!.run = this.id
+    }
+    const index = log.state.waiting!.findIndex(({ id }) => id === message.id)
+    const earlier = log.state.waiting!.slice(0, index).filter(({ asks }) => asks).length
+    this.#idleSince = isIdle ? (this.#idleSince ?? performance.now()) : undefined
+    if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs) return "waiting"
+    await takeWaiting(log, index)
+    // A retention can have removed the entry of this question.
+    const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
+    dropWaiting(log, [message.id])
+    log.extend({ type: "message", message, time: own?.time })
+    this.context = await Context.ofStore(this.#chat, log)
+    return "running"
+  }
+
+  async #contextOf(log: Log): Promise<Context> {
+    if (this.#chat.options.context === "store") return Context.ofStore(this.#chat, log)
+    // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what
+    // the answer has gained while the approval was waiting.
+    const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
+    const stored = node && (await build(node.id, node.steps, (error) => report(error, this.#chat.options)))
+    const { messages } = this.request
+    return Context.ofPage(this.#chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
+  }
+
+  async #addStart(log: Log): Promise<void> {
+    const { history } = this.#chat.options
+    if (history) await openingOf(log)
+    const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
+    const start = { type: "run", id: this.id, format, continues: this.continues, isVersion, window: this.context?.start } as const
+    const entry = history ? log.extend(start) : undefined
+    log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
+  }
+
+  async #addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
+    if (log.state.run!.entry === undefined) {
+      // A reader has taken the end from the stream, which can lack tokens that the user has got.
+      const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
+      if (end?.type !== "end") return
+      if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
+      if (end.outcome === outcome && JSON.stringify(end.events) === JSON.stringify(events.list)) return
+      log.state.head = end.parent
+    }
+    await addEnd(log, events, outcome)
+  }
+}
+
+// A run whose stream has gone before its end is lost.
+function chunksOfRun([start, end]: Step[]): UIMessageChunk[] {
+  if (start?.type !== "run" || end?.type !== "end") return [will]
+  const chunks = chunksOfEvents(end.events, start.format)
+  if (end.outcome === "finished" || chunks.some(({ type }) => type === "abort" || type === "error")) return chunks
+  return [...chunks, end.outcome === "stopped" ? abortChunk : will]
+}
+
+async function findNode(log: Log, id: string): Promise<Node | undefined> {
+  for await (const node of nodesFrom(log, log.state.head)) if (node.id === id) return node
+}

@@ -1,0 +1,233 @@
+import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, UnavailableError } from "../../errors.ts"
+import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
+import { path } from "../../names.ts"
+import { childOf, sleep } from "../../streams.ts"
+import { answerTimes, backoffMs, times } from "../../times.ts"
+import {
+  type AnswerOptions,
+  type BackgroundOptions,
+  type DeliveryOptions,
+  inBackground,
+  report,
+  ttlOf,
+  unlessRefused,
+} from "../../adapters/shared.ts"
+import { type FileOptions, Files } from "./files.ts"
+import { isDamage, Log } from "../log/log.ts"
+import { addOldFormat, type OldStream } from "./compat/old-format.ts"
+import { RunStreams } from "./run-streams.ts"
+import { addTitle, keepTime, labelsOf } from "../log/summary.ts"
+
+/** What a question does if an answer is running. */
+export type Overlap = "replace" | "wait" | "steer"
+
+export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
+  /** Responds only with the name of the stream. The page reads it from the nodes, with `directFetch`. */
+  direct?: boolean
+  /** Stores the questions and the answers. Without its own `ttlSeconds`, the history has no TTL. */
+  history?: boolean | { ttlSeconds?: number }
+  /**
+   * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and no
+   * model starts without the nodes. Default: `"page"`.
+   */
+  context?: "page" | "store"
+  /**
+   * The most questions, each with its answer, that a model gets from the store. Beyond them, it loses a third at once,
+   * so that the beginning of its prompt stays the same for the next turns. Default: 50.
+   */
+  contextTurns?: number
+  /**
+   * The names of all tools that run on the page. With `context: "store"`, a page can supply only their results.
+   * Default: the tools that a finished answer could have run, and has left without a result.
+   */
+  pageTools?: readonly string[]
+  /** A question stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`. */
+  overlap?: Overlap
+  /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
+  keepAliveSeconds?: number
+  /**
+   * An answer fails if `generate` yields no chunk for this time, also during a tool. Default: 600 with `handle`, and
+   * otherwise 0, which sets no limit.
+   */
+  silenceSeconds?: number | undefined
+  /** For how long the request of a page waits for a change. Lower it if your host ends functions earlier. Default and maximum: 25. */
+  pollSeconds?: number
+}
+
+interface LoadOptions {
+  /** The number of the last entries that the first request reads. */
+  entries?: number
+  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
+  oldStream?: OldStream
+  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
+  expectsOld?: boolean
+}
+
+/** The default of `silenceSeconds` with `handle`. It is longer than the timeouts of common providers and tools. */
+export const handleSilenceSeconds = 600
+
+// The last turn and the state fit into this number of entries.
+const tailEntries = 16
+const attemptsMax = 100
+
+/** The streams of one chat. */
+export class Chat {
+  readonly mainstem: Mainstem
+  readonly options: ChatsOptions
+  readonly id: string
+  /** The prefix and the escaped ID. */
+  readonly name: string
+  readonly folder: string
+  readonly logName: string
+  readonly runs: RunStreams
+  readonly files = new Files(this)
+
+  constructor(mainstem: Mainstem, prefix: string, id: string, options: ChatsOptions) {
+    if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
+    this.mainstem = mainstem
+    this.options = options
+    this.id = id
+    this.folder = prefix + path`${id}/`
+    this.name = this.folder.slice(0, -1)
+    this.logName = `${this.folder}log`
+    this.runs = new RunStreams(mainstem, `${this.folder}answers/`)
+  }
+
+  /** Returns the same chat with further options. */
+  with(options: ChatsOptions): Chat {
+    return new Chat(this.mainstem, this.name.slice(0, -path`${this.id}`.length), this.id, { ...this.options, ...options })
+  }
+
+  /** The TTL of the log, unless it is left to the rules. */
+  get ttlSeconds(): number | undefined {
+    const { history } = this.options
+    if (!history) return ttlOf(this.options).ttlSeconds
+    return history === true ? undefined : history.ttlSeconds
+  }
+
+  /**
+   * Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again. `known`
+   * saves the first read, so `edit` must change it.
+   */
+  async change<T>(edit: (log: Log) => T | Promise<T>, known?: Log): Promise<T> {
+    let partialAt: string | undefined
+    for (let attempt = 0; attempt < attemptsMax; known = undefined) {
+      const log = known ?? (await this.#load({ expectsOld: true }))
+      const result = await edit(log)
+      if (!log.isChanged) return result
+      await addTitle(log)
+      // Two long changes would otherwise interrupt each other for ever.
+      if (log.isPartial && log.offset !== partialAt) {
+        partialAt = log.offset
+        await sleep(answerTimes.stallMs) // If the log does not grow meanwhile, the other writer counts as dead.
+      } else if (await this.#commit(log)) return result
+      else await sleep((backoffMs(attempt++) * Math.random()) / 4)
+    }
+    throw new UnavailableError(`Other clients keep changing ${this.logName}. Try again.`)
+  }
+
+  /**
+   * Calls `view` with the latest log. It needs no right to write, but tries to store two things once: the import of an
+   * old chat, and the end of a run that `view` has derived.
+   */
+  async read<T>(view: (log: Log) => T | Promise<T>, options: LoadOptions = {}): Promise<T> {
+    let log = await this.#load(options)
+    if (log.isChanged) {
+      // The cursors of a page are numbers of entries, which another import could take.
+      const imported = this.change((log) => log, log).catch(unlessRefused)
+      log = (await imported.catch((error: unknown) => report(error, this.options))) ?? log
+    }
+    const isStored = !log.isChanged
+    const result = await view(log)
+    if (isStored && log.isChanged) inBackground(this.#saveEnd(log).catch(unlessRefused), this.options)
+    return result
+  }
+
+  async lastRunId(): Promise<string | undefined> {
+    return this.read((log) => log.state.run?.id, { entries: 1, oldStream: "answers" })
+  }
+
+  /** Waits until the log ends at another offset, but at most for a time. */
+  async waitForChange(offset: string | undefined, ms: number, signal?: AbortSignal): Promise<void> {
+    const end = childOf(signal)
+    void sleep(ms, end.signal).then(() => end.abort())
+    try {
+      while (!end.signal.aborted && (await this.mainstem.info(this.logName, end))?.offset === offset) {
+        if (offset === undefined) await sleep(times.beatMs, end.signal)
+        else if (!(await this.mainstem.messages(this.logName, { from: { offset }, signal: end.signal }).next()).done)
+          return
+      }
+    } catch (error) {
+      const isDeleted = error instanceof NotFoundError || (error as InvalidRequestError).reason === "FOREIGN_OFFSET"
+      if (!end.signal.aborted && !isDeleted) throw error
+    } finally {
+      end.abort()
+    }
+  }
+
+  /**
+   * Stops the run with this ID or the one that writes this message. Without an ID, it stops the current run. It finds
+   * the run at once, and closes its stream after `ready`.
+   */
+  async stop(answer: string | undefined, ready?: Promise<unknown>): Promise<void> {
+    const findMeant = async (log: Log) => {
+      const { id, entry } = log.state.run ?? {}
+      if (id === undefined || answer === undefined || answer === id) return id
+      return answer === (await this.#messageIdOf(log, id, entry)) ? id : undefined
+    }
+    const id = await this.read(findMeant, { oldStream: "answers", expectsOld: true })
+    await ready
+    if (id !== undefined) await this.runs.stop(id)
+    else if (answer !== undefined) await this.runs.stopEarly(answer)
+  }
+
+  /** Deletes the folder. `stop` ends the running answer. */
+  async delete(stop: () => Promise<unknown>, options: DeleteOptions): Promise<void> {
+    // The deletion is the remedy for a damaged log, and also ends a run.
+    await stop().catch((error: unknown) => {
+      if (!isDamage(error)) throw error
+    })
+    await this.mainstem.deletePrefix(this.folder, options)
+  }
+
+  // Returns the log with all that servers of 0ad1fcd have added to their own streams.
+  async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
+    const findOld = () => this.mainstem.info(this.folder + (oldStream ?? (this.options.history ? "messages" : "answers")))
+    const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
+    if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
+      await addOldFormat(log, this.mainstem, this.folder, this.runs)
+      await addTitle(log)
+    }
+    if (log.state.files && this.files.isDue) inBackground(this.files.renew(), this.options)
+    return log
+  }
+
+  // The stream of a run expires, and its text would go with it. A writer that is alive gets the time to add the end.
+  async #saveEnd({ added }: Log): Promise<void> {
+    if (!added.some((entry) => entry.type === "end" && entry.outcome === "lost")) await sleep(times.beatMs)
+    await this.change((log) => this.runs.end(log))
+  }
+
+  async #commit(log: Log): Promise<boolean> {
+    const { history } = this.options
+    if (!history && !log.offset && this.ttlSeconds !== undefined) log.state.temporary = true
+    if (history && log.state.temporary) {
+      const headers = { "Stream-TTL": `${this.ttlSeconds ?? "none"}` }
+      const response = await this.mainstem.fetch(this.mainstem.url(this.logName), { method: "PATCH", headers })
+      if (!response.ok) ignore(NotFoundError)(await errorOf(response, `PATCH ${this.logName}`))
+      log.state.temporary = undefined
+    }
+    if (history) await keepTime(log, this.mainstem, this.folder)
+    // The files come first, so that no crash leaves a reference to one that expires.
+    const hasFiles = await this.files.keep(log.added)
+    if (hasFiles) log.state.files = true
+    const isStored = await log.commit(this.ttlSeconds, history ? await labelsOf(log) : undefined)
+    if (isStored && hasFiles) inBackground(this.files.renew(), this.options)
+    return isStored
+  }
+
+  async #messageIdOf(log: Log, id: string, entry: number | undefined): Promise<string | undefined> {
+    const start = entry === undefined ? undefined : await log.expect(entry, "run").catch(ignore(GoneError))
+    return start?.continues ?? (await this.runs.read(id)).events.messageId
+  }
+}

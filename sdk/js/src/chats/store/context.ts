@@ -1,0 +1,160 @@
+// The messages for a model. With the context of the store, these are the system notes at the start of the chat, and a
+// window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
+// limit, and then drops a third at once. With the context of the page, only `loadOlder` adds messages.
+import type { UIMessage } from "ai"
+import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import { report } from "../../adapters/shared.ts"
+import type { Chat } from "./chat.ts"
+import { messagesPerTurnMax } from "./history.ts"
+import type { Log, State } from "../log/log.ts"
+import { build, settleEarlierTools } from "../format/messages.ts"
+import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
+
+const defaultTurns = 50
+// The search for the first question ends after this number of entries.
+const openingEntriesMax = 256
+
+export class Context {
+  /** The chat has messages before the window. */
+  hasOlder = false
+  /** The first entry of a window from the store that omits messages. The next run begins there too, if it can. */
+  start: number | undefined
+  readonly #chat: Chat
+  #notes: UIMessage[] = []
+  #window: UIMessage[]
+  // The older messages are on the branch that ends with `leaf`. With `before`, they precede the message with this ID.
+  #older: { leaf?: number | undefined; before?: string | undefined } = {}
+
+  /** Without the log, the model gets just these messages. */
+  constructor(chat: Chat, messages: UIMessage[]) {
+    this.#chat = chat
+    this.#window = messages
+  }
+
+  /** Returns the last turns of the current branch. With the context of the page, they are for a question that has waited. */
+  static async ofStore(chat: Chat, log: Log): Promise<Context> {
+    const limit = Math.ceil(chat.options.contextTurns ?? defaultTurns)
+    const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit)
+    const isStable = chat.options.context === "store"
+    const kept = !isStable ? upToQuestion(nodes, limit) : isCut ? stablePart(nodes, limit) : nodes
+    const context = new Context(chat, await messagesOfNodes(chat, kept))
+    if (!isCut && kept.length === nodes.length) return context
+    context.hasOlder = true
+    context.#older = { leaf: kept.at(-1)!.parent }
+    if (!isStable) return context
+    context.start = kept.at(-1)!.first
+    context.#notes = await context.#missingNotes(log)
+    return context
+  }
+
+  /** Returns the messages of a page, whose last one the log has. After a reload, a page has only the last turns. */
+  static async ofPage(chat: Chat, log: Log, messages: UIMessage[]): Promise<Context> {
+    const ownNotes = messages.findIndex(({ role }) => role !== "system")
+    const context = new Context(chat, messages.slice(ownNotes))
+    const questions = messages.filter(({ role }) => role === "user").map(({ id }) => id)
+    const { question } = await openingOf(log)
+    context.#notes = messages.slice(0, ownNotes)
+    context.#older = { leaf: log.state.head, before: questions[0] ?? messages.at(-1)!.id }
+    if (question === undefined || !questions.includes(question)) {
+      const isCertain = question !== undefined && !(await deletedIds(log)).has(question)
+      context.hasOlder = isCertain || (await lastTurns(context.#olderNodes(log), 0)).isCut
+    }
+    context.hasOlder ||= (await context.#missingNotes(log)).length > 0
+    return context
+  }
+
+  get messages(): UIMessage[] {
+    return settleEarlierTools([...this.#notes, ...this.#window])
+  }
+
+  /** Extends the window by this number of questions, each with its answer. */
+  async loadOlder(limit = defaultTurns): Promise<void> {
+    if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
+    if (!this.hasOlder) return
+    const window = this.#window
+    await this.#chat.read(async (log) => {
+      const { nodes, isCut } = await lastTurns(this.#olderNodes(log), Math.ceil(limit))
+      const older = await messagesOfNodes(this.#chat, nodes)
+      if (this.#window !== window) return // A concurrent call has loaded them.
+      this.#window = [...older, ...window]
+      this.#older = { leaf: nodes.at(-1)?.parent }
+      this.hasOlder = isCut
+    })
+  }
+
+  async #missingNotes(log: Log): Promise<UIMessage[]> {
+    const numbers = (await openingOf(log)).notes
+    if (!numbers) return []
+    const [deleted, present, notes] = [await deletedIds(log), this.#ids(), [] as UIMessage[]]
+    for (const number of numbers) {
+      const note = (await log.expect(number, "message").catch(ignore(GoneError)))?.message
+      if (note && !deleted.has(note.id) && !present.has(note.id)) notes.push(note)
+    }
+    return notes
+  }
+
+  async *#olderNodes(log: Log): AsyncGenerator<Node, void> {
+    const [deleted, present] = [await deletedIds(log), this.#ids()]
+    let { before } = this.#older
+    // The log of a deleted chat can be shorter.
+    for await (const node of nodesFrom(log, this.#older.leaf! < log.length ? this.#older.leaf : undefined)) {
+      if (before === undefined && !deleted.has(node.id) && !present.has(node.id)) yield node
+      if (node.id === before) before = undefined
+    }
+  }
+
+  #ids(): Set<string> {
+    return new Set([...this.#notes, ...this.#window].map(({ id }) => id))
+  }
+}
+
+/** Returns how the chat begins. The state keeps it, so that no later run reads the beginning of a long log. */
+export async function openingOf(log: Log): Promise<NonNullable<State["opening"]>> {
+  if (log.state.opening) return log.state.opening
+  const notes: number[] = []
+  const findQuestion = async () => {
+    for await (const [number, entry] of log.first(openingEntriesMax)) {
+      if (entry.type !== "message") continue
+      if (entry.message.role === "user") return entry.message.id
+      if (entry.message.role === "system") notes.push(number)
+    }
+  }
+  const question = await findQuestion().catch(ignore(GoneError))
+  return (log.state.opening = { question, notes: notes.length ? notes : undefined })
+}
+
+async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {
+  const deleted = await deletedIds(log)
+  for await (const node of nodesFrom(log, leaf)) if (!deleted.has(node.id)) yield node
+}
+
+// Takes nodes, newest first, up to the question number `limit`. If no question precedes it, it takes the rest too.
+async function lastTurns(source: AsyncIterable<Node>, limit: number): Promise<{ nodes: Node[]; isCut: boolean }> {
+  const nodes: Node[] = []
+  let turns = 0
+  for await (const node of source) {
+    if (node.role === "user") turns++
+    if (turns > limit || nodes.length >= limit * messagesPerTurnMax) return { nodes: upToQuestion(nodes, limit), isCut: true }
+    nodes.push(node)
+  }
+  return { nodes, isCut: false }
+}
+
+// Keeps the start of the last window if this leaves between two thirds of the limit and the limit.
+function stablePart(nodes: Node[], limit: number): Node[] {
+  const fewest = limit - Math.ceil(limit / 3) + 1
+  const starts = nodes.flatMap(({ steps }) => steps.flatMap((step) => (step.type === "run" ? (step.window ?? []) : [])))
+  const kept = nodes.slice(0, nodes.findIndex(({ first }) => first === starts[0]) + 1)
+  return kept.filter(({ role }) => role === "user").length >= fewest ? kept : upToQuestion(nodes, fewest)
+}
+
+function upToQuestion(nodes: Node[], count: number): Node[] {
+  const question = nodes.filter(({ role }) => role === "user")[count - 1]
+  return question ? nodes.slice(0, nodes.indexOf(question) + 1) : nodes
+}
+
+async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
+  const messages = []
+  for (const { id, steps } of nodes) messages.push(await build(id, steps, (error) => report(error, chat.options)))
+  return messages.filter((message) => !!message).reverse()
+}

@@ -1,0 +1,250 @@
+// What an application reads from a log, and the changes that it makes without a model.
+import type { UIMessage } from "ai"
+import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import { report } from "../../adapters/shared.ts"
+import type { Chat } from "./chat.ts"
+import type { Log } from "../log/log.ts"
+import { build, settleEarlierTools, settleTools } from "../format/messages.ts"
+import { type Metadata, metadataRows } from "../log/metadata.ts"
+import { oldCursorOf } from "./compat/old-format.ts"
+import {
+  addDeleted,
+  addWaiting,
+  deletedIds,
+  dropWaiting,
+  lastNodes,
+  moveHead,
+  type Node,
+  nodesFrom,
+  otherLeaves,
+  waitingEntries,
+} from "../log/tree.ts"
+import { branchOf, type Versions, versionsOf } from "../log/versions.ts"
+
+export interface HistoryPage<M extends UIMessage = UIMessage> {
+  /** The messages for `useChat`, oldest first. They omit a running answer. */
+  messages: M[]
+  /** The option `before` for the older page, or `undefined` if there is none. */
+  before: string | undefined
+  /** An answer to the last message is running. Pass this value as `resume` to `useChat`. */
+  isAnswering: boolean
+  /** The ID of the running answer, for `stop`. */
+  answerId?: string
+  /** The messages that follow when the running answer has ended. */
+  waiting?: M[]
+  /** The answers that have not finished, by the ID of their message, or of their question if they have none. */
+  outcomes?: Record<string, "stopped" | "failed" | "lost">
+  /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
+  times?: Record<string, string>
+  /** The answers that have taken several attempts, with their number, by the ID of their message. */
+  attempts?: Record<string, number>
+  /** The versions of each message that has several, by its ID. An edit or a regeneration adds one. */
+  versions?: Record<string, Versions>
+  /** What `setMetadata` has stored with the chat, and with each message by its ID. */
+  metadata?: Metadata
+  messageMetadata?: Record<string, Metadata>
+}
+
+export interface PageOptions {
+  before?: string | null | undefined
+  /** The number of questions, each with its answer. Default: 25. */
+  limit?: number
+  /** The ID of a `Branch`, or one from `versions`. Default: the current branch. */
+  branch?: string | null | undefined
+}
+
+/** A course of the chat that an edit or a regeneration has left. */
+export interface Branch<M extends UIMessage = UIMessage> {
+  id: string
+  /** The ID of the last message that the current branch has too, if any. */
+  after: string | undefined
+  /** The first message that differs. */
+  message: M
+}
+
+/** A message that a page shows. `outcome` is that of its answer if this has no message. */
+export interface Shown {
+  node: Node
+  message: UIMessage
+  outcome: "stopped" | "failed" | "lost" | undefined
+}
+
+/** The last messages of a branch, newest first. */
+interface Turns {
+  shown: Shown[]
+  before: number | undefined
+  /** The message before them, if the caller has it. */
+  kept?: Shown
+}
+
+export const pageTurns = 25
+// A turn has a question, the start and the end of a run, and two states.
+const entriesPerTurn = 5
+/** A chat without questions has pages and a window too. */
+export const messagesPerTurnMax = 10
+
+/** Returns the number of entries that the first read for a page takes. */
+export function pageEntries(limit: number): number {
+  // The default page takes one request. More would be wasted after an edit of an early question, and in an imported chat.
+  return (Math.min(pageTurns, Math.ceil(limit)) + 1) * entriesPerTurn
+}
+
+/** Returns a page of the history, and the offset of the log. It includes the message that a running answer continues. */
+export async function readPage(chat: Chat, options: PageOptions): Promise<{ page: HistoryPage; offset?: string }> {
+  const { before, branch, limit = pageTurns } = options
+  if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
+  const entries = before || branch ? 1 : pageEntries(limit)
+  return chat.read(async (log) => {
+    if (before || branch) {
+      const leaf = before?.includes("~")
+        ? await oldCursorOf(chat.mainstem, chat.folder, log, before)
+        : await entryOf(log, await branchOf(log, (before || branch)!)).catch(ignore(GoneError))
+      const turns = await lastTurns(chat, log, leaf, limit)
+      const page = await withDetails(log, turns, pageWith(turns))
+      return { page: { ...page, messages: page.messages.map(settleTools) } }
+    }
+    const isAnswering = !(await chat.runs.end(log))
+    const turns = await lastTurns(chat, log, log.state.head, limit)
+    return { page: await lastPage(log, turns, isAnswering), offset: log.offset }
+  }, { entries })
+}
+
+/** Builds the messages of at most `limit` turns. It ends before the first message for which `isKept` is true. */
+export async function lastTurns(
+  chat: Chat,
+  log: Log,
+  leaf: number | undefined,
+  limit: number,
+  isKept?: (shown: Shown) => Promise<boolean>,
+): Promise<Turns> {
+  const deleted = await deletedIds(log)
+  const shown: Shown[] = []
+  let [turns, outcome]: [number, Node["outcome"]] = [0, undefined]
+  for await (const node of nodesFrom(log, leaf)) {
+    if (deleted.has(node.id)) continue
+    outcome ??= node.outcome
+    const message = await build(node.id, node.steps, (error) => {
+      outcome = "failed"
+      report(error, chat.options)
+    })
+    if (!message) continue
+    const one = { node, message, outcome: outcome === "finished" ? undefined : outcome }
+    outcome = undefined
+    if (await isKept?.(one)) return { shown, before: undefined, kept: one }
+    shown.push(one)
+    if (node.role === "user") turns++
+    if (turns >= limit || shown.length >= limit * messagesPerTurnMax) return { shown, before: node.parent }
+  }
+  return { shown, before: undefined }
+}
+
+/** Returns the whole page with the last turns of the current branch. */
+export async function lastPage(log: Log, turns: Turns, isAnswering: boolean): Promise<HistoryPage> {
+  return withDetails(log, turns, await withEnd(log, turns, isAnswering))
+}
+
+/** Returns the last turns of the current branch with the running answer, the waiting messages and the chat's metadata. */
+export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Promise<HistoryPage> {
+  const { metadata, run } = log.state
+  const page: HistoryPage = { ...pageWith(turns), ...(metadata && { metadata }) }
+  const waiting: UIMessage[] = []
+  for (const { message, time } of await waitingEntries(log, log.state.waiting)) {
+    waiting.push(message)
+    if (time) page.times = { ...page.times, [message.id]: time }
+  }
+  if (isAnswering) return { ...page, isAnswering, answerId: run!.id, ...(waiting.length && { waiting }) }
+  return { ...page, messages: settleEarlierTools([...page.messages, ...waiting]) }
+}
+
+function pageWith({ shown, before }: Turns): HistoryPage {
+  const outcomes = shown.flatMap(({ message, outcome }) => (outcome ? [[message.id, outcome] as const] : []))
+  const times = shown.flatMap(({ message, node }) => (node.time ? [[message.id, node.time] as const] : []))
+  const attempts = shown.flatMap(({ message, node }) => {
+    const count = Math.max(1, ...node.steps.map((step) => (step.type === "end" && step.attempts) || 1))
+    return count > 1 ? [[message.id, count] as const] : []
+  })
+  return {
+    messages: settleEarlierTools(shown.map(({ message }) => message).reverse()),
+    before: before?.toString(),
+    isAnswering: false,
+    ...(outcomes.length && { outcomes: Object.fromEntries(outcomes) }),
+    ...(times.length && { times: Object.fromEntries(times) }),
+    ...(attempts.length && { attempts: Object.fromEntries(attempts) }),
+  }
+}
+
+async function withDetails(log: Log, { shown }: Turns, page: HistoryPage): Promise<HistoryPage> {
+  const versions = (await versionsOf(log, shown.map(({ node }) => node))).filter(([, { branches }]) => branches.length > 1)
+  const ids = new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))
+  const rows = (await metadataRows(log)).filter(({ id, values }) => ids.has(id) && Object.keys(values).length)
+  return {
+    ...page,
+    ...(versions.length && { versions: Object.fromEntries(versions) }),
+    ...(log.state.metadata && { metadata: log.state.metadata }),
+    ...(rows.length && { messageMetadata: Object.fromEntries(rows.map(({ id, values }) => [id, values])) }),
+  }
+}
+
+/** Returns the message that the last run continues, if that run has this ID. */
+export async function continuedBy(chat: Chat, log: Log, id: string): Promise<UIMessage | undefined> {
+  const [node] = await lastNodes(log, 1)
+  const index = node?.steps.findIndex((step) => step.type === "run" && step.id === id) ?? -1
+  return index > 0 ? build(node!.id, node!.steps.slice(0, index), (error) => report(error, chat.options)) : undefined
+}
+
+export async function listBranches(chat: Chat, log: Log, limit: number): Promise<Branch[]> {
+  const deleted = await deletedIds(log)
+  const current = nodesFrom(log, log.state.head)
+  const firsts = new Set<number>()
+  let oldest = Infinity
+  const branches: Branch[] = []
+  for await (const leaf of otherLeaves(log)) {
+    const own: Node[] = []
+    let after: string | undefined
+    for await (const node of nodesFrom(log, leaf)) {
+      while (oldest > node.first) firsts.add((oldest = (await current.next()).value?.first ?? -1))
+      if (deleted.has(node.id)) continue
+      if (firsts.has(node.first)) after = node.id
+      if (after !== undefined) break
+      own.push(node)
+    }
+    const first = own.at(-1)
+    const message = first && (await build(first.id, first.steps, (error) => report(error, chat.options)))
+    if (message && branches.push({ id: `${leaf}`, after, message }) >= limit) break
+  }
+  return branches
+}
+
+export async function openBranch(chat: Chat, log: Log, branch: string): Promise<void> {
+  const id = await branchOf(log, branch)
+  if (id === `${log.state.head}`) return
+  if (!(await chat.runs.end(log))) throw new ConflictError("An answer is running. Stop it first.")
+  for await (const leaf of otherLeaves(log)) if (`${leaf}` === id) return moveHead(log, leaf)
+  throw new InvalidRequestError("The chat has no such branch. Pass an ID from the result of branches.")
+}
+
+/** Adds the messages that are not among the last ones, so a repeated call adds nothing. */
+export async function addMessages(chat: Chat, log: Log, messages: UIMessage[]): Promise<void> {
+  const isIdle = (await chat.runs.end(log)) && !log.state.waiting
+  const recent = [...(await lastNodes(log, messages.length + entriesPerTurn)), ...(log.state.waiting ?? [])]
+  const known = new Set(recent.map(({ id }) => id))
+  for (const message of messages.filter(({ id }) => !known.has(id) && known.add(id))) {
+    if (isIdle) log.extend({ type: "message", message })
+    else addWaiting(log, message)
+  }
+}
+
+export async function deleteMessages(log: Log, ids: string[]): Promise<void> {
+  const deleted = await deletedIds(log)
+  if (log.length === 0 || ids.every((id) => deleted.has(id))) return
+  await addDeleted(log, [...new Set(ids.filter((id) => !deleted.has(id)))])
+  dropWaiting(log, ids)
+  if (ids.some((id) => id === log.state.title?.message)) log.state.title = undefined
+}
+
+async function entryOf(log: Log, text: string): Promise<number | undefined> {
+  if (log.length === 0) return undefined
+  const type = /^\d+$/.test(text) && +text < log.length ? (await log.get(+text)).type : undefined
+  if (type === "message" || type === "results" || type === "run" || type === "end") return +text
+  throw new InvalidRequestError("before or branch is invalid. Pass a value that history or branches has returned.")
+}

@@ -1,0 +1,186 @@
+// The list of chats is the listing of their folders, with the labels of log/summary.ts. A chat whose labels are missing or
+// out of date is read instead, which also corrects them.
+import { InvalidRequestError } from "../../errors.ts"
+import type { Mainstem } from "../../mainstem.ts"
+import type { StreamEntry } from "../../reader.ts"
+import { childOf, sleep } from "../../streams.ts"
+import { report } from "../../adapters/shared.ts"
+import type { ChatListPage, ListedChat } from "../browser/chat-list.ts"
+import { Chat, type ChatsOptions } from "./chat.ts"
+import { fileLabel } from "./files.ts"
+import { isDamage } from "../log/log.ts"
+import { waitMsOf } from "../routes/resume.ts"
+import { labelsOf, summaryOf, timeOf } from "../log/summary.ts"
+
+export interface ListChatsOptions {
+  before?: string | null | undefined
+  /** The number of chats. Default: 50. */
+  limit?: number | undefined
+}
+
+/** The streams of one chat in a listing. */
+interface Folder {
+  id: string
+  log?: StreamEntry
+  /** The history of the release 0ad1fcd. */
+  messages?: StreamEntry
+  /** The IDs of the runs whose streams are open. */
+  open: (string | undefined)[]
+  /** Their labels `attempt`. */
+  attempts: Map<string | undefined, number>
+}
+
+type Row = Folder & { time: string }
+type Summary = ReturnType<typeof summaryOf>
+
+const concurrentReads = 8
+// A position has a mark for each of the first chats. With this number, a URL stays below the 2,048 characters of some servers.
+const markedChatsMax = 300
+const markLength = 6
+
+/** The list for one request. */
+export class Listing {
+  readonly #mainstem: Mainstem
+  readonly #prefix: string
+  readonly #options: ChatsOptions
+  readonly #limit: number
+  readonly #before: { time: string; id: string } | undefined
+  // The chats that this request has read, by their ID, and the version of their streams at that time.
+  readonly #read = new Map<string, { version: string; summary: Summary }>()
+
+  constructor(mainstem: Mainstem, prefix: string, options: ChatsOptions, { before, limit = 50 }: ListChatsOptions) {
+    const [, time, id] = /^(\d{4}-[\d\-T:.]+Z)~(.+)$/s.exec(before ?? "") ?? []
+    if (before && !id) throw new InvalidRequestError("before is invalid. Pass a value that list has returned.")
+    if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
+    this.#mainstem = mainstem
+    this.#prefix = prefix
+    this.#options = options
+    this.#limit = Math.ceil(limit)
+    this.#before = time && id ? { time, id } : undefined
+  }
+
+  async read(): Promise<ChatListPage> {
+    const streams = []
+    for await (const entry of this.#mainstem.list(this.#prefix, { withoutLabel: fileLabel })) streams.push(entry)
+    return this.#pageOf(streams)
+  }
+
+  /** Returns the page when its position differs from `after`, or `undefined` if it does not change in time. */
+  async poll(query: URLSearchParams, signal: AbortSignal): Promise<object | undefined> {
+    const waitMs = waitMsOf(query, this.#options)
+    const [after = "", marks = ""] = query.get("after")?.split(".") ?? []
+    const viewOf = async (page: ChatListPage) => {
+      const position = await hashOf(page)
+      if (position === after) return undefined
+      return query.get("changes") === "1" ? changesOf(page, position, marks) : { ...page, position }
+    }
+    if (!after || !waitMs) return viewOf(await this.read())
+    const end = childOf(signal)
+    void sleep(waitMs, end.signal).then(() => end.abort())
+    try {
+      for await (const { streams } of this.#mainstem.follow(this.#prefix, { withoutLabel: fileLabel, signal: end.signal })) {
+        const view = await viewOf(await this.#pageOf(streams))
+        if (view) return view
+      }
+    } finally {
+      end.abort()
+    }
+  }
+
+  async #pageOf(streams: StreamEntry[]): Promise<ChatListPage> {
+    const rows = rowsOf(streams, this.#prefix).filter((row) => !this.#before || newestFirst(this.#before, row) < 0)
+    const chats: ListedChat[] = []
+    while (rows.length && chats.length < this.#limit) {
+      const next = rows.splice(0, Math.min(concurrentReads, this.#limit - chats.length))
+      const summaries = await Promise.all(next.map((row) => this.#summaryOf(row)))
+      for (const [i, { id, time, log, attempts }] of next.entries()) {
+        const attempt = attempts.get(log?.labels?.run) ?? 1
+        if (summaries[i]) chats.push({ id, time, ...summaries[i], ...(attempt > 1 && { attempt }) })
+      }
+    }
+    const last = chats.at(-1)
+    return { chats, before: rows.length ? `${last!.time}~${last!.id}` : undefined }
+  }
+
+  async #summaryOf({ id, log, messages, open }: Row): Promise<Summary> {
+    const { state, run, imported } = log?.labels ?? {}
+    const hasEnded = state === "running" && !open.includes(run)
+    if (state && !hasEnded && (!messages || messages.next_offset === imported)) return summaryOf(log!.labels!)
+    const version = JSON.stringify([log?.next_offset, messages?.next_offset, open])
+    if (this.#read.get(id)?.version !== version) this.#read.set(id, { version, summary: await this.#readChat(id) })
+    return this.#read.get(id)!.summary
+  }
+
+  async #readChat(id: string): Promise<Summary> {
+    const chat = new Chat(this.#mainstem, this.#prefix, id, this.#options)
+    try {
+      return await chat.read(async (log) => {
+        await chat.runs.end(log)
+        return summaryOf(await labelsOf(log))
+      }, { expectsOld: true })
+    } catch (error) {
+      // One damaged log must not hide the other chats.
+      if (!isDamage(error)) throw error
+      report(error, this.#options)
+      return { title: "", state: "failed" }
+    }
+  }
+}
+
+function rowsOf(streams: StreamEntry[], prefix: string): Row[] {
+  // The nodes return names with their own escapes, so only the slashes show where the prefix ends.
+  const parents = prefix.split("/")
+  const start = decoded(parents.pop()!)?.length
+  const folders = new Map<string, Folder>()
+  for (const entry of streams) {
+    const rest = entry.name.split("/").slice(parents.length).join("/")
+    const [, segment, kind, run] = /^([^/]+)\/(?:(log|messages)|answers\/([^/]+))$/.exec(rest) ?? []
+    const id = segment && decoded(segment)?.slice(start)
+    if (!id) continue
+    const folder: Folder = folders.get(id) ?? { id, open: [], attempts: new Map() }
+    folders.set(id, folder)
+    if (kind && entry.content_type.startsWith("application/json")) folder[kind as "log" | "messages"] = entry
+    if (run && !entry.closed) folder.open.push(decoded(run))
+    if (run && !entry.closed) folder.attempts.set(decoded(run), Number(entry.labels?.attempt))
+  }
+  return [...folders.values()]
+    .filter(({ log, messages }) => log ?? messages)
+    .map((folder) => ({ ...folder, time: timeOf(folder.log, folder.messages) }))
+    .sort(newestFirst)
+}
+
+function newestFirst(a: { time: string; id: string }, b: { time: string; id: string }): number {
+  if (a.time !== b.time) return a.time > b.time ? -1 : 1
+  return a.id === b.id ? 0 : a.id < b.id ? -1 : 1
+}
+
+// Another program can have written any name below the prefix.
+function decoded(segment: string): string | undefined {
+  try {
+    return decodeURIComponent(segment)
+  } catch {
+    return undefined
+  }
+}
+
+// The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
+// becomes its index in the list of that page.
+async function changesOf({ chats, before }: ChatListPage, hash: string, known: string) {
+  const marks = await Promise.all(chats.map(markOf))
+  const indexes = new Map((known.match(new RegExp(`.{${markLength}}`, "g")) ?? []).map((mark, i) => [mark, i]))
+  const position = `${hash}.${marks.slice(0, markedChatsMax).join("")}`
+  return { chats: chats.map((chat, i) => indexes.get(marks[i]!) ?? chat), before, position, changes: true }
+}
+
+async function markOf({ id, title, time, state, needsResult, metadata = {}, attempt }: ListedChat): Promise<string> {
+  const bytes = new Uint8Array(await digestOf([id, title, time, state, !!needsResult, metadata, ...(attempt ? [attempt] : [])]), 0, markLength)
+  return btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").slice(0, markLength)
+}
+
+async function hashOf(page: ChatListPage): Promise<string> {
+  return new DataView(await digestOf(page)).getBigUint64(0).toString(36)
+}
+
+function digestOf(value: unknown): Promise<ArrayBuffer> {
+  return crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(value)))
+}
