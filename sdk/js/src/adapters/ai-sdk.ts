@@ -1,37 +1,5 @@
-// The adapter for the Vercel AI SDK. docs/chat-format.md describes what it stores. The files of the folder ai-sdk are:
-//
-//   handler.ts                               one handler for all routes
-//   run.ts                                   one request: its states and its model
-//   runs.ts                                  runs that outlive their server; it lists its further files
-//   model-call.ts, steering.ts               the arguments of `generate`, and the messages that enter its answer
-//   context.ts                               the messages for the model
-//   run-streams.ts                           the stream of each run, which a stop closes
-//   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
-//   placement.ts, turn.ts                    what a request adds to the log
-//   page-input.ts                            what a page may add if the store has the context
-//   log.ts, tree.ts                          the format: entries and branches
-//   events.ts, kept-events.ts                the events that the end of a run keeps
-//   files.ts, file-routes.ts, file-parts.ts  the attachments: their streams, their routes, and the references to them
-//   old-format.ts                            the chats of earlier releases
-//   history.ts, messages.ts, formats.ts      from entries to messages
-//   versions.ts, metadata.ts, claims.ts      the versions and metadata of messages, and which page runs a tool
-//   changes.ts, patches.ts                   what has changed for a page, and what a page changes without a model
-//   resume.ts, replay.ts, responses.ts       the responses for pages
-//   summary.ts, list.ts                      the title, time and state of a chat, and the list of all chats
-//   open-chat.ts, shared-chat.ts             the state of one chat in a page; page-types.ts has its interface
-//   outbox.ts, actions.ts, saved-actions.ts  what the user has done and the server has not confirmed
-//   page-tools.ts, results.ts                the tools that run in a page, and their results
-//   follower.ts, stored.ts                   the stored messages and the running answer in a page
-//   transport.ts, mirror.ts                  the same for a page with useChat
-//   uploads.ts                               the requests of a page for files
-//   chat-list.ts                             the page that follows the list
-//   polling.ts, backend.ts                   the requests of all pages
-//
-// Three files show how a stop reaches a run:
-//
-//   ai-sdk/run-streams.ts   `stop` closes the stream of the run
-//   ../writer.ts            the next append, heartbeat or live read notices this, and `#abort` aborts the writer's signal
-//   recording.ts            `#interrupt` then aborts the signal of the recording, which is the `abortSignal` of the model
+// The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
+// docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"

@@ -1,13 +1,5 @@
-// Runs that outlive their server. The files for them are:
-//
-//   runner.ts               the object of the application: it follows the folder, and hands its runs over
-//   leases.ts               the streams in this folder
-//   takeover.ts             from a closed lease stream to the next attempt
-//   progress.ts             what this attempt keeps
-//   attempt.ts              one attempt, from its start to its end or release
-//   steps.ts, prepare.ts    the order of tools and storage
-//   repetition.ts           how an idempotent call runs again
-//   records.ts, rewinder.ts what a reader does at an attempt
+// The object behind `createRuns`. It follows the folder of the leases, and continues the runs of other servers. At
+// SIGTERM, the application calls `handOver`, which leaves the own runs to them.
 import { AuthenticationError, InvalidRequestError, PermissionError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { escapeName } from "../../names.ts"

@@ -1,5 +1,5 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
-// gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
+// gets its end. A stop aborts the signal of its recording, which the model has.
 import type { UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { CreateOptions, Mainstem } from "../../mainstem.ts"
