@@ -1,4 +1,4 @@
-# A short list of linters that find mistakes. test/architecture_test.go checks the imports.
+# A short list of linters that find mistakes. test/source/architecture_test.go checks the imports.
 version: "2"
 
 run:

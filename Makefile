@@ -75,6 +75,13 @@ PACKAGE_TEST := GOGC=300 $(TEST)
 # hide what a passing package prints, so the lines of harness.Skip are visible.
 suite = $(TEST) -C $(1) $(2) $(FLAGS)
 
+# The folders of make test-e2e.
+E2E := test test/clients test/fsyncs test/manual test/subscriptions
+# Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
+suites = $(MAKE) --no-print-directory --keep-going -j $(words $(1)) $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
+suite@%:
+	@$(call suite,$(subst @,/,$*),$(SUITE_FLAGS))
+
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
@@ -91,7 +98,7 @@ basic-packages:
 basic-commands:
 	@$(PACKAGE_TEST) -timeout 20m ./cmd/mainstem $(FLAGS)
 basic-nodes:
-	@$(call suite,test,-e2e -short -timeout 20m)
+	@$(call suites,test test/clients test/manual,-e2e -short -timeout 20m)
 	@echo "The tests with real nodes have passed."
 
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
@@ -106,7 +113,7 @@ npm-packages:
 	@test/setup.sh
 
 test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
-	@$(call suite,test,-e2e=rest -timeout 40m)
+	@$(call suites,$(E2E),-e2e=rest -timeout 40m)
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
@@ -193,7 +200,7 @@ soak-chats: build
 soak-transport: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
 soak-e2e: build npm-packages
-	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
+	$(GO) test -count=1 -timeout 2h -v -p 1 $(addprefix ./,$(E2E)) -e2e -soak
 soak-previous: build npm-packages
 	$(GO) test -count=1 -timeout 2h -v ./test/previous -e2e -all
 soak-recovery:

@@ -16,6 +16,8 @@ import (
 	"mainstem/test/harness"
 )
 
+var codeSpanForm = regexp.MustCompile("`([^`\n]+)`")
+
 var (
 	conditionForm = regexp.MustCompile(`(?m)^### (\w+)$`)
 	indexForm     = regexp.MustCompile(`\[\d+\]`)

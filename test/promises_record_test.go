@@ -14,6 +14,8 @@ import (
 	"mainstem/test/harness"
 )
 
+var flagForm = regexp.MustCompile(`(?:^|\s)--([a-z][a-z0-9-]*)`)
+
 var update = flag.Bool("update", false, "record the names of a new release in test/releases")
 
 var (

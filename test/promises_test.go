@@ -2,6 +2,7 @@ package test
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -147,4 +148,14 @@ func mustOutput(t *testing.T, dir, program string, args ...string) string {
 		t.Fatal(err)
 	}
 	return out
+}
+
+// readDoc returns a file of the repository.
+func readDoc(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(harness.Root(t), filepath.FromSlash(path)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
 }

@@ -10,6 +10,10 @@ import (
 	"mainstem/test/harness"
 )
 
+// longElectionTimeouts are flags for tests that need a node to remain a follower.
+var longElectionTimeouts = []string{"--raft-heartbeat-timeout", "3s", "--raft-election-timeout", "3s",
+	"--raft-leader-lease-timeout", "2s"}
+
 // TestNormalOperationLogsNoWarnings checks that no node logs a warning when nodes start, restart,
 // join and stop.
 func TestNormalOperationLogsNoWarnings(t *testing.T) {

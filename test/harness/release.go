@@ -36,8 +36,8 @@ func BuildRelease(t testing.TB, commit string) (source, program string) {
 	}
 	defer os.RemoveAll(staged)
 	BuildCommit(t, commit, staged, filepath.Join(staged, "bin", "mainstem"))
-	if strings.TrimSpace(outputIn(t, staged, "go", "list", "-m")) != module {
-		outputIn(t, staged, "make", "-f", filepath.Join(Root(t), "Makefile"), "rename-module", "MODULE="+module)
+	if strings.TrimSpace(Output(t, staged, "go", "list", "-m")) != module {
+		Output(t, staged, "make", "-f", filepath.Join(Root(t), "Makefile"), "rename-module", "MODULE="+module)
 	}
 	if err := os.Rename(staged, source); err != nil && !isBuilt() {
 		t.Fatalf("%v; delete %s", err, source)
@@ -45,7 +45,8 @@ func BuildRelease(t testing.TB, commit string) (source, program string) {
 	return source, program
 }
 
-func outputIn(t testing.TB, dir, program string, args ...string) string {
+// Output runs a program in a directory, and returns its standard output. A failure ends the test.
+func Output(t testing.TB, dir, program string, args ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.Command(program, args...)

@@ -47,6 +47,9 @@ func (c catcher) String() string {
 
 func inUnit(pkg, run string) catcher { return catcher{kind: unit, pkg: pkg, run: "^" + run + "$"} }
 func inBattery(run string) catcher   { return catcher{kind: battery, pkg: "test", run: "^" + run + "$"} }
+func inTrace(run string) catcher {
+	return catcher{kind: battery, pkg: "test/fsyncs", run: "^" + run + "$"}
+}
 func inChaos(run, seed string) catcher {
 	return catcher{kind: faults, pkg: "test/chaos", run: "^" + run + "$", seed: seed}
 }

@@ -7,7 +7,7 @@ var storageMutants = []mutant{
 		edits: []edit{{"storage/raftlog/segmentfiles.go", "if err := f.WritableFile.Sync(); err != nil {",
 			"if err := error(nil); err != nil {"}},
 		caught: []catcher{inUnit("storage/raftlog", "TestEachStoreIsSynced"),
-			inBattery("TestFsyncBeforeResponseThreeNodes"), inChaos("TestPowerCutsLoseNothing", "1")},
+			inTrace("TestFsyncBeforeResponseThreeNodes"), inChaos("TestPowerCutsLoseNothing", "1")},
 	},
 	{
 		name:   "failed fsync ignored",

@@ -28,8 +28,9 @@ const harnessFolder = "test/harness"
 // A declaration reaches each declaration of the module whose name it contains, and the start of that package. A type
 // includes all its methods.
 type comparison struct {
-	folder            string
-	previous, current *code
+	folder   string
+	previous *code
+	current  []*code // one for each folder in which a test can be today
 	// ignores reports whether the declarations in a file have no effect on what a test checks.
 	ignores func(file string) bool
 }
@@ -46,12 +47,18 @@ type declaration struct {
 	hasOtherFiles bool // The code computes a path in the repository.
 }
 
-func (p pair) compare(t *testing.T, folder string) *comparison {
+func (p pair) compare(t *testing.T, folder string, otherFolders ...string) *comparison {
 	module := harness.Module(t)
-	codeOf := func(v version) *code { return &code{t, v.source, module, folder, map[string]map[string]*declaration{}} }
+	codeOf := func(v version, folder string) *code {
+		return &code{t, v.source, module, folder, map[string]map[string]*declaration{}}
+	}
+	var current []*code
+	for _, folder := range append([]string{folder}, otherFolders...) {
+		current = append(current, codeOf(p.current, folder))
+	}
 	// The slots decide only when a test runs.
 	isSlots := func(file string) bool { return file == harnessFolder+"/parallel.go" }
-	return &comparison{folder, codeOf(p.previous), codeOf(p.current), isSlots}
+	return &comparison{folder, codeOf(p.previous, folder), current, isSlots}
 }
 
 // tests returns the names of the release's tests.
@@ -81,14 +88,15 @@ func (c *comparison) isIdentical(test string) bool {
 
 // hasSameCode is isIdentical for a caller that compares the files of the test.
 func (c *comparison) hasSameCode(test string) bool {
-	return maps.EqualFunc(c.reachedBy(c.previous, test), c.reachedBy(c.current, test), func(a, b *declaration) bool {
-		return a.text == b.text
+	before := c.reachedBy(c.previous, test)
+	return slices.ContainsFunc(c.current, func(today *code) bool {
+		return maps.EqualFunc(before, c.reachedBy(today, test), func(a, b *declaration) bool { return a.text == b.text })
 	})
 }
 
 // hasSameFiles reports whether each file of the release at or below some paths has the same content today.
 func (c *comparison) hasSameFiles(paths ...string) bool {
-	previous, current := os.DirFS(c.previous.root), os.DirFS(c.current.root)
+	previous, current := os.DirFS(c.previous.root), os.DirFS(c.current[0].root)
 	return !slices.ContainsFunc(paths, func(top string) bool {
 		return nil != fs.WalkDir(previous, top, func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() {
@@ -109,12 +117,17 @@ func (c *comparison) glob(pattern string) []string {
 	return paths
 }
 
+// reachedBy returns the declarations on which a test depends. Those beside the test have no folder.
 func (c *comparison) reachedBy(version *code, test string) map[symbol]*declaration {
 	reached := map[symbol]*declaration{}
-	for open := []symbol{{c.folder, test}}; len(open) > 0; open = open[1:] {
+	for open := []symbol{{version.tested, test}}; len(open) > 0; open = open[1:] {
 		s := open[0]
-		if d := version.load(s.folder)[s.name]; d != nil && reached[s] == nil && !c.ignores(d.file) {
-			reached[s] = d
+		key := s
+		if s.folder == version.tested {
+			key.folder = ""
+		}
+		if d := version.load(s.folder)[s.name]; d != nil && reached[key] == nil && !c.ignores(d.file) {
+			reached[key] = d
 			open = append(append(open, d.uses...), symbol{s.folder, "init"})
 		}
 	}
@@ -345,6 +358,25 @@ func TestATestRunsIfAnythingThatItReachesHasChanged(t *testing.T) {
 		got := strings.Join(slices.DeleteFunc(comparison.tests(), comparison.isIdentical), " ")
 		if want := strings.TrimSpace("TestAnyFile " + c.want); got != want {
 			t.Errorf("%s: %q run, want %q", name, got, want)
+		}
+	}
+}
+
+func TestAMovedTestIsIdenticalOnlyWithTheSameHelpers(t *testing.T) {
+	write := func(folder, limit string) version {
+		dir, text := t.TempDir(), "package p\nfunc TestA(t *testing.T) { use(limit) }\nconst limit = "+limit
+		if err := os.CopyFS(dir, fstest.MapFS{folder + "/a_test.go": {Data: []byte(text)}}); err != nil {
+			t.Fatal(err)
+		}
+		return version{source: dir}
+	}
+	for _, c := range []struct {
+		folder, limit string
+		want          bool
+	}{{"test/topic", "1", true}, {"test/topic", "2", false}, {"test/unlisted", "1", false}} {
+		comparison := pair{previous: write("test", "1"), current: write(c.folder, c.limit)}.compare(t, "test", "test/topic")
+		if got := comparison.isIdentical("TestA"); got != c.want {
+			t.Errorf("in %s with the limit %s: identical is %v", c.folder, c.limit, got)
 		}
 	}
 }

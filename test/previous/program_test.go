@@ -27,11 +27,32 @@ var (
 	runnableForm = regexp.MustCompile("(?m)^ *```console( background| eventually)?$")
 )
 
-// programTests runs the release's end-to-end tests with the current program. These are the tests of package test that
-// start the program under test, and build no other version.
+// endToEndFolders are those of make test-e2e. A test can move between them.
+var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/manual", "test/subscriptions"}
+
+// programTests runs the release's end-to-end tests with the current program.
 func programTests(t *testing.T, p pair) attempt {
-	c := p.compare(t, "test")
-	var tests []string
+	var attempts []attempt
+	for _, folder := range endToEndFolders {
+		c := p.compare(t, folder, endToEndFolders...)
+		if tests := programTestsOf(t, p, c); len(tests) > 0 {
+			attempts = append(attempts, programAttempt(t, p, c, tests))
+		}
+	}
+	if len(attempts) == 0 {
+		t.Fatal("the release has no end-to-end tests")
+	}
+	return func(doubted []string) map[string]string {
+		found := map[string]string{}
+		for _, attempt := range attempts {
+			maps.Copy(found, attempt(doubted))
+		}
+		return found
+	}
+}
+
+// programTestsOf returns the tests of a folder that start the program under test, and build no other version.
+func programTestsOf(t *testing.T, p pair, c *comparison) (tests []string) {
 	for _, test := range c.tests() {
 		switch {
 		case test == manualTest:
@@ -42,15 +63,26 @@ func programTests(t *testing.T, p pair) attempt {
 			tests = append(tests, test)
 		}
 	}
+	return tests
+}
+
+// programAttempt returns the attempt for some tests of one folder. It ignores the differences of other tests.
+func programAttempt(t *testing.T, p pair, c *comparison, tests []string) attempt {
 	isIdentical := func(name string) bool {
 		if test, page, isPage := strings.Cut(name, "/"); isPage {
 			return c.hasSameCode(test) && slices.Equal(blocksOf(p.previous.source, page), blocksOf(p.current.source, page))
 		}
 		return c.isIdentical(name)
 	}
-	return goAttempt(t, tests, isIdentical, func() func() *exec.Cmd {
-		return p.endToEnd(t, "test", "test/conformance/node_modules", "test/bench/rival/node_modules")
+	run := goAttempt(t, tests, isIdentical, func() func() *exec.Cmd {
+		return p.endToEnd(t, c.folder, "test/conformance/node_modules", "test/bench/rival/node_modules")
 	})
+	return func(doubted []string) map[string]string {
+		return run(slices.DeleteFunc(slices.Clone(doubted), func(difference string) bool {
+			name := strings.TrimSuffix(difference, ": "+fails)
+			return !slices.ContainsFunc(tests, func(test string) bool { return strings.HasPrefix(name+"/", test+"/") })
+		}))
+	}
 }
 
 // runnablePages returns the pages for which manualTest has a subtest.
@@ -143,5 +175,12 @@ func (p pair) endToEnd(t *testing.T, folder string, installed ...string) func() 
 		cmd := command(filepath.Join(dir, folder), program, "-e2e", "-program", p.current.program)
 		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "sdk/python/src"))
 		return cmd
+	}
+}
+
+func TestTheFoldersAreThoseOfTheMakefile(t *testing.T) {
+	want := "\nE2E := " + strings.Join(endToEndFolders, " ") + "\n"
+	if !strings.Contains(readFile(t, filepath.Join(harness.Root(t), "Makefile")), want) {
+		t.Errorf("the Makefile lacks this line:%s", want)
 	}
 }

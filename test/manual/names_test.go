@@ -1,4 +1,4 @@
-package test
+package manual
 
 import (
 	"cmp"
@@ -206,6 +206,8 @@ func declaredNames(t *testing.T) map[string]bool {
 	return declared
 }
 
+var goFolders = strings.Fields("auth client cluster cmd deploy docs embed fsm httpapi internal node storage stream test")
+
 // TestPathsInTheDesignExist checks the files and packages that the pages for developers name.
 func TestPathsInTheDesignExist(t *testing.T) {
 	root := os.DirFS(harness.Root(t))
@@ -215,7 +217,7 @@ func TestPathsInTheDesignExist(t *testing.T) {
 	}
 	for _, page := range append(pages, "docs/ARCHITECTURE.md") {
 		for _, m := range codeSpanForm.FindAllStringSubmatch(readDoc(t, page), -1) {
-			if folder, rest, _ := strings.Cut(m[1], "/"); floors[folder] == 0 || rest == "" {
+			if folder, rest, _ := strings.Cut(m[1], "/"); !slices.Contains(goFolders, folder) || rest == "" {
 				continue
 			}
 			if _, err := fs.Stat(root, m[1]); err != nil {

@@ -1,4 +1,4 @@
-package test
+package manual
 
 import (
 	"io/fs"

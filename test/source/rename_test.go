@@ -1,4 +1,4 @@
-package test
+package source
 
 import (
 	"os"
@@ -56,14 +56,14 @@ func TestRenameModule(t *testing.T) {
 // copySources copies the Go files, embedded files, the module files, the Makefile and goGuide to dir.
 func copySources(t *testing.T, dir string) {
 	t.Helper()
-	out, err := exec.Command("git", "-C", "..", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
+	out, err := exec.Command("git", "-C", "../..", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
 		"Makefile", "httpapi/console", "httpapi/manual", "docs", "CHANGELOG.md", "deploy", "examples").Output()
 	if err != nil {
 		harness.Skip(t, "the source is not in a git repository: %v", err)
 	}
 	for name := range strings.Lines(string(out)) {
 		name = strings.TrimSpace(name)
-		content, err := os.ReadFile(filepath.Join("..", name))
+		content, err := os.ReadFile(filepath.Join("../..", name))
 		if os.IsNotExist(err) {
 			continue // deleted, but not committed
 		}

@@ -1,4 +1,4 @@
-package test
+package source
 
 import (
 	"encoding/json"
@@ -17,7 +17,7 @@ import (
 // declarations of the dependencies. go vet would compile them first, which takes minutes.
 func TestTheCodeHasValidTypesOnMacOS(t *testing.T) {
 	harness.Plain(t)
-	listed := json.NewDecoder(strings.NewReader(mustOutput(t, harness.Root(t), "env", "GOOS=darwin", "GOARCH=arm64",
+	listed := json.NewDecoder(strings.NewReader(harness.Output(t, harness.Root(t), "env", "GOOS=darwin", "GOARCH=arm64",
 		"CGO_ENABLED=0", "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", "./...")))
 	files, checked := token.NewFileSet(), map[string]*types.Package{"unsafe": types.Unsafe}
 	parsed := map[string]*ast.File{} // A package occurs once more for each test that changes one of its dependencies.

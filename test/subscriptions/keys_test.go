@@ -1,4 +1,4 @@
-package test
+package subscriptions
 
 import (
 	"bytes"
@@ -98,7 +98,7 @@ func TestEncryptedSigningKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(found) > 0 || checkLog(n, secret) == nil {
+		if len(found) > 0 || strings.Contains(readLog(t, n), secret) {
 			t.Errorf("the key-encryption key is in the log or in the files %v", found)
 		}
 	}
@@ -117,4 +117,13 @@ func filesContaining(dir, text string) (found []string, err error) {
 		return err
 	})
 	return found, err
+}
+
+func readLog(t *testing.T, n *harness.Node) string {
+	t.Helper()
+	b, err := os.ReadFile(n.LogPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
 }

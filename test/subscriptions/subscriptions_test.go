@@ -1,4 +1,4 @@
-package test
+package subscriptions
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 
 	"mainstem/test/harness"
 )
+
+const text = "text/plain"
 
 const (
 	subscribedStreams = 24

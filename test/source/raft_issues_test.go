@@ -1,4 +1,4 @@
-package test
+package source
 
 import (
 	"os"
@@ -11,11 +11,11 @@ import (
 // Review the list of issues before you use a new version.
 func TestRaftIssuesWereReviewed(t *testing.T) {
 	const list = "docs/design/raft.md"
-	modules, err := os.ReadFile("../go.mod")
+	modules, err := os.ReadFile("../../go.mod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	reviewed, err := os.ReadFile("../" + list)
+	reviewed, err := os.ReadFile("../../" + list)
 	if err != nil {
 		t.Fatal(err)
 	}

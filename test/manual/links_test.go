@@ -1,4 +1,4 @@
-package test
+package manual
 
 import (
 	"os"
@@ -52,7 +52,7 @@ func TestTheProgramContainsThePagesThatItsMessagesName(t *testing.T) {
 // release does not contain.
 func TestLinksInThePackagedManual(t *testing.T) {
 	dir := t.TempDir()
-	if out, err := exec.Command("../deploy/manual.sh", dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("../../deploy/manual.sh", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, link := range harness.DeadLinks(t, dir) {

@@ -1,4 +1,4 @@
-package test
+package fsyncs
 
 import (
 	"fmt"
@@ -10,6 +10,12 @@ import (
 
 	"mainstem/test/harness"
 )
+
+const text = "text/plain"
+
+// longElectionTimeouts are flags for tests that need a node to remain a follower.
+var longElectionTimeouts = []string{"--raft-heartbeat-timeout", "3s", "--raft-election-timeout", "3s",
+	"--raft-leader-lease-timeout", "2s"}
 
 const (
 	tracedAppends = 40

@@ -1,4 +1,4 @@
-package test
+package fsyncs
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package test
+package manual
 
 import (
 	"bufio"
@@ -17,6 +17,9 @@ import (
 
 	"mainstem/test/harness"
 )
+
+// clientPackages has the official JavaScript client.
+const clientPackages = "test/conformance/node_modules"
 
 const (
 	docCommandWithin = 5 * time.Minute // building a Go program may take long

@@ -1,4 +1,4 @@
-package test
+package source
 
 import (
 	"go/ast"
@@ -64,7 +64,7 @@ var clockFunctions = []string{"Now", "Since", "Until"}
 func TestArchitecture(t *testing.T) {
 	harness.Plain(t)
 	root, module := harness.Root(t), harness.Module(t)
-	listed := mustOutput(t, root, "go", "list", "-f", `{{.ImportPath}};{{join .Imports " "}};{{join .GoFiles " "}}`, "./...")
+	listed := harness.Output(t, root, "go", "list", "-f", `{{.ImportPath}};{{join .Imports " "}};{{join .GoFiles " "}}`, "./...")
 	folders, missing := map[string]bool{}, maps.Clone(httpLayers)
 	for line := range strings.Lines(listed) {
 		fields := strings.Split(strings.TrimSpace(line), ";")

@@ -1,4 +1,4 @@
-package test
+package manual
 
 import (
 	"crypto/sha256"
@@ -159,25 +159,4 @@ func TestMakeCluster(t *testing.T) {
 	reader.await(t, "Still here")
 	cluster.Signal(syscall.SIGTERM)
 	checkEnd(cluster, 0)
-}
-
-// TestNodeKeepsItsIDWithANewHostName starts a node without --node-id twice, like two containers with one
-// volume.
-func TestNodeKeepsItsIDWithANewHostName(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
-	harness.NeedRoot(t)
-	if out, err := exec.Command("unshare", "--uts", "hostname", "test").CombinedOutput(); err != nil {
-		harness.Skip(t, "this user cannot set a host name: %v: %s", err, out)
-	}
-	n := harness.NewNode(t, harness.Dir(t), "volume")
-	for _, host := range []string{"first-container", "second-container"} {
-		// shift removes "serve --node-id ID".
-		n.Wrap = []string{"unshare", "--uts", "sh", "-ec", "hostname " + host + `; shift 3; exec "$0" serve "$@"`}
-		n.Start()
-		n.WaitReady()
-		if got := status(t, n).Leader; got != "first-container" {
-			t.Fatalf("on %s: got the node ID %q, want first-container", host, got)
-		}
-		n.Stop()
-	}
 }

@@ -1,0 +1,2 @@
+// Package subscriptions tests webhooks and pull wakes with real nodes. It needs the flag -e2e.
+package subscriptions
