@@ -1,4 +1,4 @@
-import { ClosedError, ConflictError, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
+import { ClosedError, ConflictError, isBlocked, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
@@ -80,6 +80,8 @@ export class Recording<T> {
   failure: Error | undefined
   /** A client has deleted the stream before it had any message. */
   isDeleted = false
+  /** The writer has found its stream missing, or its folder blocked. */
+  isGone = false
   readonly #aborted = new AbortController()
   readonly #options: RecordingOptions<T>
   readonly #unregister: () => void
@@ -199,6 +201,7 @@ export class Recording<T> {
 
   // A stream that has failed can also be deleted by a stop.
   #noteDeletion(error: unknown): void {
+    if (error instanceof NotFoundError || isBlocked(error)) this.isGone = true
     if (error instanceof NotFoundError && !this.failure && !this.#hasStored) this.isDeleted = true
   }
 

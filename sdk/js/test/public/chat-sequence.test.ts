@@ -169,6 +169,41 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     }
   }
 
+  const deletions = {
+    "its chat": (prefix: string) => mainstem.deletePrefix(`${prefix}c/`),
+    "its folder, with a block": (prefix: string) => mainstem.deletePrefix(prefix, { blockSeconds: 600 }),
+  }
+  for (const [what, remove] of Object.entries(deletions)) {
+    for (const storedOnly of [false, true]) {
+      for (const hasFailed of storedOnly ? [false] : [false, true]) {
+        const kind = storedOnly ? "a run with storedOnly" : hasFailed ? "a run whose stream has failed" : "a run"
+        it(`sends no text of ${kind} after it has noticed the deletion of ${what}`, async () => {
+          const prefix = `${unique()}/`
+          const bodies: string[] = []
+          const send: typeof fetch = async (url, init) => {
+            bodies.push(JSON.stringify([await new Response(init?.body).text(), [...new Headers(init?.headers)]]))
+            return fetch(url, init)
+          }
+          const { chats, errors, idle } = openServer({ prefix, storedOnly }, { fetch: send })
+          const model = (signal: AbortSignal) => streamOf(...say("secret-answer"), aborted(signal))
+          const response = await chats.answer(question("c", "secret-title"), model)
+          const name = `${prefix}c/answers/${response.headers.get("Mainstem-Answer")}`
+          await until("the text", async () => (await mainstem.info(name))?.nextIndex === 4)
+          if (hasFailed) {
+            const headers = { "Stream-Closed": "true", "Stream-Close-Reason": "lease_expired" }
+            await mainstem.fetch(mainstem.url(name), { method: "POST", headers })
+            await until("the failure", () => errors.length > 0)
+          }
+          assert.match(bodies.splice(0).join(), /secret-title.*secret-answer/)
+          await remove(prefix)
+          await idle()
+          assert.doesNotMatch(bodies.join(), /secret/)
+          assert.deepEqual(await all(mainstem.list(prefix)), [])
+        })
+      }
+    }
+  }
+
   it("keeps a new chat if only the stream of its running answer is deleted", async () => {
     const [id, { chats, idle }] = [unique(), openServer()]
     const rest = deferred()

@@ -93,6 +93,8 @@ export class Run {
   readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
   // Why the first attempt to enter the log has failed. It is reported at once, and only then.
   #outage: unknown
+  // The stream of the run, or its entry in the log, was missing after its writer had failed.
+  #isGone = false
   readonly #steering: SteeringMessages
   // Ends the work that accompanies the model.
   readonly #modelEnd = new AbortController()
@@ -397,14 +399,15 @@ export class Run {
   async #addEnd(): Promise<void> {
     const { signal, failure } = this.delivery.recording
     const [turn, outcome] = [this.#turn, this.#outcome ?? "finished"]
+    const isGone = this.#isGone || this.delivery.recording.isGone
     if (!turn.isLogged) {
       const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
       if (mayCatchUp) await persist(() => turn.catchUp(this.#events, outcome))
     } else if (this.#options.storedOnly && signal.aborted) {
       // The user has only the events of the stream.
       const stored = await this.#chat.runs.read(this.id)
-      if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome)
-    } else await turn.end(this.#events, outcome)
+      if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome, isGone || stored.outcome === "lost")
+    } else await turn.end(this.#events, outcome, isGone)
   }
 
   // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
@@ -437,7 +440,9 @@ export class Run {
   async #findsStop(signal: AbortSignal): Promise<boolean> {
     const stop = await this.#chat.runs.findStop(this.id, signal)
     if (!this.#turn.isLogged) return stop === "stopped"
-    return !!stop || (await this.#chat.lastRunId()) !== this.id
+    if (stop === "stopped") return true
+    this.#isGone = stop === "deleted" || (await this.#chat.lastRunId()) !== this.id
+    return this.#isGone
   }
 
   #setLocalRuns(runs: Run[]): void {

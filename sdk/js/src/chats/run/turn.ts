@@ -132,10 +132,13 @@ export class Turn {
     await mainstem.delete(runs.nameOf(this.id))
   }
 
-  /** Adds the end of the run, unless a later run has begun. */
-  async end(events: Events, outcome: Outcome): Promise<void> {
+  /**
+   * Adds the end of the run, unless a later run has begun. With `mayBeDeleted`, it reads the log first. The nodes would
+   * refuse the end of a deleted chat, but its text and the title would reach them after the erase.
+   */
+  async end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
     const end = (log: Log) => (log.state.run?.id === this.id ? this.#addEnd(log, events, outcome) : undefined)
-    await this.#chat.change(end, this.#log).catch(ignore(NotFoundError))
+    await this.#chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
   }
 
   /** Adds the whole turn, if it could not enter the log while it was running. It stops no other run. */
