@@ -10,14 +10,7 @@ import {
 } from "./errors.ts"
 import { Failover } from "./failover.ts"
 import { escapeName } from "./names.ts"
-import {
-  defaultRetryMs,
-  isRepeatable,
-  isTemporary,
-  pauseMs,
-  refusesLabels,
-  uploadMs,
-} from "./retries.ts"
+import { defaultRetryMs, isRepeatable, isTemporary, pauseMs, refusesLabels, uploadMs } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 

@@ -83,7 +83,11 @@ export const urlRemedy = "Set url to the address of a node."
 /** Returns the error for a failed response. `request` names the method and the URL, without the query. */
 export async function errorOf(response: Response, request: string): Promise<MainstemError> {
   const { status } = response
-  const problem = (await response.json().catch(() => null)) as { reason?: string; cause?: string; detail?: string } | null
+  const problem = (await response.json().catch(() => null)) as {
+    reason?: string
+    cause?: string
+    detail?: string
+  } | null
   const reason = problem?.reason
   const [Type, remedy] = classify(status, reason)
   const detail = problem?.detail ? `: ${problem.detail}` : ""

@@ -19,7 +19,9 @@ export function labelHeaders(labels: Labels | undefined): Record<string, string>
   const entries = Object.entries(labels)
   for (const [key, value] of entries) {
     if (!/^[\w.-]{1,64}$/.test(key)) {
-      throw new InvalidRequestError("A label has an invalid key. Use 1 to 64 letters, digits, dots, hyphens or underscores.")
+      throw new InvalidRequestError(
+        "A label has an invalid key. Use 1 to 64 letters, digits, dots, hyphens or underscores.",
+      )
     }
     if (typeof value !== "string") throw new InvalidRequestError(`The label ${key} is no string. Pass "" to remove it.`)
   }

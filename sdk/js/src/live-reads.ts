@@ -156,7 +156,8 @@ export async function whenCreated(
   const waited = Promise.resolve(lastWait).then(() => wait(end.signal))
   lastWait = waited.catch(noop)
   try {
-    while (!response && !(await within(times.pollMs, waited))) response = await inTurn(probe).catch(ignore(NotFoundError))
+    while (!response && !(await within(times.pollMs, waited)))
+      response = await inTurn(probe).catch(ignore(NotFoundError))
     return response ?? (await waited)
   } finally {
     end.abort()

@@ -147,7 +147,8 @@ export class Mainstem extends Reader {
    * streams that this client is creating, and looks for those of other clients again after half a second.
    */
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
-    if (!options.erase || options.dryRun || options.blockSeconds !== undefined) return this.#deletePrefix(prefix, options)
+    if (!options.erase || options.dryRun || options.blockSeconds !== undefined)
+      return this.#deletePrefix(prefix, options)
     const creations = [...this.#creations].filter(([, name]) => name.startsWith(escapeName(prefix)))
     await within(times.patienceMs, Promise.allSettled(creations.map(([created]) => created)))
     const first = await this.#deletePrefix(prefix, options)
@@ -171,7 +172,9 @@ export class Mainstem extends Reader {
       const request = this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
       const page = await (blocks ? this.#needingBlocks(request) : request)
       if (blocks && !dryRun && !page.blocked_until) {
-        throw new InvalidRequestError(`${prefix} is not blocked. Upgrade the nodes, or let the proxy pass the parameter block.`)
+        throw new InvalidRequestError(
+          `${prefix} is not blocked. Upgrade the nodes, or let the proxy pass the parameter block.`,
+        )
       }
       total.deleted += page.deleted
       total.sizeBytes += page.size_bytes
@@ -184,7 +187,8 @@ export class Mainstem extends Reader {
   /** Lifts the block of exactly this folder, and reports whether it had one. It deletes nothing. Users cannot do so. */
   async unblockPrefix(prefix: string): Promise<boolean> {
     const path = `/v1/streams?unblock=${encodeURIComponent(escapeName(prefix))}`
-    return (await this.#needingBlocks(this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" }))).unblocked
+    return (await this.#needingBlocks(this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" })))
+      .unblocked
   }
 
   /** Reports whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them. */
@@ -209,22 +213,32 @@ export class Mainstem extends Reader {
   }
 
   async #lacks(extension: string, name: string): Promise<boolean> {
-    const response = await this.connection.request(this.connection.basePath + escapeName(name), { method: "OPTIONS" }).catch(noop)
+    const response = await this.connection
+      .request(this.connection.basePath + escapeName(name), { method: "OPTIONS" })
+      .catch(noop)
     return response?.headers.get("Stream-Extensions")?.split(", ").includes(extension) === false
   }
 
   #put(name: string, options: CreateOptions): Promise<Response> {
-    const headers: Record<string, string> = { "Content-Type": "application/json", ...options.headers, ...labelHeaders(options.labels) }
+    const headers: Record<string, string> = {
+      "Content-Type": "application/json",
+      ...options.headers,
+      ...labelHeaders(options.labels),
+    }
     if (options.ttlSeconds !== undefined) headers["Stream-TTL"] = `${options.ttlSeconds}`
     const created = this.connection.stream(name, { method: "PUT", headers })
     this.#creations.set(created, escapeName(name))
-    return created.finally(() => this.#creations.delete(created)).catch(async (error: unknown) => {
-      const differs = error instanceof ConflictError && error.reason === "CONFIG_MISMATCH"
-      if (!differs || new Headers(headers).has("Stream-Closed")) throw error
-      // An older node names no cause, so the stream itself must show it.
-      const isClosed = error.causeCode ? error.causeCode === "CLOSED" : (await this.info(name).catch(() => undefined))?.closed
-      if (!isClosed) throw error
-      throw new ConflictError(`${name} exists and is closed. Use a new name, or delete the stream first.`, error)
-    })
+    return created
+      .finally(() => this.#creations.delete(created))
+      .catch(async (error: unknown) => {
+        const differs = error instanceof ConflictError && error.reason === "CONFIG_MISMATCH"
+        if (!differs || new Headers(headers).has("Stream-Closed")) throw error
+        // An older node names no cause, so the stream itself must show it.
+        const isClosed = error.causeCode
+          ? error.causeCode === "CLOSED"
+          : (await this.info(name).catch(() => undefined))?.closed
+        if (!isClosed) throw error
+        throw new ConflictError(`${name} exists and is closed. Use a new name, or delete the stream first.`, error)
+      })
   }
 }

@@ -178,7 +178,8 @@ export class Reader {
 
   /** Returns the streams that begin with `prefix` and that the token can read, sorted by name. */
   async *list(prefix: string, options: ListOptions = {}): AsyncGenerator<StreamEntry, void> {
-    for await (const page of this.#listings(listPath(prefix, options), "", options.signal)) yield* selected(page.streams, options)
+    for await (const page of this.#listings(listPath(prefix, options), "", options.signal))
+      yield* selected(page.streams, options)
   }
 
   /** Returns the whole list at first and after each change, until the abort. */
@@ -207,7 +208,10 @@ export class Reader {
           for await (const page of this.#listings(path, data.next, signal)) add(page)
         }
         // Each new connection and each poll has a listing, also without a change.
-        const sorted = selected([...streams.keys()].sort().map((name) => streams.get(name)!), options)
+        const sorted = selected(
+          [...streams.keys()].sort().map((name) => streams.get(name)!),
+          options,
+        )
         const folder = { streams: sorted, folders: [...folders].sort() }
         if (last && isSame(last.streams, folder.streams) && isSame(last.folders, folder.folders)) continue
         last = { streams: [...sorted], folders: [...folder.folders] } // The caller may change its arrays.
@@ -349,7 +353,7 @@ export class Reader {
       if (batch.upToDate && !batch.closed) (connecting = connect()).catch(noop)
       yield batch
     }
-    for (let shortResponses = 0, control = "{}"; ; ) {
+    for (let shortResponses = 0, control = "{}"; ;) {
       const response = await connecting
       const start = performance.now()
       for await (const events of eventsOf(response)) {

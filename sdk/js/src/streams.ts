@@ -80,7 +80,10 @@ export function noop(): undefined {
 }
 
 /** Returns the text of a body, or `undefined` as soon as it has more than `bytesMax`. */
-export async function textWithin(body: ReadableStream<Uint8Array> | null, bytesMax: number): Promise<string | undefined> {
+export async function textWithin(
+  body: ReadableStream<Uint8Array> | null,
+  bytesMax: number,
+): Promise<string | undefined> {
   const decoder = new TextDecoder()
   let [text, size] = ["", 0]
   for await (const bytes of body ? valuesOf(body) : []) {

@@ -58,7 +58,8 @@ export class WebhookVerifier {
     }
     const hasKid = (key: Key) => key.kid === kid
     // An unknown key causes at most one request in a beat, because anyone can send one.
-    const jwk = (await this.#list(signatureAgeSecondsMax * 1000)).find(hasKid) ?? (await this.#list(times.beatMs)).find(hasKid)
+    const jwk =
+      (await this.#list(signatureAgeSecondsMax * 1000)).find(hasKid) ?? (await this.#list(times.beatMs)).find(hasKid)
     if (!jwk) throw new WebhookError("The cluster does not have the key of the webhook. Check that url is its sender.")
 
     const body = "headers" in request ? await request.arrayBuffer() : request.body

@@ -251,7 +251,9 @@ export class Writer<T = unknown> {
     this.#aborted.abort(error)
     if (!(error instanceof InvalidRequestError)) return
     // The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
-    const binding = this.#attempt ? { ...this.#producer.headers, ...labelHeaders({ outcome: "failed" }) } : this.#binding
+    const binding = this.#attempt
+      ? { ...this.#producer.headers, ...labelHeaders({ outcome: "failed" }) }
+      : this.#binding
     const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#failure, ...binding }
     const body = this.#will.length ? `[${this.#will.join()}]` : null
     this.#request({ method: "POST", headers, body }).catch(noop)

@@ -152,7 +152,9 @@ describe("a recording without messages", { concurrency: true, timeout }, () => {
   it("continues with heartbeats if it cannot read", async () => {
     let reads = 0
     const refuse = () => (reads++, Promise.resolve(new Response("", { status: 403 })))
-    const { name, recording, add } = await observed({}, (url, init) => (isRead(url) ? refuse() : fetch(url, init))).record()
+    const { name, recording, add } = await observed({}, (url, init) =>
+      isRead(url) ? refuse() : fetch(url, init),
+    ).record()
     await until("a read", () => reads)
     await add("a")
     await recording.stored()

@@ -219,7 +219,12 @@ function describeClass(symbol: ts.Symbol, isValue: boolean): void {
   const path = `class ${symbol.name}`
   const type = checker.getDeclaredTypeOfSymbol(symbol) as ts.InterfaceType
   const bases = basesOf(type)
-  if (bases.length > 0) add(path, "has", bases.map((base) => nameOf(base)?.[0] ?? "object"))
+  if (bases.length > 0)
+    add(
+      path,
+      "has",
+      bases.map((base) => nameOf(base)?.[0] ?? "object"),
+    )
   const isDeclaredHere = (member: ts.Symbol) => member.valueDeclaration?.parent === symbol.valueDeclaration
   const membersOf = (of: ts.Type) => of.getProperties().filter((member) => !onlyPromised || isDeclaredHere(member))
   describeMembers(path, membersOf(type), "gives")
@@ -242,7 +247,10 @@ function describeExportedType(path: string, symbol: ts.Symbol, uses: typeof used
     describe(isSecond ? path.replace(" type:", " input:") : path, type, direction)
   }
   const node = symbol.declarations?.[0] as ts.DeclarationWithTypeParameters
-  describeTypeParameters(path, ts.getEffectiveTypeParameterDeclarations(node).map((p) => checker.getTypeAtLocation(p)))
+  describeTypeParameters(
+    path,
+    ts.getEffectiveTypeParameterDeclarations(node).map((p) => checker.getTypeAtLocation(p)),
+  )
 }
 
 function targetOf(symbol: ts.Symbol): ts.Symbol {

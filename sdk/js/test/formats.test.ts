@@ -17,7 +17,10 @@ interface Case {
   parts?: unknown[]
 }
 
-const cases = JSON.parse(readFileSync(new URL("../../format-cases.json", import.meta.url), "utf8")) as Record<string, Case>
+const cases = JSON.parse(readFileSync(new URL("../../format-cases.json", import.meta.url), "utf8")) as Record<
+  string,
+  Case
+>
 
 describe("the history has the content of", () => {
   for (const [title, { format, contentType, earlier, events, text, parts }] of Object.entries(cases)) {

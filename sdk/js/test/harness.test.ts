@@ -12,7 +12,10 @@ import { defaults, scaleTimes, setTimes } from "./times.ts"
 describe("the times of a test", { concurrency: true, timeout }, () => {
   setTimes({ outageMs: 7 })
   const [one, all] = [deferred(), deferred()]
-  const retryMs = async () => (await Promise.all([one.promise, all.promise]), [defaultRetryMs(false), defaultRetryMs(true)])
+  const retryMs = async () => (
+    await Promise.all([one.promise, all.promise]),
+    [defaultRetryMs(false), defaultRetryMs(true)]
+  )
 
   it("can be set one by one", async () => {
     setTimes({ contactMs: 3 })
@@ -27,7 +30,8 @@ describe("the times of a test", { concurrency: true, timeout }, () => {
     assert.ok(pauseMs(0, new Response(null, { headers: { "Retry-After": "60" } })) < 5020)
   })
 
-  it("do not reach a test that runs at the same time", async () => assert.deepEqual(await retryMs(), [defaults.contactMs, 7]))
+  it("do not reach a test that runs at the same time", async () =>
+    assert.deepEqual(await retryMs(), [defaults.contactMs, 7]))
 })
 
 describe("the times of the package", () => {
@@ -35,9 +39,14 @@ describe("the times of the package", () => {
 
   it("are all in times.ts, and no module copies one when it loads", () => {
     const folder = join(import.meta.dirname, "../src")
-    const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".ts") && name !== "times.ts")
-    const form = /^(export )?const (\w+Ms(Min|Max)? =|.*\b\w*[tT]imes\b)|\b(sleep|within|timeout)\([1-9][\d_]*[,)]|\bset(Timeout|Interval)\(.*, [1-9][\d_]*\)/gm
-    const found = files.flatMap((name) => (readFileSync(join(folder, name), "utf8").match(form) ?? []).map((text) => `${name}: ${text}`))
+    const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
+      (name) => name.endsWith(".ts") && name !== "times.ts",
+    )
+    const form =
+      /^(export )?const (\w+Ms(Min|Max)? =|.*\b\w*[tT]imes\b)|\b(sleep|within|timeout)\([1-9][\d_]*[,)]|\bset(Timeout|Interval)\(.*, [1-9][\d_]*\)/gm
+    const found = files.flatMap((name) =>
+      (readFileSync(join(folder, name), "utf8").match(form) ?? []).map((text) => `${name}: ${text}`),
+    )
     assert.deepEqual(found, [])
   })
 })

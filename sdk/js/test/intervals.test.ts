@@ -39,5 +39,6 @@ describe("the interval of heartbeats", () => {
     assert.equal(heartbeatIntervalMs(1000, 2), 250)
   })
 
-  it("renews a lease stream three times in its lease", () => assert.equal(heartbeatIntervalMs(9000, 86_400, true), 3000))
+  it("renews a lease stream three times in its lease", () =>
+    assert.equal(heartbeatIntervalMs(9000, 86_400, true), 3000))
 })

@@ -82,7 +82,11 @@ function randomChunks(dice: Dice, hasResets: boolean): Fields[] {
   ]
   const tool = (toolCallId: string) => {
     const call = { toolCallId, toolName: "t", ...dice.pick({}, { dynamic: true }) }
-    const deltas = ['{"a":', "[1,", "2]}"].map((inputTextDelta) => ({ type: "tool-input-delta", toolCallId, inputTextDelta }))
+    const deltas = ['{"a":', "[1,", "2]}"].map((inputTextDelta) => ({
+      type: "tool-input-delta",
+      toolCallId,
+      inputTextDelta,
+    }))
     const approval = dice.pick([], [{ type: "tool-approval-request", toolCallId, approvalId: toolCallId }])
     return [
       { type: "tool-input-start", ...call, ...dice.pick({}, { title: "T" }), ...details() },
@@ -138,7 +142,9 @@ function randomAgUi(dice: Dice): unknown[] {
     dice.some((i) => `data: ${dice.pick(`${i}`, '{"text":"t"}', '{"progress":1}')}\n\n`),
   ])
   // The writer stores a long event as text.
-  return events.map((event) => (typeof event === "string" ? event : dice.pick(event, event, `data: ${JSON.stringify(event)}\n\n`)))
+  return events.map((event) =>
+    typeof event === "string" ? event : dice.pick(event, event, `data: ${JSON.stringify(event)}\n\n`),
+  )
 }
 
 describe("the kept events of a run", () => {
@@ -147,7 +153,10 @@ describe("the kept events of a run", () => {
     for (const [run, events] of Object.entries(kept)) it(title, () => assert.deepEqual(keptOf(runs![run]!), events))
   }
 
-  for (const [version, read] of [[7, readUIMessageStream], [6, readWith6 as typeof readUIMessageStream]] as const) {
+  for (const [version, read] of [
+    [7, readUIMessageStream],
+    [6, readWith6 as typeof readUIMessageStream],
+  ] as const) {
     it(`build the same message as all events in version ${version} of the AI SDK`, async () => {
       for (const seed of seeds) {
         const chunks = randomChunks(new Dice(seed), version === 7)
@@ -171,7 +180,12 @@ describe("the kept events of a run", () => {
     for (const i of range(0, 1000)) {
       const draft = `${i}`.padEnd(100)
       const updates = [
-        ...["a", "b"].map((toolCallId) => ({ type: "tool-output-available", toolCallId, output: draft, preliminary: true })),
+        ...["a", "b"].map((toolCallId) => ({
+          type: "tool-output-available",
+          toolCallId,
+          output: draft,
+          preliminary: true,
+        })),
         { type: "data-draft", id: "d", data: draft },
         { type: "data-progress", data: draft, transient: true },
         { type: "message-metadata", messageMetadata: { draft } },

@@ -29,18 +29,29 @@ describe("the files of the tests", () => {
     for (const directory of [import.meta.dirname, folder]) {
       const list = read(join(directory, "files.ts"))
       const tests = readdirSync(directory).filter((name) => name.endsWith(".test.ts"))
-      assert.deepEqual(tests.filter((name) => !list.includes(`\nimport "./${name}"`)), [])
+      assert.deepEqual(
+        tests.filter((name) => !list.includes(`\nimport "./${name}"`)),
+        [],
+      )
     }
   })
 
   it("have no describe with an async function, for the reason in untracked.ts", () => {
-    const files = [...readdirSync(import.meta.dirname).map((name) => join(import.meta.dirname, name)), ...filesIn(folder)]
-    assert.deepEqual(files.filter((file) => file.endsWith(".ts") && /^ *describe\(.*, async /m.test(read(file))), [])
+    const files = [
+      ...readdirSync(import.meta.dirname).map((name) => join(import.meta.dirname, name)),
+      ...filesIn(folder),
+    ]
+    assert.deepEqual(
+      files.filter((file) => file.endsWith(".ts") && /^ *describe\(.*, async /m.test(read(file))),
+      [],
+    )
   })
 
   it("in public use only their folder, the entry points, data and times.ts", () => {
     const withoutComments = (file: string) => read(file).replace(/^\s*\/\/.*/gm, "")
-    const uses = filesIn(folder).flatMap((file) => forbiddenIn(file, withoutComments(file)).map((path) => `${file}: ${path}`))
+    const uses = filesIn(folder).flatMap((file) =>
+      forbiddenIn(file, withoutComments(file)).map((path) => `${file}: ${path}`),
+    )
     assert.deepEqual(uses, [])
 
     const sample = `import "../../src/index.ts"; import "../times.ts"; import "./pages.ts"
@@ -53,13 +64,23 @@ describe("the files of the tests", () => {
     const names = filesIn(join(root, "src")).flatMap((file) => [...read(file).matchAll(form)].map((match) => match[1]!))
     assert.ok(names.includes("writeAll"))
     const call = new RegExp(`\\.(${names.join("|")})\\(`)
-    assert.deepEqual(filesIn(folder).filter((file) => call.test(read(file))), [])
+    assert.deepEqual(
+      filesIn(folder).filter((file) => call.test(read(file))),
+      [],
+    )
   })
 })
 
 // No other test would notice a shorter limit, which can fail a program of a release.
 it("the limits that tests lengthen are as long as in the releases", () => {
-  const released = { patienceMs: 5000, closeMs: 250, logWaitMs: 1000, storeWaitMs: 1000, precedenceMs: 2000, claimMs: 2000 }
+  const released = {
+    patienceMs: 5000,
+    closeMs: 250,
+    logWaitMs: 1000,
+    storeWaitMs: 1000,
+    precedenceMs: 2000,
+    claimMs: 2000,
+  }
   const lengthened = (Object.keys(usual) as (keyof Times)[]).filter((name) => usual[name] !== defaults[name])
   assert.deepEqual(Object.fromEntries(lengthened.map((name) => [name, defaults[name]])), released)
 })

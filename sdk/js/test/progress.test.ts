@@ -11,13 +11,21 @@ import { plain, say, summary } from "./public/pages.ts"
 
 describe("what an attempt keeps", () => {
   type Case = { records: unknown[]; approved?: string[]; kept: unknown[]; interrupted: string[]; complete: boolean }
-  const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../attempt-cases.json"), "utf8")) as Record<string, Case>
+  const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../attempt-cases.json"), "utf8")) as Record<
+    string,
+    Case
+  >
   for (const [name, { records, approved = [], ...want }] of Object.entries(cases)) {
     it(name, () => {
       const progress = new Progress()
       for (const record of records) progress.add(record)
-      const { events, interrupted, isComplete } = progress.kept(approved.map((toolCallId) => ({ toolCallId, toolName: "t", input: {} })))
-      assert.deepEqual({ kept: plain(events), interrupted: interrupted.map(({ toolCallId }) => toolCallId), complete: isComplete }, want)
+      const { events, interrupted, isComplete } = progress.kept(
+        approved.map((toolCallId) => ({ toolCallId, toolName: "t", input: {} })),
+      )
+      assert.deepEqual(
+        { kept: plain(events), interrupted: interrupted.map(({ toolCallId }) => toolCallId), complete: isComplete },
+        want,
+      )
     })
   }
 })
@@ -25,7 +33,10 @@ describe("what an attempt keeps", () => {
 describe("the rewinder of a page", () => {
   it("replays the kept part of a step, and gives up on several steps", async () => {
     const step = (...events: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start-step" }, ...events]
-    const attempt = (...kept: UIMessageChunk[]) => [{ mainstem: "attempt", kept: kept.length } as unknown as UIMessageChunk, ...kept]
+    const attempt = (...kept: UIMessageChunk[]) => [
+      { mainstem: "attempt", kept: kept.length } as unknown as UIMessageChunk,
+      ...kept,
+    ]
     const show = async (records: UIMessageChunk[]) => {
       const [rewinder, chunks] = [new Rewinder(false), [] as UIMessageChunk[]]
       for (const record of records) {

@@ -17,8 +17,12 @@ it("the references agree with the types of the package", async (t) => {
     const form = /^`(\w+)`.*\n\nType: .*(?:Default: .*|Required\.)\n[^]*```ts\n/
     const described = new Set(sections.map((section) => form.exec(section)?.[1]))
     const names = new Set([...takers.keys()].map(nameOf))
-    for (const name of ["basePath", "will", "graceSeconds", "idempotent", "skipCharacters"]) assert.ok(names.has(name), name)
-    assert.deepEqual([...names].filter((name) => !described.has(name) && !ofFrameworks.includes(name)), [])
+    for (const name of ["basePath", "will", "graceSeconds", "idempotent", "skipCharacters"])
+      assert.ok(names.has(name), name)
+    assert.deepEqual(
+      [...names].filter((name) => !described.has(name) && !ofFrameworks.includes(name)),
+      [],
+    )
   })
 
   // Functions that share a declaration share its description. An option that only has the same name needs its own.
@@ -28,7 +32,10 @@ it("the references agree with the types of the package", async (t) => {
       // The package passes the options of `steer` to an object of the AI SDK.
       return !isNamed && !ofFrameworks.includes(nameOf(option)) && !functions.has("steer")
     })
-    assert.deepEqual(missing.map(([option, functions]) => `${nameOf(option)} of ${[...functions].join(", ")}`), [])
+    assert.deepEqual(
+      missing.map(([option, functions]) => `${nameOf(option)} of ${[...functions].join(", ")}`),
+      [],
+    )
   })
 })
 
@@ -85,7 +92,9 @@ function optionsOf(program: ts.Program): Map<ts.Declaration, Set<string>> {
 
   for (const file of sources.values()) {
     const module = file.endsWith(".ts") && checker.getSymbolAtLocation(program.getSourceFile(file)!)
-    if (module) for (const value of checker.getTypeOfSymbol(module).getProperties()) visit(checker.getTypeOfSymbol(value), value.name)
+    if (module)
+      for (const value of checker.getTypeOfSymbol(module).getProperties())
+        visit(checker.getTypeOfSymbol(value), value.name)
   }
   return takers
 }

@@ -8,7 +8,10 @@ import { readSamples, restoreStreams } from "./released/streams.ts"
 import { timeout, unique } from "./public/support.ts"
 
 describe("the sessions of a release", { concurrency: true, timeout }, () => {
-  for (const [file, sample] of readSamples<SessionSample>("js/test/released/sessions", "python/tests/public/asgi/released/sessions")) {
+  for (const [file, sample] of readSamples<SessionSample>(
+    "js/test/released/sessions",
+    "python/tests/public/asgi/released/sessions",
+  )) {
     it(`opens and continues those of ${file}`, async () => {
       const [mainstem, prefix, isOwn] = [connect(), `released/${unique()}/`, sample.language === "javascript"]
       await restoreStreams(mainstem, prefix, sample.streams)
@@ -22,7 +25,10 @@ describe("the sessions of a release", { concurrency: true, timeout }, () => {
         await claude.append({ projectKey, sessionId: "plain" }, sample.batch)
         await openai("transaction").applyHistoryTransaction(sample.transaction!)
       }
-      const [item, entry] = [{ role: "user", content: "today" } satisfies AgentInputItem, { type: "user", uuid: "today" }]
+      const [item, entry] = [
+        { role: "user", content: "today" } satisfies AgentInputItem,
+        { type: "user", uuid: "today" },
+      ]
       for (const [id, items] of Object.entries(want.openai)) {
         assert.deepEqual(await openai(id).popItem(), items.pop())
         await openai(id).addItems([item])

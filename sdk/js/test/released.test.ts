@@ -32,7 +32,11 @@ for (const [file, sample] of readSamples<Sample>("js/test/released", "python/tes
     for (const [id, { history, running, continuation, resumed, ...shown }] of Object.entries(sample.chats)) {
       it(`opens and continues the chat "${id}"`, async () => {
         const [mainstem, prefix, work] = [connect(), `released/${unique()}/`, [] as Promise<unknown>[]]
-        await restoreStreams(mainstem, prefix, sample.streams.filter(({ name }) => name.startsWith(encodeURIComponent(id))))
+        await restoreStreams(
+          mainstem,
+          prefix,
+          sample.streams.filter(({ name }) => name.startsWith(encodeURIComponent(id))),
+        )
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
         const chats = createChats(mainstem, { prefix, history, waitUntil, onError: assert.ifError })
         if (running) await chats.stop(id)

@@ -19,7 +19,10 @@ describe("shared reads", { timeout }, () => {
   it("replace a request with many parts less often", async (t) => {
     const starts: number[] = []
     const headers = { "Content-Type": "text/event-stream" }
-    const respond = () => (starts.push(performance.now()), Promise.resolve(new Response(new ReadableStream(), { headers })))
+    const respond = () => (
+      starts.push(performance.now()),
+      Promise.resolve(new Response(new ReadableStream(), { headers }))
+    )
     const shared = new SharedReads(new Connection({ url: "http://127.0.0.1:1", fetch: respond }), () => {})
     const join = () => {
       const end = new AbortController()
@@ -94,6 +97,9 @@ describe("shared reads", { timeout }, () => {
     }
     const shared = new SharedReads(new Connection({ url: "http://127.0.0.1:1", fetch: respond }), () => {})
     await Promise.all(["0", "1"].map((offset) => collect(shared.follow({ offset, ticket: "" }, t.signal)).ended))
-    assert.deepEqual(offsets, [["0", "1"], ["0", "2"]])
+    assert.deepEqual(offsets, [
+      ["0", "1"],
+      ["0", "2"],
+    ])
   })
 })

@@ -137,7 +137,9 @@ async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean):
 
 /** The chats begin within a second. */
 function inAllChats(work: (index: number) => Promise<void>): Promise<unknown> {
-  return Promise.all(range(0, chatCount).map((i) => sleep((1000 * i) / chatCount + 50 * Math.random()).then(() => work(i))))
+  return Promise.all(
+    range(0, chatCount).map((i) => sleep((1000 * i) / chatCount + 50 * Math.random()).then(() => work(i))),
+  )
 }
 
 const other = newServer()

@@ -31,7 +31,15 @@ import { checkQuestion } from "../chats/log/browser-input.ts"
 import { describe, missingText, patchChat, patchListed } from "../chats/routes/patches.ts"
 import type { ChatRequest } from "../chats/log/placement.ts"
 import { forAsker } from "../chats/routes/joining.ts"
-import { cutAt, errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "../chats/routes/responses.ts"
+import {
+  cutAt,
+  errorTextOf,
+  responseOf,
+  responseOfMistake,
+  responseOfRun,
+  responseOfView,
+  withAnswerId,
+} from "../chats/routes/responses.ts"
 import { follow, pollSecondsMax, resume } from "../chats/routes/resume.ts"
 import { Run, type RunOptions, runsOf, settleRuns } from "../chats/run/run.ts"
 import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "../chats/attempts/runner.ts"
@@ -196,7 +204,8 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   options: RunsOptions,
 ): Runs<M, D> {
   const settings = settingsOfChats.get(chats)
-  if (!settings || typeof generate !== "function") throw new InvalidRequestError("Pass the result of createChats, and a function.")
+  if (!settings || typeof generate !== "function")
+    throw new InvalidRequestError("Pass the result of createChats, and a function.")
   needHistory(settings[1])
   return withRunner(...settings, generate as unknown as GenerateRun, options)
 }
@@ -220,14 +229,19 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   const chats: Chats = {
     ...answerMethods(mainstem, prefix, options, () => chats),
     resume: guarded(options, async (chatId, { ended, request } = {}) => resume(chatOf(chatId), !!ended, request)),
-    stop: guarded(options, async (chatId, { answerId, answer } = {}) => stop(chatOf(chatId), answerId || answer || undefined)),
+    stop: guarded(options, async (chatId, { answerId, answer } = {}) =>
+      stop(chatOf(chatId), answerId || answer || undefined),
+    ),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
       if (asksForFile(request) && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
-      if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
-      if (request.method === "PATCH" && options.history) return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
+      if (request.method === "DELETE")
+        return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
+      if (request.method === "PATCH" && options.history)
+        return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
       if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
-      if (!["answer", "after", "before"].some((name) => query.has(name))) return chats.resume(chatId, { ended: true, request })
+      if (!["answer", "after", "before"].some((name) => query.has(name)))
+        return chats.resume(chatId, { ended: true, request })
       needHistory(options)
       return withHistory(follow)(chatId, request).catch(responseOfMistake)
     },
@@ -281,7 +295,8 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
     const request = requestOf(chat, own)
     const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
     if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
-    const create = (attempt?: RunOptions["attempt"]) => new Run(target, request, { overlap, storedOnly, respondsEarly, attempt, data })
+    const create = (attempt?: RunOptions["attempt"]) =>
+      new Run(target, request, { overlap, storedOnly, respondsEarly, attempt, data })
     const run = runs ? runs.begin(data, create) : create()
     await run.start(generate as unknown as GenerateRun)
     return run
@@ -293,13 +308,15 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
       const { serve, serveList } = chats()
       const validate = (body: ChatRequest) => void requestOf(body, optionsFor(body, options))
       const answer = async (body: ChatBody, overlap: Overlap | undefined) => {
-        const data = typeof more.data === "function" ? await (more.data as (body: ChatBody) => unknown)(body) : more.data
+        const data =
+          typeof more.data === "function" ? await (more.data as (body: ChatBody) => unknown)(body) : more.data
         const started = await run(body, generate as unknown as GenerateRun, { overlap, data }, { respondsEarly: true })
         return responseToQuestion(mainstem, started, options)
       }
       const serveFileOf = (id: string, request: Request, check: CheckFile) =>
         guarded(options, serveFile)(new Chat(mainstem, prefix, id, options), request, check)
-      const respond = (request: Request) => handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
+      const respond = (request: Request) =>
+        handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
       return runnerOf(generate)?.serve(request, respond) ?? respond(request)
     },
     answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
@@ -419,10 +436,19 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
 }
 
 function checkOptions(options: ChatsOptions): void {
-  const { history, context = "page", overlap = "replace", contextTurns = 1, pageTools = [], silenceSeconds = 0 } = options
-  if (!(silenceSeconds >= 0)) throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
+  const {
+    history,
+    context = "page",
+    overlap = "replace",
+    contextTurns = 1,
+    pageTools = [],
+    silenceSeconds = 0,
+  } = options
+  if (!(silenceSeconds >= 0))
+    throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
   checkFileOptions(options)
-  if (!areTexts(pageTools)) throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
+  if (!areTexts(pageTools))
+    throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(
       'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", and contextTurns at least 1.',
@@ -435,7 +461,9 @@ function checkOptions(options: ChatsOptions): void {
 
 function checkPollSeconds({ pollSeconds = pollSecondsMax }: ChatsOptions): void {
   if (typeof pollSeconds === "number" && pollSeconds > 0 && pollSeconds <= pollSecondsMax) return
-  throw new InvalidRequestError(`The option pollSeconds is invalid. Pass a number above 0, and at most ${pollSecondsMax}.`)
+  throw new InvalidRequestError(
+    `The option pollSeconds is invalid. Pass a number above 0, and at most ${pollSecondsMax}.`,
+  )
 }
 
 function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
@@ -454,7 +482,9 @@ function requestOf(chat: string | ChatRequest, { history, context }: ChatsOption
     throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
   }
   if ((mainstem?.answerId ?? undefined) !== undefined && !isAnswerId(mainstem?.answerId)) {
-    throw new InvalidRequestError("mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.")
+    throw new InvalidRequestError(
+      "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.",
+    )
   }
   if (context === "store") checkQuestion(messages.at(-1)!)
   return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }

@@ -111,7 +111,9 @@ function uuidOf({ uuid }: SessionStoreEntry): string | undefined {
 function summaryAfter({ summary, head }: State, key: SessionKey, entries: SessionStoreEntry[]): State["summary"] {
   const data = summary?.javascript
   if (!data && head !== undefined) return undefined
-  const next = { javascript: foldSessionSummary(data && { sessionId: key.sessionId, mtime: 0, data }, key, entries).data }
+  const next = {
+    javascript: foldSessionSummary(data && { sessionId: key.sessionId, mtime: 0, data }, key, entries).data,
+  }
   return bytesOf(JSON.stringify(next)) <= summaryBytesMax ? next : undefined
 }
 

@@ -61,7 +61,9 @@ export class OpenAISession implements Session {
   async applyHistoryTransaction({ operationId, transaction }: SessionHistoryTransactionArgs): Promise<void> {
     const { type } = transaction
     if (typeof operationId !== "string" || !operationId.trim() || !["append_items", "replace_suffix"].includes(type)) {
-      throw new InvalidRequestError("The transaction is invalid. Pass an operationId, and append_items or replace_suffix.")
+      throw new InvalidRequestError(
+        "The transaction is invalid. Pass an operationId, and append_items or replace_suffix.",
+      )
     }
     const expected = type === "replace_suffix" ? copyOf(transaction.expectedSuffix) : []
     const added = copyOf(type === "replace_suffix" ? transaction.replacement : transaction.items)

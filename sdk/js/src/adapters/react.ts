@@ -29,9 +29,25 @@ export function useSharedChat<M extends ChatMessage = ChatMessage>(
   const { chat, first, setOptions } = useMemo(() => open(options), [id, user, api])
   // An action of the chat before can still be on its way, so each chat keeps its own options.
   useEffect(() => setOptions(options))
-  const state = useSyncExternalStore(chat.subscribe, () => chat.state, () => first)
+  const state = useSyncExternalStore(
+    chat.subscribe,
+    () => chat.state,
+    () => first,
+  )
   const { send, stop, edit, regenerate, approve, addToolOutput, showVersion, setMetadata, loadOlder, loadFile } = chat
-  return { ...state, send, stop, edit, regenerate, approve, addToolOutput, showVersion, setMetadata, loadOlder, loadFile }
+  return {
+    ...state,
+    send,
+    stop,
+    edit,
+    regenerate,
+    approve,
+    addToolOutput,
+    showVersion,
+    setMetadata,
+    loadOlder,
+    loadFile,
+  }
 }
 
 /** Returns the chats of the user, the one with the last change first, and follows their changes on all devices. */

@@ -126,7 +126,9 @@ export class Recording<T> {
     const length = json.text.length + messageOverhead
     if (!this.#backlog) this.#progressAt = Date.now()
     this.#backlog += length
-    const collect = (this.#options.hasEffect ?? hasEffect)(message) ? this.#options.flushesEffects : !this.#options.storedOnly
+    const collect = (this.#options.hasEffect ?? hasEffect)(message)
+      ? this.#options.flushesEffects
+      : !this.#options.storedOnly
     this.#written = this.#write((writer) => writer.write(json, { collect })).then(() => {
       this.#backlog -= length
       this.#progressAt = Date.now()

@@ -111,7 +111,12 @@ export function createResumableStreamContext(
     const { signal, opened } = delivery.recording
     signal.addEventListener("abort", () => start?.abortController?.abort())
     try {
-      const settings = { will, isAbort, convert: decoder(), patienceMs: start?.abortController ? answerTimes.cancelMs : 0 }
+      const settings = {
+        will,
+        isAbort,
+        convert: decoder(),
+        patienceMs: start?.abortController ? answerTimes.cancelMs : 0,
+      }
       inBackground(delivery.pipe(pullerOf<Message>(makeStream(signal)), settings), options)
     } catch (error) {
       const ended = delivery.end(will, { failed: true })

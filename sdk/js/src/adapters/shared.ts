@@ -91,7 +91,11 @@ export async function stopOrPrevent(mainstem: Mainstem, name: string, options: C
  * reached the store. It waits longer for a result that is expected.
  */
 export async function recheck<T>(check: () => Promise<T | undefined>, isExpected = false): Promise<T | undefined> {
-  for (let attempt = 1, restMs = isExpected ? answerTimes.expectedMs : answerTimes.arrivalMs; restMs > 0; restMs -= backoffMs(attempt++)) {
+  for (
+    let attempt = 1, restMs = isExpected ? answerTimes.expectedMs : answerTimes.arrivalMs;
+    restMs > 0;
+    restMs -= backoffMs(attempt++)
+  ) {
     await sleep(Math.min(backoffMs(attempt), restMs))
     const result = await check()
     if (result !== undefined) return result

@@ -18,14 +18,27 @@ import { callOf, moduleOf, namesOf, parse, specifierOf, testsIn, uses, wordsOf }
 import { unchangedTests } from "./unchanged.ts"
 
 /** The inner names that compute what a test expects, or whose calls `omissions` removes. */
-const tools = ["settleTools", "toolsOf", "referToFiles", "unknownText", "patienceMs", "renewMs", "elect", "stopOrPrevent"]
+const tools = [
+  "settleTools",
+  "toolsOf",
+  "referToFiles",
+  "unknownText",
+  "patienceMs",
+  "renewMs",
+  "elect",
+  "stopOrPrevent",
+]
 
 /** Each has a text of the tests, its replacement, and the reason. */
 const omissions: [RegExp, string, string][] = [
   [/Object\.(entries|values)\(environments\)/g, "$&.slice(0, 1)", "repetitions with rules and with latency"],
   [/describe(?=\("the packed file")/, "describe.skip", "the packed file, which would be the release's"],
   [/await t\.test(?=\("each option)/g, "void ", "the check that the release's references have today's options"],
-  [/^ +await .*\b(elect|stopOrPrevent)\(mainstem, `\$\{folder.*\n/gm, "", "two calls of inner functions in a blocked folder"],
+  [
+    /^ +await .*\b(elect|stopOrPrevent)\(mainstem, `\$\{folder.*\n/gm,
+    "",
+    "two calls of inner functions in a blocked folder",
+  ],
 ]
 
 const root = resolve(process.argv[2]!)
@@ -55,7 +68,9 @@ for (const entry of entries) {
 
 /** The names that depend on an inner one, for each file of the tests that has been rewritten. */
 const innerNames = new Map<string, Set<string>>()
-const files = readdirSync(tests).filter((name) => name.endsWith(".test.ts")).map((name) => join(tests, name))
+const files = readdirSync(tests)
+  .filter((name) => name.endsWith(".test.ts"))
+  .map((name) => join(tests, name))
 for (const file of files) rewrite(file)
 for (const file of files) omit(file)
 for (const entry of entries) {
@@ -81,9 +96,15 @@ function rewrite(file: string): Set<string> {
   innerNames.set(file, inner)
   for (const node of source.statements.filter(ts.isImportDeclaration)) edits.push(...readImport(node, inner))
   const unchanged = isCheckout && files.includes(file) ? unchangedTests(file) : []
-  if (unchanged.length) console.log(`${basename(file)}: without the tests that are unchanged today (${unchanged.flatMap(testsIn).length})`)
+  if (unchanged.length)
+    console.log(`${basename(file)}: without the tests that are unchanged today (${unchanged.flatMap(testsIn).length})`)
   edits.push(...unchanged.map((node) => ({ node, text: ";" })))
-  edits.push(...skipTests(source.statements.filter((node) => !unchanged.includes(node)), inner))
+  edits.push(
+    ...skipTests(
+      source.statements.filter((node) => !unchanged.includes(node)),
+      inner,
+    ),
+  )
   let text = source.text
   for (const edit of edits.sort((a, b) => b.node.getStart() - a.node.getStart())) {
     text = text.slice(0, edit.node.getStart()) + edit.text + text.slice(edit.node.end)
@@ -130,7 +151,10 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
   return statements.flatMap((node): Edit[] => {
     if (ts.isBlock(node)) return skipTests(node.statements, new Set(inner))
     if (ts.isForOfStatement(node)) {
-      return skipTests([node.statement], new Set([...inner, ...(uses(node.expression, inner) ? wordsOf(node.initializer) : [])]))
+      return skipTests(
+        [node.statement],
+        new Set([...inner, ...(uses(node.expression, inner) ? wordsOf(node.initializer) : [])]),
+      )
     }
     if (ts.isIfStatement(node)) return skipTests([node.thenStatement, node.elseStatement ?? []].flat(), new Set(inner))
     const call = callOf(node)
@@ -138,7 +162,10 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
     if (!call || !last || !ts.isArrowFunction(last) || isHook(node)) return []
     if (call.expression.getText() !== "describe" || !ts.isBlock(last.body)) {
       const name = wordsOf(call).find((word) => inner.has(word))
-      if (name) console.log(`${basename(call.getSourceFile().fileName)}: without ${call.arguments[0]!.getText()}, which uses ${name}`)
+      if (name)
+        console.log(
+          `${basename(call.getSourceFile().fileName)}: without ${call.arguments[0]!.getText()}, which uses ${name}`,
+        )
       return name ? [{ node: call.expression, text: "it.skip" }] : []
     }
     const own = new Set(inner)
@@ -147,7 +174,11 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
     if (!isAffected) return edits
     // The tests of a skipped suite would have no results, so each gets a skipped one in its place.
     const skipped = testsIn(last.body).map((test) => `it.skip(${JSON.stringify(test.arguments[0]?.getText())})`)
-    return [skipped.length ? { node: last.body, text: `{ ${skipped.join("; ")} }` } : { node: call.expression, text: "describe.skip" }]
+    return [
+      skipped.length
+        ? { node: last.body, text: `{ ${skipped.join("; ")} }` }
+        : { node: call.expression, text: "describe.skip" },
+    ]
   })
 }
 

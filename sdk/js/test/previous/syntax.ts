@@ -7,7 +7,8 @@ const parsed = new Map<string, ts.SourceFile>()
 
 /** Returns a file as it was at the first call, so the rewriting does not affect later questions. */
 export function parse(file: string): ts.SourceFile {
-  if (!parsed.has(file)) parsed.set(file, ts.createSourceFile(file, readFileSync(file, "utf8"), ts.ScriptTarget.Latest, true))
+  if (!parsed.has(file))
+    parsed.set(file, ts.createSourceFile(file, readFileSync(file, "utf8"), ts.ScriptTarget.Latest, true))
   return parsed.get(file)!
 }
 

@@ -11,7 +11,9 @@ const changes = new Map<string, { statements: Set<ts.Statement>; names: Set<stri
 
 /** Returns the outermost groups and tests of a file that today's file has too, with all declarations that they reach. */
 export function unchangedTests(file: string): ts.Statement[] {
-  return parse(file).statements.filter((node) => testsIn(node).length && !namesOf(node).length && !changesOf(file).statements.has(node))
+  return parse(file).statements.filter(
+    (node) => testsIn(node).length && !namesOf(node).length && !changesOf(file).statements.has(node),
+  )
 }
 
 function changesOf(file: string) {
@@ -21,7 +23,8 @@ function changesOf(file: string) {
   const today = folders.map((folder) => join(folder, basename(file))).find(existsSync)
   const shapes = new Set(today ? parse(today).statements.map(shapeOf) : [])
   const own = parse(file).statements.filter((node) => !ts.isImportDeclaration(node))
-  for (const node of parse(file).statements.filter(ts.isImportDeclaration)) for (const name of changedImports(node)) names.add(name)
+  for (const node of parse(file).statements.filter(ts.isImportDeclaration))
+    for (const name of changedImports(node)) names.add(name)
   for (let size = -1; size < statements.size;) {
     size = statements.size
     for (const node of own.filter((one) => !shapes.has(shapeOf(one)) || uses(one, names))) {
@@ -38,7 +41,8 @@ function changedImports(node: ts.ImportDeclaration): string[] {
   const [specifier, bindings] = [specifierOf(node), node.importClause?.namedBindings]
   const all = node.importClause ? wordsOf(node.importClause) : []
   // Files and other programs are not compared. Those of cluster.ts are the nodes, which are today's in both suites.
-  if (/^(node:fs|node:child_process|esbuild)$/.test(specifier)) return node.getSourceFile().fileName.endsWith("/cluster.ts") ? [] : all
+  if (/^(node:fs|node:child_process|esbuild)$/.test(specifier))
+    return node.getSourceFile().fileName.endsWith("/cluster.ts") ? [] : all
   if (specifier.endsWith(".json")) {
     return readFileSync(moduleOf(node), "utf8") === readFileSync(join(folders[1]!, specifier), "utf8") ? [] : all
   }

@@ -78,7 +78,9 @@ describe("tokens", { concurrency: true, timeout }, () => {
 
   it("keeps a result for tokenSeconds, however long its call has taken", async () => {
     const calls = [0, 0]
-    const readers = [1, 3600].map((tokenSeconds, i) => connect({ token: () => (calls[i]!++, sleep(100, apiKey)), tokenSeconds }))
+    const readers = [1, 3600].map((tokenSeconds, i) =>
+      connect({ token: () => (calls[i]!++, sleep(100, apiKey)), tokenSeconds }),
+    )
     await Promise.all(readers.map((reader) => reader.info("a")))
     await sleep(1100)
     await Promise.all(readers.map((reader) => reader.info("a")))
@@ -107,7 +109,9 @@ describe("tokens", { concurrency: true, timeout }, () => {
   it("discards a token whose call has begun before the end of the session", async () => {
     const late = deferred<string>()
     let calls = 0
-    const reader = connect({ token: () => (calls++ ? Promise.reject(new sdk.AuthenticationError("Out.")) : late.promise) })
+    const reader = connect({
+      token: () => (calls++ ? Promise.reject(new sdk.AuthenticationError("Out.")) : late.promise),
+    })
     const first = assert.rejects(reader.info("a"), sdk.AuthenticationError)
     await assert.rejects(reader.info("a"), /Out/)
     late.resolve(apiKey)
@@ -119,7 +123,8 @@ describe("tokens", { concurrency: true, timeout }, () => {
     let [result, returned] = [apiKey, ""]
     const reader = connect({ token: () => (returned = result) })
     const list = () => all(reader.list(`${unique()}/`))
-    for (result of [apiKey, "Error", '{"error":"x"}']) await until(result, async () => (await list(), returned === result))
+    for (result of [apiKey, "Error", '{"error":"x"}'])
+      await until(result, async () => (await list(), returned === result))
     result = await createToken({ privateKey, streams: "**", expiresInSeconds: -100 })
     await assert.rejects(
       until("the rejection", async () => (await list(), false)),

@@ -20,7 +20,18 @@ import { setTimes } from "../times.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
 import { redisInMemory, tanstackHandler, tanstackTokens } from "./frameworks.ts"
 import { readableOf, valuesOf } from "./streams.ts"
-import { all, collect, deafModel, deferred, overtakenFetch, range, streamOf, timeout, unique, until } from "./support.ts"
+import {
+  all,
+  collect,
+  deafModel,
+  deferred,
+  overtakenFetch,
+  range,
+  streamOf,
+  timeout,
+  unique,
+  until,
+} from "./support.ts"
 
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)

@@ -25,7 +25,8 @@ function read(tokens: AsyncIterable<string>) {
   let failure: Error | undefined
   void ended.then((error) => (failure = error))
   return {
-    reach: (text: string) => until(`the text ${text}`, () => values.join("") === text || (failure && assert.fail(failure))),
+    reach: (text: string) =>
+      until(`the text ${text}`, () => values.join("") === text || (failure && assert.fail(failure))),
     result: async () => ({ error: (await ended)?.message, text: values.join("") }),
   }
 }

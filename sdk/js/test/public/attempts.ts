@@ -33,17 +33,31 @@ export class Server {
 
   constructor(site: Site, generate: GenerateRun, options: ChatsOptions, own: Partial<RunsOptions>) {
     const send: typeof fetch = async (url, init = {}) => {
-      const body = init.body instanceof ArrayBuffer ? Buffer.from(init.body).toString() : ((init.body as string | null) ?? "")
+      const body =
+        init.body instanceof ArrayBuffer ? Buffer.from(init.body).toString() : ((init.body as string | null) ?? "")
       if (this.freezesAt?.(`${init.method ?? "GET"} ${url as string} ${body}`, init)) this.freeze()
       if (this.isFrozen) await this.#thawed.promise
       const response = await (site.connection.fetch ?? fetch)(url, init)
       if (this.isFrozen) await this.#thawed.promise
       return response
     }
-    const background = { onError: (error: unknown) => this.errors.push(error), waitUntil: (done: Promise<unknown>) => this.#work.push(done) }
+    const background = {
+      onError: (error: unknown) => this.errors.push(error),
+      waitUntil: (done: Promise<unknown>) => this.#work.push(done),
+    }
     const mainstem = connect({ ...site.connection, fetch: send, sharedRequests: false })
-    this.chats = createChats(mainstem, { history: true, leaseSeconds: 120, prefix: site.prefix, ...background, ...options })
-    this.runs = createRuns(this.chats, generate, { folder: site.folder, onAttempt: (info) => site.attempts.push(info), ...own })
+    this.chats = createChats(mainstem, {
+      history: true,
+      leaseSeconds: 120,
+      prefix: site.prefix,
+      ...background,
+      ...options,
+    })
+    this.runs = createRuns(this.chats, generate, {
+      folder: site.folder,
+      onAttempt: (info) => site.attempts.push(info),
+      ...own,
+    })
   }
 
   freeze(): void {
@@ -158,7 +172,10 @@ export class Worker {
   /** The results in each prompt. */
   readonly prompts: string[][] = []
   /** The first attempt that reaches one of these points waits there: "text N" or "tool N". */
-  readonly gates = new Map<string, { reached: ReturnType<typeof deferred<void>>; open: ReturnType<typeof deferred<void>> }>()
+  readonly gates = new Map<
+    string,
+    { reached: ReturnType<typeof deferred<void>>; open: ReturnType<typeof deferred<void>> }
+  >()
   idempotent: "work"[] = []
   needsApproval: boolean | (() => Promise<boolean>) = false
   inputSchema: ToolSet[string]["inputSchema"] = jsonSchema({ type: "object" })
@@ -184,11 +201,18 @@ export class Worker {
         await this.#pass(`tool ${toolCallId.slice(1)}`, signal)
         return `did ${toolCallId}`
       }
-      const tools = { work: { inputSchema: this.inputSchema, execute, needsApproval: this.needsApproval } } satisfies ToolSet
+      const tools = {
+        work: { inputSchema: this.inputSchema, execute, needsApproval: this.needsApproval },
+      } satisfies ToolSet
       const model = new MockLanguageModelV3({
         doStream: ({ prompt }) => Promise.resolve({ stream: readableOf(() => this.#parts(prompt, signal)) }),
       })
-      return stream({ model, stopWhen: stepCountIs(9), onError() {}, ...(await run.prepare({ tools, idempotent: this.idempotent })) })
+      return stream({
+        model,
+        stopWhen: stepCountIs(9),
+        onError() {},
+        ...(await run.prepare({ tools, idempotent: this.idempotent })),
+      })
     }
   }
 
@@ -212,7 +236,8 @@ export class Worker {
     await this.#pass(`text ${step}`, signal)
     yield { type: "text-delta", id: "t", delta: isLast ? "ne" : `${step}` } as const
     yield { type: "text-end", id: "t" } as const
-    if (!isLast) yield { type: "tool-call", toolCallId: `c${step}`, toolName: "work", input: JSON.stringify(this.input) } as const
+    if (!isLast)
+      yield { type: "tool-call", toolCallId: `c${step}`, toolName: "work", input: JSON.stringify(this.input) } as const
     const tokens = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 }
     const finishReason = { unified: isLast ? "stop" : "tool-calls", raw: "stop" } as const
     yield { type: "finish", finishReason, usage: { inputTokens: tokens, outputTokens: tokens } } as const

@@ -32,7 +32,8 @@ function open() {
 function regeneratedLog(turns: number): unknown[] {
   const log: unknown[] = []
   let [head, branches]: (number | undefined)[] = []
-  const add = (id: string, parent: number | undefined) => log.push({ type: "message", parent, message: messageOf(id) }) - 1
+  const add = (id: string, parent: number | undefined) =>
+    log.push({ type: "message", parent, message: messageOf(id) }) - 1
   for (const i of range(0, turns)) {
     const question = add(`q${i}`, head)
     branches = log.push({ type: "branch", leaf: add(`old${i}`, question), opens: question, previous: branches }) - 1
@@ -46,7 +47,10 @@ describe("the changes of a chat", { concurrency: true, timeout }, () => {
   it("omit an earlier photo, and cost an idle page one request", async () => {
     const { chats, ask, count } = open()
     const url = `data:image/jpeg;base64,${"A".repeat(3e6)}`
-    await chats.addMessages("c", [{ id: "q1", role: "user", parts: [{ type: "file", mediaType: "image/jpeg", url }] }, messageOf("a1")])
+    await chats.addMessages("c", [
+      { id: "q1", role: "user", parts: [{ type: "file", mediaType: "image/jpeg", url }] },
+      messageOf("a1"),
+    ])
     const page = (await poll(chats, "c"))!
     await ask([message("q2")])
     const [view, requests] = await count((chats) => poll(chats, "c", page.position))
@@ -57,12 +61,16 @@ describe("the changes of a chat", { concurrency: true, timeout }, () => {
   it("need few requests in a long chat with many versions", async () => {
     const { prefix, chats, ask, count } = open()
     const log = regeneratedLog(1000)
-    for (let i = 0; i < log.length; i += 60) await mainstem.appendAll(`${prefix}c/log`, log.slice(i, i + 60), { create: true })
+    for (let i = 0; i < log.length; i += 60)
+      await mainstem.appendAll(`${prefix}c/log`, log.slice(i, i + 60), { create: true })
     const [page, forPage] = await count((chats) => poll(chats, "c"))
     const [old, forOld] = await count((chats) => chats.history("c", { before: "498" }))
     await ask([message("next")])
     const [view, forChanges] = await count((chats) => poll(chats, "c", page!.position))
-    assert.deepEqual([page!, old].map(({ versions }) => Object.keys(versions!).length), [25, 25])
+    assert.deepEqual(
+      [page!, old].map(({ versions }) => Object.keys(versions!).length),
+      [25, 25],
+    )
     assert.deepEqual([summary(view!.messages), forPage, forChanges, forOld < 30], [["next", "fine"], 1, 2, true])
     await chats.openBranch("c", old.versions!.a99!.branches[0]!)
     assert.deepEqual(summary((await chats.history("c", { limit: 1 })).messages), ["q99", "old99"])
@@ -96,8 +104,12 @@ describe("the changes of a chat", { concurrency: true, timeout }, () => {
     await chats.addMessages("c", ["q2", "a2"].map(messageOf))
     const released = (await (await chats.serve("c", requestOf({ after: "" }))).json()) as { position: string }
     const whole = (await poll(chats, "c"))!
-    for (const after of [deleted, released.position, "1~~i~x", "99~w~r~x", "~"]) assert.deepEqual(await poll(chats, "c", after), whole)
-    await chats.addMessages("c", range(3, 40).map((i) => message(`q${i}`)))
+    for (const after of [deleted, released.position, "1~~i~x", "99~w~r~x", "~"])
+      assert.deepEqual(await poll(chats, "c", after), whole)
+    await chats.addMessages(
+      "c",
+      range(3, 40).map((i) => message(`q${i}`)),
+    )
     assert.deepEqual(await poll(chats, "c", whole.position), await poll(chats, "c"))
   })
 
@@ -107,10 +119,17 @@ describe("the changes of a chat", { concurrency: true, timeout }, () => {
     const after = (await poll(chats, "c"))!.position
     const { position } = (await (await chats.serveList(requestOf({}))).json()) as { position: string }
     const hasty = openServer({ prefix, pollSeconds: 0.05 }).chats
-    const responses = [hasty.serve("c", requestOf({ after, changes: "1", wait: "999" })), hasty.serveList(requestOf({ after: position }))]
+    const responses = [
+      hasty.serve("c", requestOf({ after, changes: "1", wait: "999" })),
+      hasty.serveList(requestOf({ after: position })),
+    ]
     responses.push(chats.serve("c", requestOf({ after, wait: "-1" })), chats.serveList(requestOf({ wait: "soon" })))
-    assert.deepEqual((await Promise.all(responses)).map(({ status }) => status), [204, 204, 400, 400])
-    for (const pollSeconds of [0, 26, NaN, "9" as never]) assert.throws(() => openServer({ pollSeconds }), InvalidRequestError)
+    assert.deepEqual(
+      (await Promise.all(responses)).map(({ status }) => status),
+      [204, 204, 400, 400],
+    )
+    for (const pollSeconds of [0, 26, NaN, "9" as never])
+      assert.throws(() => openServer({ pollSeconds }), InvalidRequestError)
 
     const next = async (): Promise<Response> => {
       const response = await chats.serve("c", requestOf({ after, changes: "1" }))
@@ -158,7 +177,12 @@ describe("metadata", { concurrency: true, timeout }, () => {
     }
     assert.deepEqual(await count((chats) => poll(chats, "c")), [page, 1])
     await Promise.all(["x", "y", "__proto__"].map((key) => chats.setMetadata("c", { [key]: 1 }, { messageId: "a0" })))
-    assert.deepEqual(Object.keys((await chats.history("c")).messageMetadata!.a0!).sort(), ["__proto__", "model", "x", "y"])
+    assert.deepEqual(Object.keys((await chats.history("c")).messageMetadata!.a0!).sort(), [
+      "__proto__",
+      "model",
+      "x",
+      "y",
+    ])
   })
 
   it("fits into the labels beside the longest title, and has a limit for the whole chat", async () => {
@@ -168,12 +192,20 @@ describe("metadata", { concurrency: true, timeout }, () => {
     const metadata = { a: "&".repeat(248) }
     await chats.setMetadata("c", metadata)
     await ask([message("q2")], { type: "tool-input-available", toolCallId: "t", toolName: "look", input: {} })
-    assert.deepEqual((await chats.list()).chats.map((chat) => [chat.metadata, chat.needsResult]), [[metadata, true]])
-    for (const values of [{ b: 1 }, { a: 1n }, new Map(), [1], null]) await assert.rejects(chats.setMetadata("c", values as never), InvalidRequestError)
+    assert.deepEqual(
+      (await chats.list()).chats.map((chat) => [chat.metadata, chat.needsResult]),
+      [[metadata, true]],
+    )
+    for (const values of [{ b: 1 }, { a: 1n }, new Map(), [1], null])
+      await assert.rejects(chats.setMetadata("c", values as never), InvalidRequestError)
 
     const rows = range(0, 1020).map((i) => ({ id: `m${i}`, at: 0, values: { a: "x".repeat(1000) } }))
     const state = { type: "state", write: "w", state: { head: 0, messageMetadata: 1 } }
-    await mainstem.appendAll(`${prefix}full/log`, [{ type: "message", message: message("q") }, { type: "metadata", rows }, state], { create: true })
+    await mainstem.appendAll(
+      `${prefix}full/log`,
+      [{ type: "message", message: message("q") }, { type: "metadata", rows }, state],
+      { create: true },
+    )
     await assert.rejects(chats.setMetadata("full", { a: 1 }, { messageId: "q" }), /Remove some/)
     await chats.setMetadata("full", { a: null }, { messageId: "m0" })
   })

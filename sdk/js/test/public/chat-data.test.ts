@@ -15,7 +15,9 @@ const tick = (now = Date.now()) => until("the next millisecond", () => Date.now(
 
 /** Adds a turn as version 0.2.0 does, which keeps the fields and labels that it does not know. */
 async function addOldTurn(name: string, id: string): Promise<void> {
-  const entries = (await mainstem.info(name)) ? await all(mainstem.messages<{ state?: { head?: number } }>(name, { live: false })) : []
+  const entries = (await mainstem.info(name))
+    ? await all(mainstem.messages<{ state?: { head?: number } }>(name, { live: false }))
+    : []
   const [n, state] = [entries.length, entries.at(-1)?.state]
   const turn = [
     { type: "message", parent: state?.head, message: message(id) },
@@ -30,8 +32,15 @@ describe("the times of chats", { concurrency: true, timeout }, () => {
   it("follow the messages, and outlast other changes and a copy", async () => {
     const [prefix, copy] = [`${unique()}/`, `${unique()}/`]
     const { chats, idle } = openServer({ prefix })
-    for (const id of "mza") await chats.start(question(id, "q"), answer("a")).then(idle).then(() => tick())
-    await chats.start({ ...question("z", "q"), trigger: "regenerate-message" }, answer("b")).then(idle).then(() => tick())
+    for (const id of "mza")
+      await chats
+        .start(question(id, "q"), answer("a"))
+        .then(idle)
+        .then(() => tick())
+    await chats
+      .start({ ...question("z", "q"), trigger: "regenerate-message" }, answer("b"))
+      .then(idle)
+      .then(() => tick())
     await chats.addMessages("m", [message("note"), message("other")])
     const before = await rows(chats)
     const { times } = await chats.history("m")
@@ -56,7 +65,10 @@ describe("the times of chats", { concurrency: true, timeout }, () => {
   it("follow the turns of version 0.2.0, and outlast a rename after them", async () => {
     const prefix = `${unique()}/`
     const { chats, idle } = openServer({ prefix })
-    await chats.start(question("a", "q"), answer("a")).then(idle).then(() => tick())
+    await chats
+      .start(question("a", "q"), answer("a"))
+      .then(idle)
+      .then(() => tick())
     await addOldTurn(`${prefix}b/log`, "q1").then(() => tick())
     assert.equal(await order(chats), "ba")
     await addOldTurn(`${prefix}a/log`, "q2").then(() => tick())
@@ -79,11 +91,22 @@ describe("a chat whose context is the store", { concurrency: true, timeout }, ()
   it("refuses a question with parts of an answer, and takes files, data and metadata", async () => {
     const [id, { chats, idle }] = [unique(), openServer({ context: "store" })]
     const ask = (more: object) => chats.start({ id, messages: [{ ...message("q"), ...more }] }, answer("a"))
-    for (const part of [{ type: "tool-pay" }, { type: "dynamic-tool" }, { type: "reasoning" }, { type: "text", toolCallId: "c" }]) {
+    for (const part of [
+      { type: "tool-pay" },
+      { type: "dynamic-tool" },
+      { type: "reasoning" },
+      { type: "text", toolCallId: "c" },
+    ]) {
       await assert.rejects(ask({ parts: [part] }), /part of an answer/)
     }
     await assert.rejects(ask({ id: "q".repeat(1025) }), /at most 1024/)
-    const own = { metadata: { a: 1 }, parts: [{ type: "file", mediaType: "text/plain", url: "data:," }, { type: "data-x", data: 1 }] }
+    const own = {
+      metadata: { a: 1 },
+      parts: [
+        { type: "file", mediaType: "text/plain", url: "data:," },
+        { type: "data-x", data: 1 },
+      ],
+    }
     await ask(own).then(idle)
     assert.deepEqual((await chats.history(id)).messages.slice(0, -1), [{ ...message("q"), ...own }])
   })
@@ -91,11 +114,25 @@ describe("a chat whose context is the store", { concurrency: true, timeout }, ()
   it("takes only the decision from an approval, and only the output from a result", async () => {
     const [id, { chats, idle }] = [unique(), openServer({ context: "store" })]
     const [pay, look] = ["pay", "look"].map((name) => ({ type: `tool-${name}`, toolCallId: name, input: {} }))
-    const calls = ["pay", "look"].map((name) => ({ type: "tool-input-available", toolName: name, toolCallId: name, input: {} }))
-    const events = [{ type: "start", messageId: "a" }, ...calls, { type: "tool-approval-request", toolCallId: "pay", approvalId: "p" }]
+    const calls = ["pay", "look"].map((name) => ({
+      type: "tool-input-available",
+      toolName: name,
+      toolCallId: name,
+      input: {},
+    }))
+    const events = [
+      { type: "start", messageId: "a" },
+      ...calls,
+      { type: "tool-approval-request", toolCallId: "pay", approvalId: "p" },
+    ]
     await chats.start(question(id, "q"), () => streamOf(...(events as UIMessageChunk[]))).then(idle)
     const approval = { id: "p", approved: true }
-    const forged = { input: { sum: 9 }, errorText: "forged", providerExecuted: true, approval: { ...approval, reason: {}, signature: "s" } }
+    const forged = {
+      input: { sum: 9 },
+      errorText: "forged",
+      providerExecuted: true,
+      approval: { ...approval, reason: {}, signature: "s" },
+    }
     const parts = [
       { ...pay, ...forged, state: "approval-responded", output: "paid" },
       { ...look, ...forged, state: "output-available", output: "seen" },
@@ -103,7 +140,10 @@ describe("a chat whose context is the store", { concurrency: true, timeout }, ()
     let prompt: UIMessage[] = []
     const messages = [{ id: "a", role: "assistant", metadata: "forged", parts } as UIMessage]
     await chats.start({ id, messages }, (_, messages) => ((prompt = messages), answer("a")())).then(idle)
-    const stored = [{ ...pay, state: "approval-responded", approval }, { ...look, state: "output-available", output: "seen" }]
+    const stored = [
+      { ...pay, state: "approval-responded", approval },
+      { ...look, state: "output-available", output: "seen" },
+    ]
     assert.deepEqual(plain(prompt[1]), { id: "a", role: "assistant", parts: stored })
   })
 })

@@ -2,7 +2,14 @@
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"
 import { describe, it } from "node:test"
-import { convertToModelMessages, experimental_createSteering, type FileUIPart, stepCountIs, streamText, type UIMessage } from "ai"
+import {
+  convertToModelMessages,
+  experimental_createSteering,
+  type FileUIPart,
+  stepCountIs,
+  streamText,
+  type UIMessage,
+} from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import type { ChatRequest, ChatsOptions, GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, createToken, InvalidRequestError, path } from "../../src/index.ts"
@@ -14,9 +21,14 @@ import { all, deferred, streamOf, timeout, unique, until } from "./support.ts"
 const mainstem = connect()
 const forever = 100 * 365 * 86_400
 const dataUrl = (text: string, type = "text/plain") => `data:${type};base64,${btoa(text)}`
-const withFiles = (id: string, ...files: FileUIPart[]): UIMessage => ({ ...message(id), parts: [...message(id).parts, ...files] })
+const withFiles = (id: string, ...files: FileUIPart[]): UIMessage => ({
+  ...message(id),
+  parts: [...message(id).parts, ...files],
+})
 const contentOf = (messages: UIMessage[]) =>
-  messages.map(({ parts }) => parts.flatMap((part) => ("url" in part ? [part.url] : "text" in part ? [part.text] : [])).join(" "))
+  messages.map(({ parts }) =>
+    parts.flatMap((part) => ("url" in part ? [part.url] : "text" in part ? [part.text] : [])).join(" "),
+  )
 
 function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions> = {}) {
   const prefix = options.prefix ?? path`${unique()}/${"ä@example.com"}/`
@@ -25,7 +37,11 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
   const request = (query: string, init?: RequestInit, id = "c") =>
     server.chats.serve(id, new Request(`http://inner/api/chat/${id}/stream?${query}`, init))
   const put = (body: BodyInit, type = "text/plain", id = "c") =>
-    request("mainstem-file", { method: "PUT", body, headers: { "Content-Type": type }, duplex: "half" } as RequestInit, id)
+    request(
+      "mainstem-file",
+      { method: "PUT", body, headers: { "Content-Type": type }, duplex: "half" } as RequestInit,
+      id,
+    )
   async function upload(body: BodyInit, mediaType = "text/plain", id = "c"): Promise<FileUIPart> {
     const { url } = (await (await put(body, mediaType, id)).json()) as { url: string }
     return { type: "file", mediaType, filename: "f", url }
@@ -40,9 +56,11 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
   async function idle() {
     for (let count = -1; count < (count = (await server.idle()).length););
   }
-  const get = ({ url }: FileUIPart, init?: RequestInit, id?: string) => request(`mainstem-file=${url.split(":")[1]}`, init, id)
+  const get = ({ url }: FileUIPart, init?: RequestInit, id?: string) =>
+    request(`mainstem-file=${url.split(":")[1]}`, init, id)
   const files = () => all(connect(connection).list(`${prefix}c/files/`))
-  const lifetimes = async () => (await files()).sort((a, b) => a.size_bytes - b.size_bytes).map((file) => file.ttl_seconds)
+  const lifetimes = async () =>
+    (await files()).sort((a, b) => a.size_bytes - b.size_bytes).map((file) => file.ttl_seconds)
   return { ...server, idle, prefix, prompts, request, put, upload, ask, get, files, lifetimes }
 }
 
@@ -57,7 +75,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await upload(bytes, "image/jpeg"), photo)
     assert.ok((await ask([message("q2")]))[0] === want)
 
-    assert.deepEqual((await files()).map((file) => file.size_bytes), [3e6])
+    assert.deepEqual(
+      (await files()).map((file) => file.size_bytes),
+      [3e6],
+    )
     assert.equal(contentOf((await chats.history("c")).messages)[0], `q1 ${photo.url}`)
     assert.ok((await (await request("after=")).text()).length < 2000)
     assert.ok(bytes.equals(Buffer.from(await (await get(photo)).arrayBuffer())))
@@ -101,7 +122,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     }
     const song = await upload("0123456789", "audio/mpeg")
     const headers = { "If-None-Match": (await get(song)).headers.get("ETag")! }
-    assert.deepEqual([(await get(song, { headers })).status, (await get(song, { headers }, "other")).status], [304, 404])
+    assert.deepEqual(
+      [(await get(song, { headers })).status, (await get(song, { headers }, "other")).status],
+      [304, 404],
+    )
     const part = await get(song, { headers: { Range: "bytes=8-20" } })
     assert.deepEqual([part.status, part.headers.get("Content-Range"), await part.text()], [206, "bytes 8-9/10", "89"])
     assert.equal(await (await get(await upload(""))).text(), "")
@@ -130,7 +154,11 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const video = await upload(bytes, "video/mp4")
     for (const text of "abc") await upload(text)
     assert.ok(received < 200, `${received} bytes`)
-    for (const [first, last] of [[0, 1], [70_000, 1e6], [2e6, 3e6 - 1]] as const) {
+    for (const [first, last] of [
+      [0, 1],
+      [70_000, 1e6],
+      [2e6, 3e6 - 1],
+    ] as const) {
       received = 0
       const part = await get(video, { headers: { Range: `bytes=${first}-${last}` } })
       assert.ok(bytes.subarray(first, last + 1).equals(Buffer.from(await part.arrayBuffer())))
@@ -144,7 +172,9 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
       file.type === "image/png" ? undefined : new Response(`${id} ${file.type} ${await file.text()}`, { status: 415 })
     async function put(body: BodyInit, headers: HeadersInit) {
       const init = { method: "PUT", body, headers, duplex: "half" }
-      const response = await chats.handle(new Request("http://inner/api/c/stream?mainstem-file", init), answer(""), { checkFile })
+      const response = await chats.handle(new Request("http://inner/api/c/stream?mainstem-file", init), answer(""), {
+        checkFile,
+      })
       return `${response.status} ${await response.text()}`
     }
     const png = { "Content-Type": "image/png" }
@@ -158,18 +188,31 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
   it("of a model become references if the request names its run", async () => {
     let isFull = false
     const refusing: typeof fetch = (url, init) =>
-      isFull && init?.method === "PUT" && (url as string).includes("/files/") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+      isFull && init?.method === "PUT" && (url as string).includes("/files/")
+        ? Promise.resolve(new Response(null, { status: 507 }))
+        : fetch(url, init)
     const { chats, idle, ask, request, lifetimes, errors } = open({ maxFileBytes: 4 }, { fetch: refusing })
-    async function draw(id: string, urls: string[], more: Partial<ChatRequest> = { mainstem: { answerId: id.repeat(16) } }) {
-      const chunks = urls.map((url, i) => ({ type: i === 1 ? "reasoning-file" : "file", mediaType: "text/plain", url }) as const)
+    async function draw(
+      id: string,
+      urls: string[],
+      more: Partial<ChatRequest> = { mainstem: { answerId: id.repeat(16) } },
+    ) {
+      const chunks = urls.map(
+        (url, i) => ({ type: i === 1 ? "reasoning-file" : "file", mediaType: "text/plain", url }) as const,
+      )
       await (await chats.answer({ id: "c", messages: [message(id)], ...more }, () => streamOf(...chunks))).text()
       await idle()
-      return contentOf((await chats.history("c")).messages).at(-1)!.split(" ")
+      return contentOf((await chats.history("c")).messages)
+        .at(-1)!
+        .split(" ")
     }
     const urls = [dataUrl("1"), dataUrl("22"), dataUrl("large"), "https://example.com/a"]
     assert.deepEqual([await draw("a", urls, {}), await lifetimes()], [urls, []])
     const stored = await draw("b", urls)
-    assert.deepEqual(stored.map((url) => url.replace(/:\w{64}$/, "")), ["mainstem-file", "mainstem-file", ...urls.slice(2)])
+    assert.deepEqual(
+      stored.map((url) => url.replace(/:\w{64}$/, "")),
+      ["mainstem-file", "mainstem-file", ...urls.slice(2)],
+    )
     assert.deepEqual([await lifetimes(), errors], [[forever, forever], []])
     assert.equal((await ask([message("c")]))[3], urls.join(" "))
     // A page of 0.2.0 follows the answer.
@@ -192,13 +235,20 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const { put, upload, ask, files, prefix } = open({ maxFileBytes: 4, maxContextFileBytes: 8 })
     const endless = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(2)) })
     const refused = await put(endless)
-    assert.deepEqual([refused.status, await refused.text(), await files()], [413, "The file is larger than 4 bytes. Choose a smaller one.", []])
+    assert.deepEqual(
+      [refused.status, await refused.text(), await files()],
+      [413, "The file is larger than 4 bytes. Choose a smaller one.", []],
+    )
     const [a, b, c] = [await upload("aaaa"), await upload("bbbb"), await upload("cccc")]
     await assert.rejects(ask([withFiles("q0", a, a, a)]), /100 files with 8 bytes in all/)
     await assert.rejects(ask([withFiles("q0", ...Array<FileUIPart>(101).fill(await upload("")))]), /100 files/)
     await ask([withFiles("q1", a, b)])
     const omitted = "[The file f is omitted, because the chat has too many files.]"
-    assert.deepEqual(await ask([withFiles("q2", c)]), [`q1 ${omitted} ${dataUrl("bbbb")}`, "fine", `q2 ${dataUrl("cccc")}`])
+    assert.deepEqual(await ask([withFiles("q2", c)]), [
+      `q1 ${omitted} ${dataUrl("bbbb")}`,
+      "fine",
+      `q2 ${dataUrl("cccc")}`,
+    ])
     await mainstem.delete(`${prefix}c/files/${b.url.split(":")[1]}`)
     assert.equal((await ask([message("q3")]))[0], `q1 ${dataUrl("aaaa")} [The file f is no longer stored.]`)
   })
@@ -232,14 +282,20 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
   })
 
   it("follow the TTL of the history, and are renewed with it", async () => {
-    for (const [options, want] of [[{ history: { ttlSeconds: 8000 } }, 10_000], [{ prefix: `ruled/${unique()}/` }, 4500]] as const) {
+    for (const [options, want] of [
+      [{ history: { ttlSeconds: 8000 } }, 10_000],
+      [{ prefix: `ruled/${unique()}/` }, 4500],
+    ] as const) {
       const { upload, ask, lifetimes, prefix, errors } = open(options)
       const file = await upload("1")
       await ask([withFiles("q1", file)])
       assert.deepEqual([await lifetimes(), errors], [[want], []])
 
       const reads: string[] = []
-      const reader = open({ ...options, prefix }, { fetch: (url, init) => (reads.push(url as string), fetch(url, init)) })
+      const reader = open(
+        { ...options, prefix },
+        { fetch: (url, init) => (reads.push(url as string), fetch(url, init)) },
+      )
       for (let i = 0; i < 3; i++) await reader.chats.history("c").then(reader.idle)
       assert.equal(reads.filter((url) => url.includes(file.url.split(":")[1]!)).length, 1)
     }
@@ -255,7 +311,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
       return response
     }
     assert.deepEqual(await open({ prefix }, { fetch: recording }).chats.list(), await chats.list())
-    assert.deepEqual(listings.map((text) => [text.includes("/log"), text.includes("/files/")]), [[true, false]])
+    assert.deepEqual(
+      listings.map((text) => [text.includes("/log"), text.includes("/files/")]),
+      [[true, false]],
+    )
     const older: typeof fetch = (url, init) => fetch((url as string).replace("without_label", "unknown"), init)
     assert.deepEqual(await all(connect({ fetch: older }).list(`${prefix}c/files/`, { withoutLabel: "file" })), [])
   })
@@ -266,12 +325,16 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const foreign = { ...file, url: `https://example.com/stream?file=${file.url.split(":")[1]}` }
     const others = `${foreign.url} ${dataUrl("2")}`
     await ask([withFiles("q1", file, foreign, { ...file, url: dataUrl("2") })])
-    const load = async (init?: RequestInit) => ((await (await request("file=a.pdf&after=", init)).json()) as ChatRequest).messages
+    const load = async (init?: RequestInit) =>
+      ((await (await request("file=a.pdf&after=", init)).json()) as ChatRequest).messages
     const messages = await load()
     const { url } = messages[0]!.parts[1] as FileUIPart
     assert.match(url, /^\/api\/chat\/c\/stream\?file=a.pdf&mainstem-file=/)
     assert.equal(await (await chats.serve("c", new Request(`http://localhost${url}`))).text(), "1")
-    assert.equal(((await load({ headers: { Origin: "http://page" } }))[0]!.parts[1] as FileUIPart).url, `http://inner${url}`)
+    assert.equal(
+      ((await load({ headers: { Origin: "http://page" } }))[0]!.parts[1] as FileUIPart).url,
+      `http://inner${url}`,
+    )
 
     assert.deepEqual(await ask([...messages, message("q2")]), [`q1 ${dataUrl("1")} ${others}`, "fine", "q2"])
     await ask(messages.slice(0, 1), { trigger: "regenerate-message", messageId: messages[1]!.id })
@@ -286,8 +349,14 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const [first, second] = [await upload("1"), await upload("22")]
     await ask([withFiles("q1", first)])
     await old.addMessages("c", [withFiles("q2", second)])
-    assert.deepEqual((await old.list()).chats.map(({ id }) => id), ["c"])
-    assert.equal((await old.serve("c", new Request("http://inner/?mainstem-file", { method: "PUT", body: "1" }))).status, 405)
+    assert.deepEqual(
+      (await old.list()).chats.map(({ id }) => id),
+      ["c"],
+    )
+    assert.equal(
+      (await old.serve("c", new Request("http://inner/?mainstem-file", { method: "PUT", body: "1" }))).status,
+      405,
+    )
     assert.deepEqual(await ask([message("q3")]), [`q1 ${dataUrl("1")}`, "fine", `q2 ${dataUrl("22")}`, "q3"])
     assert.deepEqual(await lifetimes(), [forever, forever])
   })
@@ -298,7 +367,11 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const tokens = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 }
     const usage = { inputTokens: tokens, outputTokens: tokens }
     async function* parts() {
-      yield* [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "a" }, { type: "text-end", id: "t" }] as const
+      yield* [
+        { type: "text-start", id: "t" },
+        { type: "text-delta", id: "t", delta: "a" },
+        { type: "text-end", id: "t" },
+      ] as const
       await steered.promise
       yield { type: "finish", finishReason: { unified: "stop", raw: "stop" }, usage } as const
     }
@@ -306,7 +379,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
       const steering = experimental_createSteering()
       steer({ steer: (...args) => (steering.steer(...args), steered.resolve()) })
       const model = new MockLanguageModelV3({
-        doStream: ({ prompt }) => (prompts.push(JSON.stringify(prompt)), Promise.resolve({ stream: readableOf(parts) })),
+        doStream: ({ prompt }) => (
+          prompts.push(JSON.stringify(prompt)),
+          Promise.resolve({ stream: readableOf(parts) })
+        ),
       })
       const settings = { experimental_steering: steering, stopWhen: stepCountIs(3), abortSignal }
       return streamText({ model, messages: await convertToModelMessages(messages), ...settings })
@@ -318,7 +394,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     await Promise.all([first, ask(withFiles("q2", file))])
     await ask(message("q3"))
     await idle()
-    assert.deepEqual(prompts.map((prompt) => prompt.includes(btoa("steering"))), [false, true, true])
+    assert.deepEqual(
+      prompts.map((prompt) => prompt.includes(btoa("steering"))),
+      [false, true, true],
+    )
     assert.deepEqual(summary((await chats.history("c")).messages), ["q1", "a (q2) a", "q3", "a"])
     const stored = (await first) + JSON.stringify(await all(mainstem.messages(`${prefix}c/log`, { live: false })))
     assert.deepEqual([stored.includes(btoa("steering")), (await first).includes(file.url), errors], [false, true, []])

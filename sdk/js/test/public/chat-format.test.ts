@@ -5,7 +5,20 @@ import type { UIMessage, UIMessageChunk } from "ai"
 import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../../src/adapters/ai-sdk.ts"
 import { apiKey, connect, importRelease, urls } from "./cluster.ts"
-import { Agent, answer, approve, message, messageOf, openServer, plain, question, routesOf, say, stepsOfEachKind, summary } from "./pages.ts"
+import {
+  Agent,
+  answer,
+  approve,
+  message,
+  messageOf,
+  openServer,
+  plain,
+  question,
+  routesOf,
+  say,
+  stepsOfEachKind,
+  summary,
+} from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
@@ -63,11 +76,20 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
   })
 
   it("opens a chat whose appends an export has joined", async () => {
-    const [id, copy, { chats }, messages] = [unique(), unique(), openServer(), range(0, 500).map((i) => message(`q${i}`))]
+    const [id, copy, { chats }, messages] = [
+      unique(),
+      unique(),
+      openServer(),
+      range(0, 500).map((i) => message(`q${i}`)),
+    ]
     await chats.addMessages(id, messages)
     const entries = await all(mainstem.messages(`chats/${id}/log`, { live: false }))
-    for (const part of [entries.splice(0, 250), entries]) await mainstem.appendAll(`chats/${copy}/log`, part, { create: true })
-    await chats.addMessages(copy, range(0, 100).map((i) => message(`new${i}`)))
+    for (const part of [entries.splice(0, 250), entries])
+      await mainstem.appendAll(`chats/${copy}/log`, part, { create: true })
+    await chats.addMessages(
+      copy,
+      range(0, 100).map((i) => message(`new${i}`)),
+    )
     assert.deepEqual((await texts(chats, copy, { limit: 1000 })).slice(0, 500), summary(messages))
     assert.deepEqual(await texts(chats, copy, { before: "20", limit: 2 }), ["q19", "q20"])
   })
@@ -171,7 +193,10 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
   it("records a run as lost if a retention has removed the beginning of its stream", async () => {
     const [id, { chats }] = [unique(), openServer()]
     const [run, state] = [`chats/${id}/answers/r`, { head: 0, run: { id: "r", entry: 0 } }]
-    const log = [{ type: "run", id: "r", format: "sse" }, { type: "state", write: "w", state }]
+    const log = [
+      { type: "run", id: "r", format: "sse" },
+      { type: "state", write: "w", state },
+    ]
     await mainstem.appendAll(`chats/${id}/log`, log, { create: true })
     await mainstem.append(run, "first", { create: true })
     const headers = { "Stream-Earliest-Offset": (await mainstem.info(run))!.offset }
@@ -242,8 +267,14 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     it(`hides nothing if an old server has loaded the page that asks at "${server}"`, async () => {
       const { id, agent, old, today, routes, idle } = setUp()
       await agent.open(id, routes.o).sendMessage({ text: "one" }).then(idle)
-      await agent.open(id, routes.n, (await today.history(id)).messages).sendMessage({ text: "two" }).then(idle)
-      await agent.open(id, routes[server], (await old.history(id)).messages).sendMessage({ text: "three" }).then(idle)
+      await agent
+        .open(id, routes.n, (await today.history(id)).messages)
+        .sendMessage({ text: "two" })
+        .then(idle)
+      await agent
+        .open(id, routes[server], (await old.history(id)).messages)
+        .sendMessage({ text: "three" })
+        .then(idle)
       assert.deepEqual(await texts(today, id), ["one", "re one", "two", "re two", "three", "re three"])
     })
   }

@@ -23,7 +23,8 @@ function follow(t: TestContext, chats: Chats, limit?: number) {
   const network = switchable((url, init) => chats.serveList(new Request(`http://localhost${url as string}`, init)))
   const page = { list: new ChatList({ fetch: network.fetch, limit }), state: {} as ChatListState, network }
   t.after(page.list.follow((state) => (page.state = state)))
-  const shows = (...want: string[]) => until(want.join(), () => page.state.chats && rows(page.state.chats).join() === want.join())
+  const shows = (...want: string[]) =>
+    until(want.join(), () => page.state.chats && rows(page.state.chats).join() === want.join())
   return Object.assign(page, { shows })
 }
 
@@ -68,8 +69,17 @@ describe("the list of chats", { concurrency: true, timeout }, () => {
     for (const name of ["x", "x/y/log", "%FF/log"]) await mainstem.create(prefix + name)
     await chats.stop("none")
     const { chats: whole } = await chats.list()
-    assert.deepEqual(whole.map(({ time }) => time), whole.map(({ time }) => time).sort().reverse())
-    assert.deepEqual(rows(whole).sort(), range(0, 7).map((i) => `c~${i} q${i} idle`))
+    assert.deepEqual(
+      whole.map(({ time }) => time),
+      whole
+        .map(({ time }) => time)
+        .sort()
+        .reverse(),
+    )
+    assert.deepEqual(
+      rows(whole).sort(),
+      range(0, 7).map((i) => `c~${i} q${i} idle`),
+    )
 
     const pages = []
     requests = 0
@@ -133,8 +143,12 @@ describe("the list of chats", { concurrency: true, timeout }, () => {
       ["PATCH", "id=none", '{"title":"t"}'],
       ["PUT", ""],
     ]
-    const send = ([method, query, body]: string[]) => chats.serveList(new Request(`http://localhost/?${query}`, { method, body }))
-    assert.deepEqual((await Promise.all(requests.map(send))).map(({ status }) => status), [400, 400, 400, 404, 405])
+    const send = ([method, query, body]: string[]) =>
+      chats.serveList(new Request(`http://localhost/?${query}`, { method, body }))
+    assert.deepEqual(
+      (await Promise.all(requests.map(send))).map(({ status }) => status),
+      [400, 400, 400, 404, 405],
+    )
     assert.deepEqual(rows((await chats.list()).chats), ["c q idle"])
   })
 })

@@ -18,7 +18,8 @@ const clockOffset = new AsyncLocalStorage<number>()
 function settled(messages: UIMessage[]) {
   const settle = (part: UIMessage["parts"][number]) => {
     if (!("toolCallId" in part)) return part
-    const isRunning = part.state === "input-available" || (part.state === "approval-responded" && part.approval.approved)
+    const isRunning =
+      part.state === "input-available" || (part.state === "approval-responded" && part.approval.approved)
     return isRunning ? { ...part, state: "output-error", errorText: "The tool call was interrupted." } : part
   }
   return plain(messages.map((message) => ({ ...message, parts: message.parts.map(settle) })))
@@ -110,7 +111,8 @@ async function act(world: World, page: Page, action: string, n: number): Promise
 async function step(world: World, n: number): Promise<string> {
   const index = world.pick([0, 0, 0, 1, 2])
   const before = await world.history()
-  for (const message of before) if (summary([message])[0]!.startsWith("output-")) world.answered.set(message.id, message)
+  for (const message of before)
+    if (summary([message])[0]!.startsWith("output-")) world.answered.set(message.id, message)
   // A reload.
   if (world.pick([true, false, false, false])) world.pages[index] = world.open(plain(before))
   const page = world.pages[index]!
@@ -122,7 +124,8 @@ async function step(world: World, n: number): Promise<string> {
   const action = world.pick(actions)
   const fault = (world.fault = world.pick([undefined, undefined, undefined, "lost writes", "lost response"] as const))
   if (action === "outage") world.fault = undefined
-  if (["ask", "pay", "look", "fail", "slow"].includes(action) && world.pick([true, false, false, false])) world.hold = deferred()
+  if (["ask", "pay", "look", "fail", "slow"].includes(action) && world.pick([true, false, false, false]))
+    world.hold = deferred()
 
   const known = new Set(page.messages.map(({ id }) => id))
   let isDone = false
@@ -149,7 +152,8 @@ async function step(world: World, n: number): Promise<string> {
     const added = shown.slice(shown.findIndex(({ id }) => !known.has(id)))
     const want = question && action !== "edit" ? [...before, ...added] : shown
     assert.deepEqual(settled(after), settled(want))
-    if (want.map(({ id }) => id).join() !== shown.map(({ id }) => id).join()) world.pages[index] = world.open(plain(after))
+    if (want.map(({ id }) => id).join() !== shown.map(({ id }) => id).join())
+      world.pages[index] = world.open(plain(after))
     if (question) world.questions.add(question)
   }
   if (page.error) world.pages[index] = world.open(plain(after))

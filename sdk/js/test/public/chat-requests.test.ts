@@ -2,7 +2,13 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
-import { type ChatRequest, type Chats, createChats, type GenerateRun, type HandleOptions } from "../../src/adapters/ai-sdk.ts"
+import {
+  type ChatRequest,
+  type Chats,
+  createChats,
+  type GenerateRun,
+  type HandleOptions,
+} from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
 import { answer, message, openServer, question, say, summary } from "./pages.ts"
@@ -38,14 +44,28 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
   for (const overlap of ["replace", "wait", "steer"] as const) {
     it(`starts one model if three servers get it twice at once, with overlap ${overlap}`, async () => {
       const [body, model, servers] = [named(unique(), "q"), paused("a"), range(0, 3).map(() => openServer({ overlap }))]
-      const responses = await Promise.all([...servers, ...servers].map(({ chats }) => chats.answer(body, model.generate)))
+      const responses = await Promise.all(
+        [...servers, ...servers].map(({ chats }) => chats.answer(body, model.generate)),
+      )
       model.end()
-      assert.deepEqual(await Promise.all(responses.map(heard)), range(0, 6).map(() => ["a"]))
+      assert.deepEqual(
+        await Promise.all(responses.map(heard)),
+        range(0, 6).map(() => ["a"]),
+      )
       await Promise.all(servers.map(({ idle }) => idle()))
       const { chats } = servers[0]!
-      assert.deepEqual(new Set(responses.map(({ headers }) => headers.get("Mainstem-Answer"))), new Set([body.mainstem.answerId]))
-      assert.deepEqual([model.signals.length, await texts(chats, body.id), await chats.branches(body.id)], [1, ["q", "a"], []])
-      assert.deepEqual(servers.flatMap(({ errors }) => errors), [])
+      assert.deepEqual(
+        new Set(responses.map(({ headers }) => headers.get("Mainstem-Answer"))),
+        new Set([body.mainstem.answerId]),
+      )
+      assert.deepEqual(
+        [model.signals.length, await texts(chats, body.id), await chats.branches(body.id)],
+        [1, ["q", "a"], []],
+      )
+      assert.deepEqual(
+        servers.flatMap(({ errors }) => errors),
+        [],
+      )
     })
   }
 
@@ -55,12 +75,19 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
       const [first, again] = [named(id, "q1"), { ...named(id, "q1"), trigger: "regenerate-message" }]
       await chats.start(first, answer("a1")).then(idle)
       await chats.start(again, answer("a2")).then(idle)
-      for (const { answerId } of hasExpired ? [first.mainstem, again.mainstem] : []) await mainstem.delete(`chats/${id}/answers/${answerId}`)
+      for (const { answerId } of hasExpired ? [first.mainstem, again.mainstem] : [])
+        await mainstem.delete(`chats/${id}/answers/${answerId}`)
       await chats.start(named(id, "q2"), model.generate)
-      assert.deepEqual([await heard(chats.answer(first, noModel)), await heard(chats.answer(again, noModel))], [["a1"], ["a2"]])
+      assert.deepEqual(
+        [await heard(chats.answer(first, noModel)), await heard(chats.answer(again, noModel))],
+        [["a1"], ["a2"]],
+      )
       model.end()
       await idle()
-      assert.deepEqual([await texts(chats, id), model.signals[0]!.aborted, errors], [["q1", "a2", "q2", "a3"], false, []])
+      assert.deepEqual(
+        [await texts(chats, id), model.signals[0]!.aborted, errors],
+        [["q1", "a2", "q2", "a3"], false, []],
+      )
     })
   }
 
@@ -81,13 +108,20 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
     const [id, model, { chats, idle }] = [unique(), paused("a1"), openServer({}, { fetch: inOrder })]
     const first = await chats.answer(named(id, "q1"), model.generate)
     await chats.start(named(id, "q2"), answer("a2")).then(idle)
-    assert.deepEqual([await heard(first), await texts(chats, id)], [["a1", "abort"], ["q1", "a1", "q2", "a2"]])
+    assert.deepEqual(
+      [await heard(first), await texts(chats, id)],
+      [
+        ["a1", "abort"],
+        ["q1", "a1", "q2", "a2"],
+      ],
+    )
   })
 
   it("keeps its question and starts no model if its stop was first", async () => {
     const [body, { chats, errors, idle }] = [named(unique(), "q"), openServer()]
     await openServer().chats.stop(body.id, body.mainstem)
-    for (const attempt of ["first", "repeated"]) assert.deepEqual(await heard(chats.answer(body, noModel)), ["abort"], attempt)
+    for (const attempt of ["first", "repeated"])
+      assert.deepEqual(await heard(chats.answer(body, noModel)), ["abort"], attempt)
     await idle()
     const { messages, outcomes } = await chats.history(body.id)
     assert.deepEqual([summary(messages), outcomes, errors], [["q"], { q: "stopped" }, []])
@@ -117,7 +151,8 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
     it(`leaves the fields answerId and context to an application ${history ? "with" : "without"} a history`, async () => {
       const [id, own, { chats, idle }] = [unique(), { answerId: unique(), context: "store" }, openServer({ history })]
       for (const text of ["q1", "q2"]) {
-        const generate: GenerateRun = (_, messages, { body }) => answer(`${summary(messages).join()} ${body.context as string}`)()
+        const generate: GenerateRun = (_, messages, { body }) =>
+          answer(`${summary(messages).join()} ${body.context as string}`)()
         assert.deepEqual(await heard(chats.answer({ ...question(id, text), ...own }, generate)), [`${text} store`])
         await idle()
       }
@@ -183,7 +218,11 @@ describe("a model that sends steadily", { timeout }, () => {
 })
 
 describe("the handler of all routes", { concurrency: true, timeout }, () => {
-  function application(generate: GenerateRun, options?: HandleOptions, server = openServer({ prefix: `${unique()}/` })) {
+  function application(
+    generate: GenerateRun,
+    options?: HandleOptions,
+    server = openServer({ prefix: `${unique()}/` }),
+  ) {
     const send = (line: string, body?: unknown, headers?: Record<string, string>) => {
       const [method, path] = line.split(" ") as [string, string]
       const init = { method, headers, body: typeof body === "string" ? body : JSON.stringify(body) }
@@ -241,7 +280,10 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
     })
     const ask = (text: string, fields: object) => status("POST ", { ...named("c", text), ...fields })
     assert.deepEqual([await ask("q1", { credit: 1 }), await ask("q2", {})], [200, 402])
-    assert.deepEqual([await ask("q3", { credit: 1, overlap: "never" }), await ask("q4", { credit: 1, overlap: "wait" })], [400, 200])
+    assert.deepEqual(
+      [await ask("q3", { credit: 1, overlap: "never" }), await ask("q4", { credit: 1, overlap: "wait" })],
+      [400, 200],
+    )
     model.end()
     await idle()
     assert.deepEqual([await texts(chats, "c"), model.signals[0]!.aborted], [["q1", "a", "q4", "a"], false])
@@ -257,16 +299,26 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
     assert.deepEqual([(await chats.history("c")).outcomes, errors], [{ q: "failed" }, [error]])
   })
 
-  for (const [refusal, status] of [[413, 507], [503, 503], [403, 503]] as const) {
+  for (const [refusal, status] of [
+    [413, 507],
+    [503, 503],
+    [403, 503],
+  ] as const) {
     it(`responds with ${status} if the log gets ${refusal}, and answers the repetition`, async () => {
       let isRefused = true
       const send: typeof fetch = (url, init) =>
         isRefused && init?.body && (url as string).endsWith("/log")
           ? Promise.resolve(Response.json({ reason: "TEST" }, { status: refusal }))
           : fetch(url, init)
-      const [body, app] = [named(unique(), "q"), application(answer("a"), {}, openServer({}, { fetch: send, retrySeconds: 0 }))]
+      const [body, app] = [
+        named(unique(), "q"),
+        application(answer("a"), {}, openServer({}, { fetch: send, retrySeconds: 0 })),
+      ]
       assert.equal(await app.status("POST ", body), status)
-      await until("the release", async () => !(await mainstem.info(`chats/${body.id}/answers/${body.mainstem.answerId}`)))
+      await until(
+        "the release",
+        async () => !(await mainstem.info(`chats/${body.id}/answers/${body.mainstem.answerId}`)),
+      )
       isRefused = false
       assert.deepEqual(await heard(app.send("POST ", body)), ["a"])
       await app.idle()
@@ -277,7 +329,8 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
 
 describe("the messages before those of a model", { concurrency: true, timeout }, () => {
   const note = message("note", "system")
-  const turns = (from: number, to: number) => range(from, to).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")])
+  const turns = (from: number, to: number) =>
+    range(from, to).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")])
 
   /** Returns what a model gets at first, and after each of two calls of loadOlder. */
   async function load(stored: UIMessage[], request: Omit<ChatRequest, "id">, deleted: string[] = []) {
@@ -296,21 +349,36 @@ describe("the messages before those of a model", { concurrency: true, timeout },
 
   it("can be loaded if the store has the context", async () => {
     const seen = await load([note, ...turns(0, 60)], { messages: [message("q")], mainstem: {} })
-    assert.deepEqual(seen, [[prompt(27, 60), true], [prompt(25, 60), true], [prompt(0, 60), false]])
+    assert.deepEqual(seen, [
+      [prompt(27, 60), true],
+      [prompt(25, 60), true],
+      [prompt(0, 60), false],
+    ])
   })
 
   it("can be loaded if a page has reloaded", async () => {
     const seen = await load([note, ...turns(0, 30)], { messages: [...turns(5, 30), message("q")] })
-    assert.deepEqual(seen, [[prompt(5, 30).slice(1), true], [prompt(3, 30).slice(1), true], [prompt(0, 30), false]])
+    assert.deepEqual(seen, [
+      [prompt(5, 30).slice(1), true],
+      [prompt(3, 30).slice(1), true],
+      [prompt(0, 30), false],
+    ])
   })
 
   it("are only the note if a reload has loaded all turns", async () => {
     const seen = await load([note, ...turns(0, 25)], { messages: [...turns(0, 25), message("q")] })
-    assert.deepEqual(seen, [[prompt(0, 25).slice(1), true], [prompt(0, 25), false], [prompt(0, 25), false]])
+    assert.deepEqual(seen, [
+      [prompt(0, 25).slice(1), true],
+      [prompt(0, 25), false],
+      [prompt(0, 25), false],
+    ])
   })
 
   it("do not include deleted ones", async () => {
     const seen = await load([note, ...turns(0, 2)], { messages: [...turns(1, 2), message("q")] }, ["note", "q0", "a0"])
-    assert.deepEqual(seen, range(0, 3).map(() => [["q1", "a1", "q"], false]))
+    assert.deepEqual(
+      seen,
+      range(0, 3).map(() => [["q1", "a1", "q"], false]),
+    )
   })
 })

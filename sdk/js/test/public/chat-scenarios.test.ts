@@ -76,11 +76,14 @@ class Asked {
 
   readonly generate: GenerateAnswer = (signal, messages, answer) => {
     this.prompt = summary(messages)
-    this.calls = messages.flatMap(({ parts }) => parts.filter((part) => "toolCallId" in part)).map(({ type, input }) => [type, input])
+    this.calls = messages
+      .flatMap(({ parts }) => parts.filter((part) => "toolCallId" in part))
+      .map(({ type, input }) => [type, input])
     signal.addEventListener("abort", () => (this.isAborted = true))
     const steered = deferred<UIMessageChunk>()
     answer.steer({
-      steer: ({ content }, { id }) => steered.resolve({ type: "steering-message", id, parts: content } as UIMessageChunk),
+      steer: ({ content }, { id }) =>
+        steered.resolve({ type: "steering-message", id, parts: content } as UIMessageChunk),
     })
     return this.#events(signal, steered.promise)
   }
@@ -136,12 +139,19 @@ class Stage {
       const deltas = (await this.#asked.get(name)!.ended).matchAll(/"delta":"(.*?)"/g)
       assert.equal([...deltas].map(([, delta]) => delta).join(""), text)
     }
-    for (const [name, prompt] of Object.entries(step.prompts ?? {})) assert.deepEqual(this.#asked.get(name)!.prompt, prompt)
+    for (const [name, prompt] of Object.entries(step.prompts ?? {}))
+      assert.deepEqual(this.#asked.get(name)!.prompt, prompt)
     if (step.aborted) {
-      assert.deepEqual([...this.#asked].flatMap(([name, { isAborted }]) => (isAborted ? [name] : [])), step.aborted)
+      assert.deepEqual(
+        [...this.#asked].flatMap(([name, { isAborted }]) => (isAborted ? [name] : [])),
+        step.aborted,
+      )
     }
     if (step.listed) {
-      assert.deepEqual((await chats.list()).chats.map((chat) => ({ ...chat, time: "" })), [{ id, time: "", ...step.listed }])
+      assert.deepEqual(
+        (await chats.list()).chats.map((chat) => ({ ...chat, time: "" })),
+        [{ id, time: "", ...step.listed }],
+      )
     }
     const { messages, outcomes = {}, waiting = [], answerId, times = {} } = await chats.history(id)
     assert.deepEqual(summary(messages), step.history)
@@ -152,8 +162,13 @@ class Stage {
     if (step.waiting) assert.deepEqual(summary(waiting), step.waiting)
     if (step.answering) assert.equal(answerId, this.#asked.get(step.answering)!.id)
     if (step.branches) {
-      const pages = await Promise.all((await chats.branches(id)).map((branch) => chats.history(id, { branch: branch.id })))
-      assert.deepEqual(pages.map((page) => summary(page.messages)), step.branches)
+      const pages = await Promise.all(
+        (await chats.branches(id)).map((branch) => chats.history(id, { branch: branch.id })),
+      )
+      assert.deepEqual(
+        pages.map((page) => summary(page.messages)),
+        step.branches,
+      )
     }
     await this.#followers.check(chats, step)
     await idle()
@@ -166,7 +181,12 @@ class Stage {
   }
 
   #openServer(more?: ChatsOptions) {
-    return openServer({ ...this.#options, ...more, prefix: `${this.id}/`, onError: (error) => this.#errors.push(error) })
+    return openServer({
+      ...this.#options,
+      ...more,
+      prefix: `${this.id}/`,
+      onError: (error) => this.#errors.push(error),
+    })
   }
 
   async #ask({ request, answer, overlap, as, refused, model, calls }: Step): Promise<void> {
@@ -186,7 +206,8 @@ class Stage {
     }
     this.#asked.set(as, asked)
     await until(`the pause of ${as}`, async () => {
-      if (asked.hasEnded || (await chats.history(this.id)).waiting?.some(({ id }) => id === body.messages.at(-1)!.id)) return true
+      if (asked.hasEnded || (await chats.history(this.id)).waiting?.some(({ id }) => id === body.messages.at(-1)!.id))
+        return true
       return (await mainstem.info(`${this.folder}answers/${asked.id}`))?.nextIndex === (asked.pausedAfter ?? -1)
     })
   }
@@ -212,7 +233,10 @@ async function runReads(t: TestContext, reads: Read[]): Promise<void> {
   for (const { afterSeconds = 0, returns, statuses, sent, error } of reads) {
     now += afterSeconds * 1000
     left = { returns: [...returns], statuses: [...statuses], sent: [] }
-    const failure = await client.info("s").then(() => undefined, ({ name }: Error) => name)
+    const failure = await client.info("s").then(
+      () => undefined,
+      ({ name }: Error) => name,
+    )
     assert.deepEqual([left, failure], [{ returns: [], statuses: [], sent }, error])
   }
 }
@@ -234,6 +258,11 @@ describe("the scenarios of chats", { concurrency: true, timeout }, () => {
 // They stop the clock, so they run one after the other.
 describe("the scenarios of tokens", { timeout }, () => {
   for (const [title, { steps }] of scenarios.filter(([, { steps }]) => steps[0]!.read)) {
-    it(title, (t) => runReads(t, steps.map(({ read }) => read!)))
+    it(title, (t) =>
+      runReads(
+        t,
+        steps.map(({ read }) => read!),
+      ),
+    )
   }
 })

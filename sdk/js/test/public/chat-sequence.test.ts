@@ -6,7 +6,20 @@ import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../../src/adapters/ai-sdk.ts"
 import type { MainstemError } from "../../src/index.ts"
 import { apiKey, connect, importRelease, startNode, urls } from "./cluster.ts"
-import { Agent, answer, approve, expire, message, openServer, plain, question, routesOf, say, stepsOfEachKind, summary } from "./pages.ts"
+import {
+  Agent,
+  answer,
+  approve,
+  expire,
+  message,
+  openServer,
+  plain,
+  question,
+  routesOf,
+  say,
+  stepsOfEachKind,
+  summary,
+} from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until, withLimits } from "./support.ts"
 
 const mainstem = connect()
@@ -31,7 +44,9 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
       withLimits(range(0, 10), async () => {
         const [id, { chats, count }] = [unique(), counted({ history })]
         for (const text of ["first", "second"]) {
-          const requests = await count(chats.answer(question(id, text), answer("a")).then((response) => response.text()))
+          const requests = await count(
+            chats.answer(question(id, text), answer("a")).then((response) => response.text()),
+          )
           assert.ok(requests.length <= 7, requests.join())
         }
       }))
@@ -59,7 +74,10 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
 
   it("shows the end of a dead writer to a key that only reads, and stores it with another key", async () => {
     const [id, state] = [unique(), { head: 1, run: { id: "r", entry: 1 } }]
-    const entries = [{ type: "message", message: message("q") }, { type: "run", parent: 0, id: "r", format: "ai-sdk" }]
+    const entries = [
+      { type: "message", message: message("q") },
+      { type: "run", parent: 0, id: "r", format: "ai-sdk" },
+    ]
     await mainstem.appendAll(`chats/${id}/log`, [...entries, { type: "state", write: "w", state }], { create: true })
     await mainstem.appendAll(`chats/${id}/answers/r`, say("a"), { create: true })
     await expire(`chats/${id}/answers/r`)
@@ -117,7 +135,10 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     const text = "These chats have been deleted, and new ones are blocked for a while."
     const response = await chats.answer(question("c", "q"), () => assert.fail())
     assert.deepEqual([response.status, await response.text()], [409, text])
-    await assert.rejects(chats.start(question("c", "q"), () => assert.fail()), { message: text })
+    await assert.rejects(
+      chats.start(question("c", "q"), () => assert.fail()),
+      { message: text },
+    )
     await assert.rejects(chats.addMessages("c", [message("q")]), { message: text, status: 409 })
     await idle()
     assert.deepEqual([await all(mainstem.list(prefix)), errors], [[], []])
@@ -135,7 +156,10 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
   for (const [format, texts] of Object.entries({ sse: ['data: "1 "\n\n', 'data: "2"\n\n'], raw: ["1 ", "2"] })) {
     it(`resumes a running answer of Python in the format ${format} with chunks of the AI SDK`, async () => {
       const [id, state] = [unique(), { head: 1, run: { id: "r", entry: 1 } }]
-      const entries = [{ type: "message", message: message("q") }, { type: "run", parent: 0, id: "r", format }]
+      const entries = [
+        { type: "message", message: message("q") },
+        { type: "run", parent: 0, id: "r", format },
+      ]
       const name = `chats/${id}/answers/r`
       await mainstem.appendAll(`chats/${id}/log`, [...entries, { type: "state", write: "w", state }], { create: true })
       await mainstem.appendAll(name, [{ mainstem: "response", format, headers: {} }, texts[0]], { create: true })
@@ -225,7 +249,8 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
 
   it("names the remedy if the nodes are too old", async () => {
     const refusal = () => Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))
-    const send: typeof fetch = (url, init) => (new Headers(init?.headers).has("Stream-Labels") ? refusal() : fetch(url, init))
+    const send: typeof fetch = (url, init) =>
+      new Headers(init?.headers).has("Stream-Labels") ? refusal() : fetch(url, init)
     const { chats, errors } = openServer({}, { fetch: send })
     await assert.rejects(chats.addMessages(unique(), [message("q")]), { reason: "UPGRADE_UNFINISHED" })
     assert.match(String(errors), /Chats need Mainstem 0.2.0 or later on all nodes/)
@@ -242,7 +267,8 @@ describe("chats at a node with a quota", { timeout }, () => {
   it("reads without an entry in the log of Raft", async () => {
     const [writer, { chats, idle }] = [openServer({}, { url }), openServer({}, { url })]
     await writer.chats.start(question("c", "q"), answer("a")).then(writer.idle)
-    const lastIndex = async () => ((await (await fetch(`${url}/v1/cluster/status`)).json()) as { last_index: number }).last_index
+    const lastIndex = async () =>
+      ((await (await fetch(`${url}/v1/cluster/status`)).json()) as { last_index: number }).last_index
     // The node has entries of its own, but not in each round.
     await withLimits(range(0, 5), async () => {
       const first = await lastIndex()
@@ -259,14 +285,18 @@ describe("chats at a node with a quota", { timeout }, () => {
   async function fill(storedOnly: boolean) {
     const [prefix, gate, client] = [`users/${unique()}/`, deferred(), connect({ url })]
     const [server, other] = [openServer({ prefix, storedOnly }, { url }), openServer({ prefix }, { url })]
-    const events = (signal: AbortSignal) => streamOf(...say("a"), Promise.race([gate.promise, aborted(signal)]), ...say("b"))
+    const events = (signal: AbortSignal) =>
+      streamOf(...say("a"), Promise.race([gate.promise, aborted(signal)]), ...say("b"))
     const response = await server.chats.answer(question("c", "q1"), events)
     const name = `${prefix}c/answers/${response.headers.get("Mainstem-Answer")}`
     await until("the first word", async () => (await client.info(name))?.nextIndex === 4)
-    for (let length = 8192; length >= 1; ) {
+    for (let length = 8192; length >= 1;) {
       const headers = { "Content-Type": "text/plain" }
       await client.fetch(client.url(`${prefix}filler`), { method: "PUT", headers })
-      if (!(await client.fetch(client.url(`${prefix}filler`), { method: "POST", headers, body: "x".repeat(length) })).ok) length /= 2
+      if (
+        !(await client.fetch(client.url(`${prefix}filler`), { method: "POST", headers, body: "x".repeat(length) })).ok
+      )
+        length /= 2
     }
     const outcomes = async () => Object.values((await other.chats.history("c")).outcomes ?? {})
     return { server, other, gate, response, outcomes, empty: () => client.delete(`${prefix}filler`) }
@@ -280,14 +310,21 @@ describe("chats at a node with a quota", { timeout }, () => {
       assert.match(await response.text(), storedOnly ? /"a".*incomplete/s : /"a".*"b"/s)
       await server.idle()
       assert.match(await resumed.text(), /"a".*incomplete/s)
-      assert.deepEqual([await outcomes(), server.errors.map((error) => (error as MainstemError).status)], [["failed"], [413]])
+      assert.deepEqual(
+        [await outcomes(), server.errors.map((error) => (error as MainstemError).status)],
+        [["failed"], [413]],
+      )
       await empty()
       await other.chats.start(question("c", "q2"), answer("a2")).then(other.idle)
       assert.deepEqual([await outcomes(), await texts(other.chats, "c")], [["failed"], ["q1", "a", "q2", "a2"]])
     })
   }
 
-  for (const [history, refusesTtl, ttl] of [[true, false, null], [{ ttlSeconds: 500_000 }, false, "500000"], [true, true, "600"]] as const) {
+  for (const [history, refusesTtl, ttl] of [
+    [true, false, null],
+    [{ ttlSeconds: 500_000 }, false, "500000"],
+    [true, true, "600"],
+  ] as const) {
     it(`${refusesTtl ? "shows as failed" : `keeps with the TTL ${ttl}`} an answer that fits its stream, but not the log`, async () => {
       const send: typeof fetch = (target, init) =>
         refusesTtl && init?.method === "PATCH" && new Headers(init.headers).has("Stream-TTL")
@@ -300,7 +337,10 @@ describe("chats at a node with a quota", { timeout }, () => {
       await idle()
       const { headers } = await client.fetch(client.url(name), { method: "HEAD" })
       const { messages, outcomes = {} } = await chats.history("c")
-      assert.deepEqual([headers.get("Stream-TTL"), summary(messages), Object.values(outcomes)], [ttl, ["q", text], refusesTtl ? ["failed"] : []])
+      assert.deepEqual(
+        [headers.get("Stream-TTL"), summary(messages), Object.values(outcomes)],
+        [ttl, ["q", text], refusesTtl ? ["failed"] : []],
+      )
       await idle()
       assert.equal((errors[0] as MainstemError).status, 413)
     })
@@ -324,7 +364,13 @@ describe("a deploy that replaces the package of 0.2.0", { concurrency: true, tim
 
   function setUp(more: adapter.ChatsOptions = {}) {
     const [agent, work] = [new Agent(), [] as Promise<unknown>[]]
-    const options = { history: true, leaseSeconds: 60, onError: assert.ifError, waitUntil: work.push.bind(work), ...more }
+    const options = {
+      history: true,
+      leaseSeconds: 60,
+      onError: assert.ifError,
+      waitUntil: work.push.bind(work),
+      ...more,
+    }
     const open = (server: string) =>
       server === "o"
         ? released.createChats(new released.Mainstem({ url: urls, token: apiKey }), options)
@@ -340,7 +386,8 @@ describe("a deploy that replaces the package of 0.2.0", { concurrency: true, tim
       for (const [i, step] of stepsOfEachKind(page).entries()) {
         server = servers[i]!
         await step().then(idle)
-        for (const reader of "on") assert.deepEqual(plain((await open(reader).history(id)).messages), plain(page.messages))
+        for (const reader of "on")
+          assert.deepEqual(plain((await open(reader).history(id)).messages), plain(page.messages))
       }
       assert.equal(agent.calls.length, 2)
     })

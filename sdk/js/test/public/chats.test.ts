@@ -6,7 +6,19 @@ import { createChats, directFetch, type GenerateAnswer } from "../../src/adapter
 import { InvalidRequestError, type MainstemError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect } from "./cluster.ts"
-import { Agent, approve, expire, message, openServer, plain, question, routesOf, say, summary, switchable } from "./pages.ts"
+import {
+  Agent,
+  approve,
+  expire,
+  message,
+  openServer,
+  plain,
+  question,
+  routesOf,
+  say,
+  summary,
+  switchable,
+} from "./pages.ts"
 import { sleep, within } from "./streams.ts"
 import { aborted, all, deferred, gatedFetch, hangingStore, range, streamOf, timeout, unique, until } from "./support.ts"
 
@@ -22,14 +34,22 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
       const [id, agent] = [unique(), new Agent()]
       let isFull = true
       const send: typeof fetch = (url, init) =>
-        isFull && (init?.body || init?.method === "PUT") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+        isFull && (init?.body || init?.method === "PUT")
+          ? Promise.resolve(new Response(null, { status: 507 }))
+          : fetch(url, init)
       const { chats, errors, idle } = openServer({ storedOnly }, { fetch: send })
       const page = agent.open(id, routesOf(chats, agent.generate))
       await page.sendMessage({ text: "a" })
       await idle()
-      assert.deepEqual(errors.map((error) => (error as MainstemError).status), [507])
+      assert.deepEqual(
+        errors.map((error) => (error as MainstemError).status),
+        [507],
+      )
       const shown = storedOnly ? ["a"] : ["a", "re a"]
-      assert.deepEqual([page.status, summary(page.messages), await texts(id)], [storedOnly ? "error" : "ready", shown, []])
+      assert.deepEqual(
+        [page.status, summary(page.messages), await texts(id)],
+        [storedOnly ? "error" : "ready", shown, []],
+      )
       isFull = false
       await page.sendMessage({ text: "b" })
       await idle()
@@ -110,7 +130,11 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([summary(page.messages), agent.calls.length], [["pay", "output-available re done"], 1])
   })
 
-  for (const [direct, gainsPart] of [[false, false], [false, true], [true, true]]) {
+  for (const [direct, gainsPart] of [
+    [false, false],
+    [false, true],
+    [true, true],
+  ]) {
     const result = gainsPart ? "is refused if the answer gains a part" : "gets its later results"
     it(`lets an approval wait for the running answer, and ${result}${direct ? ", with direct" : ""}`, async () => {
       const [id, gate, first, second] = [unique(), deferred(), openServer(), openServer({ direct })]
@@ -212,7 +236,10 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   it("leaves nothing of an answer whose log is created after the erase of its user", async () => {
     setTimes(hangingStore)
     const [user, gate] = [`${unique()}/`, deferred()]
-    const slow: typeof fetch = async (url, init) => ((url as string).endsWith("/log") && (await gate.promise), fetch(url, init))
+    const slow: typeof fetch = async (url, init) => (
+      (url as string).endsWith("/log") && (await gate.promise),
+      fetch(url, init)
+    )
     const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: slow })
     await chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), aborted(signal)))
     await until("the stream", async () => (await all(mainstem.list(user))).length)
@@ -255,7 +282,11 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
   it("leaves nothing of an answer that reaches the nodes after an erase with a block, and keeps other answers", async () => {
     setTimes(hangingStore)
     const [root, gate, network, recovered] = [unique(), gatedFetch(), switchable(), deferred()]
-    const start = async (user: string, connection: Parameters<typeof openServer>[1], end: (signal: AbortSignal) => Promise<void>) => {
+    const start = async (
+      user: string,
+      connection: Parameters<typeof openServer>[1],
+      end: (signal: AbortSignal) => Promise<void>,
+    ) => {
       const server = openServer({ prefix: `${root}/${user}/chats/` }, connection)
       await server.chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), end(signal)))
       return server
@@ -286,14 +317,19 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     const { chats } = openServer({}, { fetch: caching })
     for (const text of ["deleted", "new"]) {
       await chats.delete(id)
-      await chats.addMessages(id, range(0, 200).map((i) => message(`q${i}`, "user", text)))
+      await chats.addMessages(
+        id,
+        range(0, 200).map((i) => message(`q${i}`, "user", text)),
+      )
       assert.deepEqual(summary((await chats.history(id, { before: "1" })).messages), [text, text])
     }
   })
 
   it("opens and continues a chat that has a tool call without a state", async () => {
     const [id, { chats, errors, idle }] = [unique(), openServer({ context: "store" })]
-    await chats.addMessages(id, [{ id: "a", role: "assistant", parts: [{ type: "tool-call", toolCallId: "c" } as never] }])
+    await chats.addMessages(id, [
+      { id: "a", role: "assistant", parts: [{ type: "tool-call", toolCallId: "c" } as never] },
+    ])
     await (await chats.answer(question(id, "q"), () => streamOf(...say("a")))).text()
     await idle()
     assert.deepEqual([await texts(id), errors], [["", "q", "a"], []])
@@ -324,8 +360,14 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     const { chats, errors, idle } = openServer()
     const longest = `${unique()}@*`.padEnd(1024 - "chats//answers/".length - crypto.randomUUID().length, "x")
     for (const id of [`${longest}x`, "é".repeat(170)]) {
-      await assert.rejects(chats.answer(question(id, "q"), () => assert.fail()), /The ID is too long/)
-      await assert.rejects(createChats(mainstem).answer(id, () => assert.fail()), { status: 414 })
+      await assert.rejects(
+        chats.answer(question(id, "q"), () => assert.fail()),
+        /The ID is too long/,
+      )
+      await assert.rejects(
+        createChats(mainstem).answer(id, () => assert.fail()),
+        { status: 414 },
+      )
     }
     await chats.start(question(longest, "q"), () => streamOf(...say("a"))).then(idle)
     assert.deepEqual([await texts(longest), errors], [["q", "a"], []])

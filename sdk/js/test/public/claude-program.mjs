@@ -11,13 +11,19 @@ const resumed = /--resume[= ](\S+)/.exec(process.argv.join(" "))?.[1]
 const sessionId = resumed ?? randomUUID()
 const project = process.cwd().replace(/[^a-z\d]/gi, "-")
 const filePath = join(process.env.CLAUDE_CONFIG_DIR, "projects", project, `${sessionId}.jsonl`)
-const earlier = resumed ? readFileSync(filePath, "utf8").trim().split("\n").map((line) => JSON.parse(line)) : []
+const earlier = resumed
+  ? readFileSync(filePath, "utf8")
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line))
+  : []
 const send = (message) => process.stdout.write(`${JSON.stringify(message)}\n`)
 
 if (process.argv.includes("-v")) process.exit()
 for await (const line of createInterface(process.stdin)) {
   const { type, request_id, message } = JSON.parse(line)
-  if (type === "control_request") send({ type: "control_response", response: { subtype: "success", request_id, response: {} } })
+  if (type === "control_request")
+    send({ type: "control_response", response: { subtype: "success", request_id, response: {} } })
   if (type !== "user") continue
   const entry = { type, uuid: randomUUID(), parentUuid: earlier.at(-1)?.uuid ?? null, sessionId, message }
   const result = [...earlier, entry].map(({ message: { content } }) => content[0].text ?? content).join(" ")

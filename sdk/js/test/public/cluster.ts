@@ -109,7 +109,9 @@ export async function startNode(env: Record<string, string>): Promise<string> {
 export async function importRelease(commit: string): Promise<typeof adapter> {
   const [root, copy] = [join(import.meta.dirname, "../.."), join(directory, commit)]
   if (mkdirSync(copy, { recursive: true })) {
-    execFileSync("tar", ["-xC", copy], { input: execFileSync("git", ["archive", commit, "src", "package.json"], { cwd: root }) })
+    execFileSync("tar", ["-xC", copy], {
+      input: execFileSync("git", ["archive", commit, "src", "package.json"], { cwd: root }),
+    })
     symlinkSync(join(root, "node_modules"), join(copy, "node_modules"))
   }
   return (await import(join(copy, "src/adapters/ai-sdk.ts"))) as typeof adapter

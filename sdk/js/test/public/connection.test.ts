@@ -72,8 +72,12 @@ describe("connection", { concurrency: true, timeout }, () => {
     )
     const broken = connect({ fetch: () => Promise.reject(new Error("Illegal invocation")), retrySeconds: 0 })
     await assert.rejects(broken.info("a"), /Illegal invocation/)
-    const undecodable = () => new Response(new ReadableStream({ pull: (queue) => queue.error(new TypeError("terminated")) }))
+    const undecodable = () =>
+      new Response(new ReadableStream({ pull: (queue) => queue.error(new TypeError("terminated")) }))
     const decoding = connect({ fetch: () => Promise.resolve(undecodable()), retrySeconds: 0 })
-    await assert.rejects(decoding.info("a"), /^UnavailableError: The body of the response .* cannot be read \(terminated\)/)
+    await assert.rejects(
+      decoding.info("a"),
+      /^UnavailableError: The body of the response .* cannot be read \(terminated\)/,
+    )
   })
 })

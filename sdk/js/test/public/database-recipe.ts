@@ -44,7 +44,10 @@ class Table {
   }
 }
 
-export async function testReceiver(run: <T>(given: Record<string, unknown>) => Promise<T>, t: TestContext): Promise<void> {
+export async function testReceiver(
+  run: <T>(given: Record<string, unknown>) => Promise<T>,
+  t: TestContext,
+): Promise<void> {
   const connection = { url: await startNode({ DS_WEBHOOKS__ALLOW_INSECURE: "true" }), token: undefined }
   const [db, mainstem] = [new Table(), connect(connection)]
   const { POST, copyChat } = await run<Receiver>({ db, process: { env: { DS_URL: connection.url } } })
@@ -56,7 +59,10 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
     await odd.addMessages(id, [message("q"), message("a", "assistant")])
     await copyChat(path`users/odd/chats/${id}`)
   }
-  await odd.addMessages("c", range(0, 60).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]))
+  await odd.addMessages(
+    "c",
+    range(0, 60).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]),
+  )
   await odd.addMessages("c", [message("a"), message("z", "assistant")])
   await odd.addMessages("c", [message("unanswered"), message("unanswered too")])
   await copyChat("users/odd/chats/c")
@@ -76,7 +82,9 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   await once(server.listen(0, "127.0.0.1"), "listening")
   t.after(() => server.close().closeAllConnections())
   const hook = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  for (const [, line] of read("guides/database.md").replace(/\\\n */g, "").matchAll(/^\$ mainstem (.*)/gm)) {
+  for (const [, line] of read("guides/database.md")
+    .replace(/\\\n */g, "")
+    .matchAll(/^\$ mainstem (.*)/gm)) {
     const args = line!.replace("https://app.example.com", hook).replaceAll("'", "").split(" ")
     await promisify(execFile)(join(root, "../../bin/mainstem"), [...args, "--url", connection.url])
   }
@@ -96,7 +104,10 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
 
   const back = deferred()
   outage = back.promise
-  await chats.addMessages(id, range(0, 30).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]))
+  await chats.addMessages(
+    id,
+    range(0, 30).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]),
+  )
   await chats.addMessages(id, [message("note", "assistant")])
   page.messages = (await chats.history(id)).messages
   await page.sendMessage({ text: "one" }).then(idle)
@@ -130,7 +141,10 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
     erased.resolve()
   }
   db.onInsert = (chat) => (chat === "secret" ? erase() : undefined)
-  await openServer({ prefix: `${folder}chats/` }, connection).chats.addMessages("secret", [message("q"), message("secret", "assistant")])
+  await openServer({ prefix: `${folder}chats/` }, connection).chats.addMessages("secret", [
+    message("q"),
+    message("secret", "assistant"),
+  ])
   await erased.promise
   await Promise.all(wakes)
 

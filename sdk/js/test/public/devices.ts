@@ -1,5 +1,11 @@
 // Pages with the class SharedChat, each with its own network and storage.
-import { type Chats, type GenerateRun, type HandleOptions, SharedChat, type SharedChatOptions } from "../../src/adapters/ai-sdk.ts"
+import {
+  type Chats,
+  type GenerateRun,
+  type HandleOptions,
+  SharedChat,
+  type SharedChatOptions,
+} from "../../src/adapters/ai-sdk.ts"
 import { summary, switchable } from "./pages.ts"
 import { until } from "./support.ts"
 

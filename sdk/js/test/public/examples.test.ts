@@ -8,7 +8,13 @@ import { fetchServerSentEvents } from "@tanstack/ai-client"
 import type { World } from "@workflow/world"
 import type { UIMessage } from "ai"
 import type { ResumableStreamContext } from "assistant-stream/resumable"
-import { type Chats, type Runs, SharedChat, type SharedChatTransport, type Steering } from "../../src/adapters/ai-sdk.ts"
+import {
+  type Chats,
+  type Runs,
+  SharedChat,
+  type SharedChatTransport,
+  type Steering,
+} from "../../src/adapters/ai-sdk.ts"
 import { MainstemPubSub } from "../../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
 import { createStreams } from "../../src/adapters/workflow.ts"
@@ -62,7 +68,8 @@ function fetchOf(handlers: Handlers): typeof fetch {
   }
 }
 
-const requestOf = (body: object) => new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
+const requestOf = (body: object) =>
+  new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
 
 /** Returns a model that waits between its two tokens, until the gate opens or its signal is aborted. */
 function pausing(gate = new Promise<void>(() => {})) {
@@ -85,15 +92,25 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/attachments.md: Use files on the server", async (run) => {
-    const { file, whole } = await run<{ file: Blob; whole: UIMessage[] }>({ chats: openServer().chats, id: unique(), messageId: "m" })
+    const { file, whole } = await run<{ file: Blob; whole: UIMessage[] }>({
+      chats: openServer().chats,
+      id: unique(),
+      messageId: "m",
+    })
     assert.deepEqual([file.type, await file.text()], ["text/csv", "a,b"])
-    assert.deepEqual(whole[0]!.parts, [{ type: "file", mediaType: "text/csv", filename: "report.csv", url: "data:text/csv;base64,YSxi" }])
+    assert.deepEqual(whole[0]!.parts, [
+      { type: "file", mediaType: "text/csv", filename: "report.csv", url: "data:text/csv;base64,YSxi" },
+    ])
   })
 
   example("guides/attachments.md: Refuse a file", async (run) => {
     const upload = async (type: string) => {
-      const request = new Request(`http://localhost/api/chat/${unique()}/stream?mainstem-file`, { method: "PUT", body: new Blob(["1"], { type }) })
-      return (await run<{ response: Response }>({ chats: openServer().chats, request, generate: new Agent().generate })).response.status
+      const request = new Request(`http://localhost/api/chat/${unique()}/stream?mainstem-file`, {
+        method: "PUT",
+        body: new Blob(["1"], { type }),
+      })
+      return (await run<{ response: Response }>({ chats: openServer().chats, request, generate: new Agent().generate }))
+        .response.status
     }
     assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
   })
@@ -106,7 +123,13 @@ describe("the examples of the manual", () => {
     const [id, deleted, { chats }] = [`${unique()}:/+`, [] as string[][], openServer()]
     const db = { deleteChat: (...ids: string[]) => deleted.push(ids) }
     const send = (method: string, route: string) =>
-      run({ chats, db, user: "user:42", generate: () => assert.fail(), request: new Request(`http://localhost/api/chat${route}`, { method }) })
+      run({
+        chats,
+        db,
+        user: "user:42",
+        generate: () => assert.fail(),
+        request: new Request(`http://localhost/api/chat${route}`, { method }),
+      })
     await chats.addMessages(id, [message("q")])
     const escaped = encodeURIComponent(id)
     await send("DELETE", `/${escaped}/stream?id=${escaped}`)
@@ -126,9 +149,13 @@ describe("the examples of the manual", () => {
   example("javascript-chats.md: `SharedChat`", async (run, t) => {
     const { chats, idle } = openServer()
     const [toNodes, routes] = [fetch, handlerOf(chats, new Agent().generate)]
-    t.mock.method(globalThis, "fetch", ((url, init) => ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
+    t.mock.method(globalThis, "fetch", ((url, init) =>
+      ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
     let shown: UIMessage[] = []
-    t.after((await run<{ unsubscribe: () => void }>({ id: unique(), show: (messages: UIMessage[]) => (shown = messages) })).unsubscribe)
+    t.after(
+      (await run<{ unsubscribe: () => void }>({ id: unique(), show: (messages: UIMessage[]) => (shown = messages) }))
+        .unsubscribe,
+    )
     await until("the answer", () => summary(shown).join() === "Hi,re Hi").then(idle)
   })
 
@@ -158,7 +185,10 @@ describe("the examples of the manual", () => {
     await run({ mainstem, streamName: complete, callModel: greeting })
     assert.deepEqual(await stored(complete), ["Hello", " world"])
 
-    await assert.rejects(run({ mainstem, streamName: failed, callModel: () => assert.fail("overloaded") }), /overloaded/)
+    await assert.rejects(
+      run({ mainstem, streamName: failed, callModel: () => assert.fail("overloaded") }),
+      /overloaded/,
+    )
     assert.deepEqual(await stored(failed), [{ error: "The answer is incomplete." }])
 
     const callModel = async ({ signal }: { signal: AbortSignal }) => {
@@ -253,7 +283,9 @@ describe("the examples of the manual", () => {
     assert.equal(await laptop.send({ text: "Hi" }), true)
     await until("the token", () => [laptop, phone].every(({ state }) => summary(state.messages).join() === "Hi,Hello"))
     assert.equal(await phone.stop(), true)
-    await until("the end", () => [laptop, phone].every(({ state }) => Object.values(state.outcomes).join() === "stopped"))
+    await until("the end", () =>
+      [laptop, phone].every(({ state }) => Object.values(state.outcomes).join() === "stopped"),
+    )
     await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
     await until("the chat of the other user", () => other.state.status === "ready")
     assert.deepEqual([summary(laptop.state.messages), other.state.messages], [["Hi", "Hello"], []])
@@ -289,7 +321,10 @@ describe("the examples of the manual", () => {
       return isStored
     }
     await run({ chat: { setMetadata }, messageId: "a" })
-    assert.deepEqual([stored, (await chats.history(id)).messageMetadata], [[true, true, undefined], { a: { vote: "up" } }])
+    assert.deepEqual(
+      [stored, (await chats.history(id)).messageMetadata],
+      [[true, true, undefined], { a: { vote: "up" } }],
+    )
   })
 
   example("guides/chats.md: Refuse a message", async (run) => {
@@ -297,7 +332,14 @@ describe("the examples of the manual", () => {
     const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
     const takeCredit = () => count.credits > 0 && count.credits-- > 0
     const ask = async (body: object, hasCredit = () => count.credits > 0) => {
-      const { response } = await run<{ response: Response }>({ chats, request: requestOf(body), generate, user: "ada", hasCredit, takeCredit })
+      const { response } = await run<{ response: Response }>({
+        chats,
+        request: requestOf(body),
+        generate,
+        user: "ada",
+        hasCredit,
+        takeCredit,
+      })
       await response.text().then(idle)
       return response.status
     }
@@ -314,14 +356,30 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/chats.md: Let the server own the history", async (run) => {
-    const [id, model, { chats, idle }] = [unique(), languageModel(greeting), openServer({ context: "store", contextTurns: 1 })]
+    const [id, model, { chats, idle }] = [
+      unique(),
+      languageModel(greeting),
+      openServer({ context: "store", contextTurns: 1 }),
+    ]
     await chats.addMessages(id, [message("q1"), message("a1", "assistant")])
-    await (await run<{ response: Response }>({ chats, request: requestOf(question(id, "q2")), model })).response.text().then(idle)
-    assert.deepEqual(model.doStreamCalls[0]!.prompt.map(({ role }) => role), ["user", "assistant", "user"])
+    await (
+      await run<{ response: Response }>({ chats, request: requestOf(question(id, "q2")), model })
+    ).response
+      .text()
+      .then(idle)
+    assert.deepEqual(
+      model.doStreamCalls[0]!.prompt.map(({ role }) => role),
+      ["user", "assistant", "user"],
+    )
   })
 
   example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
-    const [id, agent, sent, { chats, idle }] = [unique(), new Agent(), [] as string[][], openServer({ context: "store" })]
+    const [id, agent, sent, { chats, idle }] = [
+      unique(),
+      new Agent(),
+      [] as string[][],
+      openServer({ context: "store" }),
+    ]
     const [routes, toNodes] = [routesOf(chats, agent.generate), fetch]
     t.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
       if (url !== "/api/chat") return toNodes(url, init)
@@ -369,7 +427,9 @@ describe("the examples of the manual", () => {
       )
     const model = languageModel(pausing(steered.promise))
     const ask = async (text: string) =>
-      (await run<{ response: Response }>({ chats: { handle }, request: requestOf(question(id, text)), model })).response.text()
+      (
+        await run<{ response: Response }>({ chats: { handle }, request: requestOf(question(id, text)), model })
+      ).response.text()
     const first = ask("Hi")
     await until("the answer", async () => (await chats.history(id)).isAnswering)
     await Promise.all([first, ask("left")]).then(idle)
@@ -378,7 +438,10 @@ describe("the examples of the manual", () => {
 
   example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]
-    const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({ mainstem, model: languageModel(greeting) })
+    const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({
+      mainstem,
+      model: languageModel(greeting),
+    })
     await (await POST(requestOf(question(id, "Hi")))).text()
     await until("the answer", async () => !(await chats.history(id)).isAnswering)
     await runs.handOver()
@@ -397,7 +460,7 @@ describe("the examples of the manual", () => {
     let resumed = new Response()
     await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)
     const events = resumed.body!.pipeThrough(new TextDecoderStream()).getReader()
-    for (let text = ""; !text.includes("Hello"); ) text += (await events.read()).value ?? assert.fail(text)
+    for (let text = ""; !text.includes("Hello");) text += (await events.read()).value ?? assert.fail(text)
     await routes(url, { method: "DELETE" })
     while (!(await events.read()).done);
     assert.match(await asked.text(), /"Hello".*"type":"abort"/s)

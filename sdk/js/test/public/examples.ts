@@ -8,7 +8,14 @@ import { apiKey, urls } from "./cluster.ts"
 
 export const root = join(import.meta.dirname, "../..")
 export const references = ["javascript.md", "javascript-chats.md"]
-export const pages = [...references, "guides/chats.md", "guides/ai.md", "guides/attachments.md", "guides/database.md", "guides/sessions.md"]
+export const pages = [
+  ...references,
+  "guides/chats.md",
+  "guides/ai.md",
+  "guides/attachments.md",
+  "guides/database.md",
+  "guides/sessions.md",
+]
 export const read = (page: string) => readFileSync(join(root, "../../docs", page), "utf8")
 
 /** The source file of each entry point. */

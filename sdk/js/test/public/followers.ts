@@ -48,7 +48,10 @@ export function applied(page: View, view: View | null): View {
   const end = page.messages.findIndex(({ id }) => id === keep) + 1
   assert.ok(end > 0, `the page lacks ${keep}`)
   const replaced = new Set(page.messages.slice(end).map(({ id }) => id))
-  const result: View = { ...rest, messages: [...page.messages.slice(0, end).filter(({ id }) => !deleted.includes(id)), ...view.messages] }
+  const result: View = {
+    ...rest,
+    messages: [...page.messages.slice(0, end).filter(({ id }) => !deleted.includes(id)), ...view.messages],
+  }
   const shown = new Set([...result.messages, ...(view.waiting ?? [])].map(({ id }) => id))
   for (const name of maps) {
     const old = Object.entries(page[name] ?? {}).filter(([id]) => name === "messageMetadata" || !replaced.has(id))
@@ -73,7 +76,8 @@ export class Followers {
     const { version, patchListed, status = 204 } = step
     const body = version ? { branch: this.#pages.at(-1)!.versions![version[0]]!.branches[version[1]] } : step.patch
     if (body !== undefined) assert.equal(await patch(chats, this.#id, body), status)
-    if (patchListed !== undefined) assert.equal((await chats.serveList(requestOf({ id: this.#id }, patchListed))).status, status)
+    if (patchListed !== undefined)
+      assert.equal((await chats.serveList(requestOf({ id: this.#id }, patchListed))).status, status)
   }
 
   async check(chats: Chats, step: RouteStep): Promise<void> {
@@ -85,11 +89,15 @@ export class Followers {
       if (shown.position === whole.position) assert.deepEqual(shown, whole)
       if (step.changes === undefined || page !== this.#pages.at(-1)) continue
       const fields: Record<string, unknown> | null = view && { ...view, messages: summary(view.messages) }
-      assert.deepEqual(fields && Object.fromEntries(Object.keys(step.changes ?? {}).map((key) => [key, fields[key] ?? null])), step.changes)
+      assert.deepEqual(
+        fields && Object.fromEntries(Object.keys(step.changes ?? {}).map((key) => [key, fields[key] ?? null])),
+        step.changes,
+      )
     }
     this.#pages = [...this.#pages.slice(0, 1), ...this.#pages.slice(1).slice(-1), whole]
     const versions = Object.entries(whole.versions ?? {}).map(([id, one]) => [id, [one!.index, one!.branches.length]])
     if (step.versions) assert.deepEqual(Object.fromEntries(versions), step.versions)
-    for (const key of ["metadata", "messageMetadata"] as const) if (step[key]) assert.deepEqual(whole[key] ?? {}, step[key])
+    for (const key of ["metadata", "messageMetadata"] as const)
+      if (step[key]) assert.deepEqual(whole[key] ?? {}, step[key])
   }
 }

@@ -7,7 +7,20 @@ import { ConflictError, InvalidRequestError } from "../../src/index.ts"
 import { setTimes } from "../times.ts"
 import { connect, environments } from "./cluster.ts"
 import { answer, message, openPage, plain, question, say, summary } from "./pages.ts"
-import { aborted, all, deafModel, deferred, gatedFetch, hangingStore, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
+import {
+  aborted,
+  all,
+  deafModel,
+  deferred,
+  gatedFetch,
+  hangingStore,
+  range,
+  slowFetch,
+  streamOf,
+  timeout,
+  unique,
+  until,
+} from "./support.ts"
 
 const toolCall: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "search", input: {} }
 

@@ -17,7 +17,14 @@ const load = () => (bundle ??= buildBundle())
 async function buildBundle() {
   const [root, outfile] = [join(import.meta.dirname, "../.."), join(directory, "hooks/bundle.mjs")]
   const stdin = { contents: 'export * from "./src/adapters/react.ts"; export { mount } from "react"', resolveDir: root }
-  await build({ stdin, outfile, alias: { react: join(root, "test/public/renderer.ts") }, external: ["ai"], bundle: true, format: "esm" })
+  await build({
+    stdin,
+    outfile,
+    alias: { react: join(root, "test/public/renderer.ts") },
+    external: ["ai"],
+    bundle: true,
+    format: "esm",
+  })
   symlinkSync(join(root, "node_modules"), join(directory, "hooks/node_modules"))
   return (await import(outfile)) as typeof hooks & typeof renderer
 }
@@ -28,10 +35,12 @@ it("useSharedChat takes the latest options, and carries nothing to another ID", 
   agent.gate = gate.promise
   await chats.addMessages(second, [message("other")])
   const record = recording(handlerOf(chats, agent.generate))
-  const Chat = ({ id, model }: { id: string; model: string }) => useSharedChat({ id, fetch: record.fetch, body: { model } })
+  const Chat = ({ id, model }: { id: string; model: string }) =>
+    useSharedChat({ id, fetch: record.fetch, body: { model } })
   const page = mount(Chat, { id: first, model: "small" })
   t.after(page.unmount)
-  const shows = (text: string) => until(text, () => `${page.result.status} ${summary(page.result.messages).join()}` === text)
+  const shows = (text: string) =>
+    until(text, () => `${page.result.status} ${summary(page.result.messages).join()}` === text)
 
   await shows("ready ")
   const { send } = page.result
@@ -52,7 +61,9 @@ it("useSharedChat takes the latest options, and carries nothing to another ID", 
   await Promise.all([pinned, idle()])
   page.render({ id: first, model: "tiny" })
   await shows("ready slow,re slow")
-  const bodies = record.requests.filter(({ method }) => method === "POST").map(({ body }) => JSON.parse(body as string) as { model: string })
+  const bodies = record.requests
+    .filter(({ method }) => method === "POST")
+    .map(({ body }) => JSON.parse(body as string) as { model: string })
   assert.deepEqual([bodies.map(({ model }) => model), page.result.metadata], [["large"], { pin: true }])
 })
 
@@ -64,7 +75,9 @@ async function openTab() {
   const tab = { id, servers, cookie: "ada" as keyof typeof servers, isOnline: false, writes: [] as string[] }
   const send: typeof fetch = (url, init) => {
     if (init?.method) tab.writes.push(tab.cookie)
-    return init?.method && !tab.isOnline ? loseRequest() : handlerOf(servers[tab.cookie].chats, agent.generate)(url, init)
+    return init?.method && !tab.isOnline
+      ? loseRequest()
+      : handlerOf(servers[tab.cookie].chats, agent.generate)(url, init)
   }
   return Object.assign(tab, { fetch: send })
 }
@@ -97,7 +110,10 @@ for (const change of ["with the same chat", "with another chat", "after a reload
     tab.cookie = "ada"
     page.render({ ...ada, storage })
     if (storage === ada.storage) assert.equal(await page.result.failed[0]!.retry(), true)
-    await until("the answer", () => page.result.status === "ready" && summary(page.result.messages).join() === "secret,unsent,re unsent")
+    await until(
+      "the answer",
+      () => page.result.status === "ready" && summary(page.result.messages).join() === "secret,unsent,re unsent",
+    )
     await tab.servers.ada.idle()
   })
 }

@@ -24,7 +24,14 @@ describe("labels", { concurrency: true, timeout }, () => {
 
   it("refuses bad labels before they can end a writer", async () => {
     const writer = await mainstem.writer(unique())
-    for (const labels of [{ "a b": "1" }, { a: 1 }, { a: undefined }, { a: "é".repeat(512) }, "a=1", new Map([["a", "1"]])]) {
+    for (const labels of [
+      { "a b": "1" },
+      { a: 1 },
+      { a: undefined },
+      { a: "é".repeat(512) },
+      "a=1",
+      new Map([["a", "1"]]),
+    ]) {
       assert.throws(() => writer.write(1, { labels: labels as unknown as Labels }), InvalidRequestError)
     }
     await writer.close(2, { labels: { a: "é".repeat(511) } })
@@ -38,7 +45,10 @@ describe("labels", { concurrency: true, timeout }, () => {
     await mainstem.create(`${prefix}b`)
     assert.deepEqual([await labelsOf(`${prefix}a`), await labelsOf(`${prefix}b`)], [{ state: "a&b" }, {}])
     const listed = await all(mainstem.list(prefix, { labels: { state: "a&b" } }))
-    assert.deepEqual(listed.map((entry) => entry.labels), [{ state: "a&b" }])
+    assert.deepEqual(
+      listed.map((entry) => entry.labels),
+      [{ state: "a&b" }],
+    )
     for await (const { streams } of mainstem.follow(prefix, { labels: { state: true } })) {
       if (!streams.length) break
       assert.equal(streams.length, 1)
@@ -78,18 +88,29 @@ describe("labels", { concurrency: true, timeout }, () => {
     const name = unique()
     const writer = await mainstem.writer(name, { will: "lost", leaseSeconds: 600 })
     await (await mainstem.writer(name, { leaseSeconds: 600 })).fail()
-    await assert.rejects(writer.write(1), { name: "LeaseExpiredError", message: `A client has closed ${name} as failed.` })
+    await assert.rejects(writer.write(1), {
+      name: "LeaseExpiredError",
+      message: `A client has closed ${name} as failed.`,
+    })
     assert.equal((await mainstem.info(name))?.closeCause, "failure")
   })
 
   it("tells an expired lease from a stop, whatever the will is", async () => {
     const stopped = await mainstem.writer(unique(), { will: "end", leaseSeconds: 600 })
     await mainstem.stop(stopped.name, "end")
-    await assert.rejects(stopped.write(1), (error) => error instanceof ClosedError && !(error instanceof LeaseExpiredError))
+    await assert.rejects(
+      stopped.write(1),
+      (error) => error instanceof ClosedError && !(error instanceof LeaseExpiredError),
+    )
 
     const name = unique()
     const isClosed = async () => (await mainstem.info(name))?.closed
-    const offline = connect({ fetch: async (url, init) => (init?.method === "POST" && (await until("the lease expires", isClosed)), fetch(url, init)) })
+    const offline = connect({
+      fetch: async (url, init) => (
+        init?.method === "POST" && (await until("the lease expires", isClosed)),
+        fetch(url, init)
+      ),
+    })
     const dead = await offline.writer(name, { leaseSeconds: 1 })
     await assert.rejects(dead.write(1), LeaseExpiredError)
     assert.equal((await mainstem.info(name))?.closeReason, "lease_expired")

@@ -39,7 +39,9 @@ async function openPage(t: TestContext, count: number, proxy: Proxy = fetch, opt
   })
   const messages = (i: number) => reads[i]!.values.flatMap((batch) => batch.messages)
   const shares = (parts: number) =>
-    until(`a request with ${parts} parts`, () => [...live].some((one) => one.path === "/v1/reads" && one.parts === parts))
+    until(`a request with ${parts} parts`, () =>
+      [...live].some((one) => one.path === "/v1/reads" && one.parts === parts),
+    )
   /** Appends the next number to each stream, and checks that each read has all numbers. */
   async function progress(number: number) {
     await Promise.all(names.map((name) => mainstem.append(name, number)))
@@ -103,7 +105,10 @@ describe("many live reads in a page", { timeout }, () => {
     await mainstem.setLabels(names[1]!, { state: "läuft & wartet" })
     await until("the second list", () => running.values.length > 1)
     await shares(4)
-    assert.deepEqual(running.values.map(({ streams }) => streams.length), [0, 1])
+    assert.deepEqual(
+      running.values.map(({ streams }) => streams.length),
+      [0, 1],
+    )
   })
 
   it("wait for the creation of their streams on one connection", async (t) => {
@@ -112,7 +117,8 @@ describe("many live reads in a page", { timeout }, () => {
     const reader = connect({
       async fetch(input, init) {
         const { searchParams } = new URL(input as string)
-        const canWait = /^(-1|tail:5)$/.test(searchParams.get("offset")!) && !new Headers(init!.headers).has("Stream-Rules")
+        const canWait =
+          /^(-1|tail:5)$/.test(searchParams.get("offset")!) && !new Headers(init!.headers).has("Stream-Rules")
         if (canWait) waitingMax = Math.max(waitingMax, ++waiting)
         if (canWait) init!.signal!.addEventListener("abort", () => waiting--) // also at the end of the response
         const response = await fetch(input, init)
@@ -190,7 +196,8 @@ describe("many live reads in a page", { timeout }, () => {
     breaking = new AbortController()
     await page.progress(2)
     await page.shares(6)
-    const setHidden = (hidden: boolean) => Object.assign(document, { hidden }).dispatchEvent(new Event("visibilitychange"))
+    const setHidden = (hidden: boolean) =>
+      Object.assign(document, { hidden }).dispatchEvent(new Event("visibilitychange"))
     setHidden(true)
     await until("the pause of all streams", () => page.live.size === 1 && [...page.live][0]!.parts === 1)
     setHidden(false)
@@ -211,13 +218,18 @@ describe("many live reads in a page", { timeout }, () => {
     await page.progress(2)
   })
 
-  const onRoute = (other: Proxy): Proxy => (url, init) => (url.pathname === "/v1/reads" ? other : fetch)(url, init)
+  const onRoute =
+    (other: Proxy): Proxy =>
+    (url, init) =>
+      (url.pathname === "/v1/reads" ? other : fetch)(url, init)
   const obstacles: Record<string, [Proxy, Partial<ConnectionOptions>?]> = {
     "an older node": [(url, init) => (url.searchParams.delete("ticket"), fetch(url, init))],
     "a proxy that refuses the route": [onRoute(() => Promise.resolve(new Response(null, { status: 403 })))],
     "a proxy without CORS for the route": [onRoute(() => Promise.reject(new TypeError("fetch failed")))],
     "a proxy that sends the route to another cluster": [
-      onRoute((url, init) => fetch(url, { ...init, body: (init.body as string).replaceAll('"ticket":"', '"ticket":"0') })),
+      onRoute((url, init) =>
+        fetch(url, { ...init, body: (init.body as string).replaceAll('"ticket":"', '"ticket":"0') }),
+      ),
     ],
     "sharedRequests: false": [fetch, { sharedRequests: false }],
   }

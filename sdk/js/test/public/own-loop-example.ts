@@ -7,7 +7,12 @@ import { Device } from "./devices.ts"
 import { say, summary } from "./pages.ts"
 import { aborted, until } from "./support.ts"
 
-const call = (toolCallId: string, toolName: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName, input: {} })
+const call = (toolCallId: string, toolName: string): UIMessageChunk => ({
+  type: "tool-input-available",
+  toolCallId,
+  toolName,
+  input: {},
+})
 
 /** The first server dies before it asks for the approval, and the second one while the approved tool runs. */
 export function testOwnLoop(run: <T>(given: Record<string, unknown>) => Promise<T>): Promise<void> {
@@ -31,7 +36,9 @@ export function testOwnLoop(run: <T>(given: Record<string, unknown>) => Promise<
     await site.crash(first)
     const second = await site.start(generate)
     await site.ended()
-    const events = (await site.records()).flatMap((event) => ("toolCallId" in event ? [`${event.type} ${event.toolCallId}`] : []))
+    const events = (await site.records()).flatMap((event) =>
+      "toolCallId" in event ? [`${event.type} ${event.toolCallId}`] : [],
+    )
     assert.deepEqual([events.slice(-2), payments], [["tool-approval-request p", "tool-output-error s"], []])
 
     const tab = new Device(site.fetch, { id: site.id })

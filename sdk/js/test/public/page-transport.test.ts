@@ -23,8 +23,10 @@ function follow(t: TestContext, agent: Agent, id: string, transport: today.Share
     onChange: (state) => (device.state = state),
   })
   t.after(close)
-  const shows = (...want: string[]) => until(want.join(), () => device.state && summary(page.messages).join() === want.join())
-  const rests = (...want: string[]) => until("the end", async () => (await shows(...want)) && !device.state!.isAnswering)
+  const shows = (...want: string[]) =>
+    until(want.join(), () => device.state && summary(page.messages).join() === want.join())
+  const rests = (...want: string[]) =>
+    until("the end", async () => (await shows(...want)) && !device.state!.isAnswering)
   return Object.assign(device, { close, shows, rests })
 }
 
@@ -50,9 +52,17 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     const [id, agent] = [unique(), new Agent()]
     const routes = routesOf(openServer().chats, agent.generate)
     const faults: (() => Promise<Response>)[] = []
-    const device = follow(t, agent, id, transportOf((url, init) => (init?.method === "POST" && faults.shift()?.()) || routes(url, init)))
+    const device = follow(
+      t,
+      agent,
+      id,
+      transportOf((url, init) => (init?.method === "POST" && faults.shift()?.()) || routes(url, init)),
+    )
     await device.page.sendMessage({ text: "pay" })
-    await until("the stored answer", () => Object.keys(device.state!.times ?? {}).length === 2 && !device.state!.isAnswering)
+    await until(
+      "the stored answer",
+      () => Object.keys(device.state!.times ?? {}).length === 2 && !device.state!.isAnswering,
+    )
     faults.push(() => Promise.resolve(new Response("Sign in.", { status: 401 })))
     await approve(device.page)
     assert.deepEqual([device.page.status, summary(device.page.messages)], ["error", ["pay", "approval-requested"]])
@@ -65,7 +75,9 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     const [id, agent] = [unique(), new Agent()]
     let isFull = false
     const send: typeof fetch = (url, init) =>
-      isFull && (init?.body || init?.method === "PUT") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+      isFull && (init?.body || init?.method === "PUT")
+        ? Promise.resolve(new Response(null, { status: 507 }))
+        : fetch(url, init)
     const { chats, idle } = openServer({}, { fetch: send })
     const device = follow(t, agent, id, transportOf(routesOf(chats, agent.generate)))
     await device.page.sendMessage({ text: "one" }).then(idle)
@@ -85,7 +97,8 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const routes = routesOf(chats, agent.generate)
     let posts = 0
-    const send: typeof fetch = (url, init) => (init?.method === "POST" && ++posts === 2 ? loseResponse(() => routes(url, init)) : routes(url, init))
+    const send: typeof fetch = (url, init) =>
+      init?.method === "POST" && ++posts === 2 ? loseResponse(() => routes(url, init)) : routes(url, init)
     const device = follow(t, agent, id, transportOf(send))
     await device.page.sendMessage({ text: "look" })
     await device.rests("look", "output-available re done").then(idle)
@@ -96,13 +109,20 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     const [id, agent] = [unique(), new Agent()]
     let [isFull, posts] = [false, 0]
     const send: typeof fetch = (url, init) =>
-      isFull && (init?.body || init?.method === "PUT") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+      isFull && (init?.body || init?.method === "PUT")
+        ? Promise.resolve(new Response(null, { status: 507 }))
+        : fetch(url, init)
     const { chats, idle } = openServer({}, { fetch: send })
     const routes = routesOf(chats, agent.generate)
-    const device = follow(t, agent, id, transportOf(async (url, init) => {
-      if (init?.method === "POST" && ++posts === 2) isFull = !!(await idle())
-      return routes(url, init)
-    }))
+    const device = follow(
+      t,
+      agent,
+      id,
+      transportOf(async (url, init) => {
+        if (init?.method === "POST" && ++posts === 2) isFull = !!(await idle())
+        return routes(url, init)
+      }),
+    )
     await device.page.sendMessage({ text: "look" })
     await until("the error", () => /not stored/.test(`${device.state!.error}`))
     assert.deepEqual(summary(device.page.messages), ["look", "output-available re done"])
@@ -123,9 +143,13 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     await page.addToolOutput({ tool: "look", toolCallId: calls[0]!, output: "seen" })
     await page.sendMessage()
     await page.sendMessage({ text: "look again" })
-    const claims = () => record.requests.filter(({ method, body }) => method === "PATCH" && (body as string).includes(calls[1]!))
+    const claims = () =>
+      record.requests.filter(({ method, body }) => method === "PATCH" && (body as string).includes(calls[1]!))
     await until("the renewed claim", () => claims().length > 1).then(idle)
-    assert.deepEqual([summary(page.messages), calls.length], [["look", "output-available re done", "look again", "input-available"], 2])
+    assert.deepEqual(
+      [summary(page.messages), calls.length],
+      [["look", "output-available re done", "look again", "input-available"], 2],
+    )
   })
 
   it("carries nothing from one chat to the next", async (t) => {
@@ -156,7 +180,11 @@ describe("idle pages", { timeout }, () => {
       Object.assign(globalThis, globals)
       t.mock.method(performance, "getEntriesByType", () => [{ nextHopProtocol: "http/1.1" }])
       const [id, agent, { chats }] = [unique(), new Agent(), openServer({ prefix: `${unique()}/`, pollSeconds: 0.2 })]
-      const photo: FileUIPart = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${"A".repeat(400_000)}` }
+      const photo: FileUIPart = {
+        type: "file",
+        mediaType: "image/png",
+        url: `data:image/png;base64,${"A".repeat(400_000)}`,
+      }
       await chats.addMessages(id, [{ id: "q", role: "user", parts: [photo, { type: "text", text: "secret" }] }])
       const network = switchable(handlerOf(chats, agent.generate))
       const records = [recording(network.fetch), recording(network.fetch), recording(network.fetch)] as const
@@ -169,13 +197,19 @@ describe("idle pages", { timeout }, () => {
 
       for (const record of records) Object.assign(record, { requests: [], received: "" })
       await until("two requests", () => records.every(({ requests }) => requests.length >= 2))
-      assert.deepEqual(new Set(records.flatMap(({ requests }) => requests.map(({ url }) => url.includes("wait=0")))), new Set([!hasFocus]))
+      assert.deepEqual(
+        new Set(records.flatMap(({ requests }) => requests.map(({ url }) => url.includes("wait=0")))),
+        new Set([!hasFocus]),
+      )
       const errors = () => [device.state.error, page.state!.error, list!.error]
       network.fail()
       await until("the break", () => errors().every((error) => error))
       network.recover()
       await until("the connection", () => errors().every((error) => !error))
-      assert.deepEqual(records.map(({ received }) => received), ["", "", ""])
+      assert.deepEqual(
+        records.map(({ received }) => received),
+        ["", "", ""],
+      )
 
       await device.chat.send({ text: "thanks" })
       await Promise.all([device.rests("secret", "thanks", "re thanks"), page.rests("secret", "thanks", "re thanks")])
@@ -200,7 +234,10 @@ it("a deletion in the list ends the repetitions of its tab", { timeout }, async 
   const device = new Device(routes, { id })
   t.after(() => (device.close(), Reflect.deleteProperty(globalThis, "document")))
   once(device, async () => (await new today.ChatList({ fetch: routes }).remove(id), loseRequest()))
-  assert.deepEqual([await device.chat.send({ text: "secret" }), device.state.failed, device.hasSavedActions], [false, [], false])
+  assert.deepEqual(
+    [await device.chat.send({ text: "secret" }), device.state.failed, device.hasSavedActions],
+    [false, [], false],
+  )
 })
 
 describe("pages and servers of different releases", { concurrency: true, timeout }, () => {
@@ -216,7 +253,9 @@ describe("pages and servers of different releases", { concurrency: true, timeout
       const routes = servers === today ? handlerOf(chats, agent.generate) : routesOf(chats, agent.generate)
       const open = () => follow(t, agent, id, new pages.SharedChatTransport({ fetch: routes }))
       const [laptop, phone] = [open(), open()]
-      const list = new pages.ChatList({ fetch: (url, init) => chats.serveList(new Request(`http://localhost${url as string}`, init)) })
+      const list = new pages.ChatList({
+        fetch: (url, init) => chats.serveList(new Request(`http://localhost${url as string}`, init)),
+      })
       let rows = ""
       t.after(list.follow((state) => (rows = `${state.chats?.map(({ title, state }) => `${title} ${state}`).join()}`)))
 
@@ -232,7 +271,10 @@ describe("pages and servers of different releases", { concurrency: true, timeout
       await phone.transport.stop()
       await sent
       for (const device of [laptop, phone]) {
-        await until("the outcome", () => Object.values(device.state!.outcomes).join() === "stopped" && !device.state!.error)
+        await until(
+          "the outcome",
+          () => Object.values(device.state!.outcomes).join() === "stopped" && !device.state!.error,
+        )
       }
       assert.equal(agent.calls.length, 2)
       await Promise.all(work)
@@ -241,7 +283,10 @@ describe("pages and servers of different releases", { concurrency: true, timeout
 
   it("keeps SharedChat from asking a server of 0.2.0, whose model would get only the new message", async (t) => {
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
-    let routes = routesOf(release.createChats(new release.Mainstem({ url: urls, token: apiKey }), { history: true }), agent.generate)
+    let routes = routesOf(
+      release.createChats(new release.Mainstem({ url: urls, token: apiKey }), { history: true }),
+      agent.generate,
+    )
     await chats.addMessages(id, [message("one")])
     const device = new Device((...args) => routes(...args), { id })
     t.after(() => device.close())
@@ -258,7 +303,10 @@ describe("pages and servers of different releases", { concurrency: true, timeout
     const [id, { chats, idle }] = [unique(), openServer()]
     let prompt = ""
     const routes = handlerOf(chats, (_, messages) => ((prompt = JSON.stringify(messages)), streamOf(...say("nice"))))
-    const [device, old] = [new Device(routes, { id }), follow(t, new Agent(), id, new release.SharedChatTransport({ fetch: routes }))]
+    const [device, old] = [
+      new Device(routes, { id }),
+      follow(t, new Agent(), id, new release.SharedChatTransport({ fetch: routes })),
+    ]
     t.after(() => device.close())
     await device.chat.send({ text: "photo", files: [new File(["bytes"], "a.png", { type: "image/png" })] })
     await old.rests("photo", "nice")
@@ -275,7 +323,15 @@ it("a program with useChatList needs no package ai, in Node.js and in a bundle",
   symlinkSync(join(root, "node_modules/react"), join(project, "node_modules/react"))
   for (const name of ["src", "package.json"]) cpSync(join(root, name), join(project, name), { recursive: true })
   const contents = 'import { useChatList } from "./src/adapters/react.ts"; console.log(typeof useChatList)'
-  assert.equal(execFileSync(process.execPath, ["--input-type=module", "-e", contents], { cwd: project, encoding: "utf8" }), "function\n")
-  const { outputFiles } = await build({ stdin: { contents, resolveDir: project }, bundle: true, format: "esm", write: false })
+  assert.equal(
+    execFileSync(process.execPath, ["--input-type=module", "-e", contents], { cwd: project, encoding: "utf8" }),
+    "function\n",
+  )
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: project },
+    bundle: true,
+    format: "esm",
+    write: false,
+  })
   assert.doesNotMatch(outputFiles[0]!.text, /mainstem-outbox/)
 })

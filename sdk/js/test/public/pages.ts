@@ -161,7 +161,8 @@ export class Agent {
   }
 
   async *#parts(prompt: { role: string; content: unknown }[], signal: AbortSignal) {
-    const textOf = ({ content }: { content: unknown }) => (content as { text?: string }[]).find(({ text }) => text)?.text ?? ""
+    const textOf = ({ content }: { content: unknown }) =>
+      (content as { text?: string }[]).find(({ text }) => text)?.text ?? ""
     this.questions = prompt.filter(({ role }) => role === "user").map(textOf)
     const text = prompt.at(-1)!.role === "user" ? this.questions.at(-1)! : "done"
     const [word] = text.split(" ")

@@ -94,7 +94,9 @@ describe("reader", { concurrency: true, timeout }, () => {
   it("ends a response whose body does not react to the abort", async () => {
     let [isRead, isCancelled] = [false, false]
     const source = { pull: () => void (isRead = true), cancel: () => void (isCancelled = true) }
-    const reader = connect({ fetch: () => Promise.resolve(new Response(new ReadableStream(source, { highWaterMark: 0 }))) })
+    const reader = connect({
+      fetch: () => Promise.resolve(new Response(new ReadableStream(source, { highWaterMark: 0 }))),
+    })
     const abort = new AbortController()
     const page = reader.page(unique(), { signal: abort.signal })
     await until("the read of the body", () => isRead)

@@ -15,173 +15,221 @@ function follow(site: Site, Transport = SharedChatTransport) {
   const transport = new Transport({ fetch: site.fetch })
   const page = openPage({ id: site.id, transport })
   let isLoaded = false
-  const close = transport.follow({ id: site.id, setMessages: (update) => ((isLoaded = true), (page.messages = update(page.messages))) })
+  const close = transport.follow({
+    id: site.id,
+    setMessages: (update) => ((isLoaded = true), (page.messages = update(page.messages))),
+  })
   return { page, close, loaded: until("the chat", () => isLoaded) }
 }
 
 const shows = (page: { messages: UIMessage[] }, ...want: string[]) =>
-  until(want.join(), () => summary(page.messages).join() === want.join()).catch(() => assert.deepEqual(summary(page.messages), want))
+  until(want.join(), () => summary(page.messages).join() === want.join()).catch(() =>
+    assert.deepEqual(summary(page.messages), want),
+  )
 
 describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
-  it("has one message that goes on, although it was ahead of the store", withSite(async (site) => {
-    // The tab gets more tokens than the next attempt has records.
-    const generate: GenerateRun = async function* (signal, _, run) {
-      if (run.attempt > 1) yield* say("new")
-      else {
-        yield* say("kept")
-        await run.save()
-        first.freezesAt = () => true
-        first.routes.fail = () => {}
-        for (let i = 0; i < 9; i++) yield* say("x")
+  it(
+    "has one message that goes on, although it was ahead of the store",
+    withSite(async (site) => {
+      // The tab gets more tokens than the next attempt has records.
+      const generate: GenerateRun = async function* (signal, _, run) {
+        if (run.attempt > 1) yield* say("new")
+        else {
+          yield* say("kept")
+          await run.save()
+          first.freezesAt = () => true
+          first.routes.fail = () => {}
+          for (let i = 0; i < 9; i++) yield* say("x")
+        }
+        await aborted(signal)
       }
-      await aborted(signal)
-    }
-    const first = site.add(generate)
-    const { fail } = first.routes
-    const network = recording(site.fetch)
-    const asker = new Device(network.fetch, { id: site.id })
-    const seen = new Set<string>()
-    const unsubscribe = asker.chat.subscribe(() => seen.add(asker.texts[1] ?? ""))
-    try {
-      void asker.chat.send({ text: "q" })
-      await asker.shows("q", `kept${" x".repeat(9)}`)
-      await site.start(generate)
-      seen.clear()
-      await site.crash(first)
-      fail()
-      await asker.shows("q", "kept new")
-      assert.ok([...seen].every((text) => text.startsWith("kept")), [...seen].join("|"))
-      assert.deepEqual(Object.values(asker.state.attempts), [2])
-      await asker.chat.stop()
-      await asker.rests("q", "kept new")
-      const { messages, attempts } = await site.ended()
-      assert.deepEqual(plain([asker.state.messages, asker.state.attempts]), plain([messages, attempts]))
-      assert.ok(!network.received.includes('"ann"'))
-    } finally {
-      unsubscribe()
-      asker.close()
-    }
-  }))
+      const first = site.add(generate)
+      const { fail } = first.routes
+      const network = recording(site.fetch)
+      const asker = new Device(network.fetch, { id: site.id })
+      const seen = new Set<string>()
+      const unsubscribe = asker.chat.subscribe(() => seen.add(asker.texts[1] ?? ""))
+      try {
+        void asker.chat.send({ text: "q" })
+        await asker.shows("q", `kept${" x".repeat(9)}`)
+        await site.start(generate)
+        seen.clear()
+        await site.crash(first)
+        fail()
+        await asker.shows("q", "kept new")
+        assert.ok(
+          [...seen].every((text) => text.startsWith("kept")),
+          [...seen].join("|"),
+        )
+        assert.deepEqual(Object.values(asker.state.attempts), [2])
+        await asker.chat.stop()
+        await asker.rests("q", "kept new")
+        const { messages, attempts } = await site.ended()
+        assert.deepEqual(plain([asker.state.messages, asker.state.attempts]), plain([messages, attempts]))
+        assert.ok(!network.received.includes('"ann"'))
+      } finally {
+        unsubscribe()
+        asker.close()
+      }
+    }),
+  )
 
   for (const ending of ["crash", "hand-over"]) {
-    it(`takes back the unfinished step in useChat after a ${ending}`, withSite(async (site) => {
-      const worker = new Worker()
-      const [first, gate, last] = [site.add(worker.generate), worker.at("text 2"), worker.at("text 3")]
-      const second = await site.start(worker.generate)
+    it(
+      `takes back the unfinished step in useChat after a ${ending}`,
+      withSite(async (site) => {
+        const worker = new Worker()
+        const [first, gate, last] = [site.add(worker.generate), worker.at("text 2"), worker.at("text 3")]
+        const second = await site.start(worker.generate)
+        const { page, close, loaded } = follow(site)
+        const other = new Device(second.routes.fetch, { id: site.id })
+        try {
+          await loaded
+          const sent = page.sendMessage({ text: "q" })
+          await gate.reached
+          await other.shows("q", "step 1 output-available step ")
+          const resumed = openPage({
+            id: site.id,
+            messages: page.messages.slice(0, 1),
+            transport: new DefaultChatTransport({ fetch: second.routes.fetch }),
+          })
+          const read = resumed.resumeStream()
+          await shows(resumed, "q", "step 1 output-available step ")
+          await (ending === "crash" ? site.crash(first) : first.runs.handOver())
+          for (const tab of [page, resumed]) await shows(tab, "q", "step 1 output-available step 2 output-available do")
+          last.open()
+          await Promise.all([sent, read, other.rests(...whole)])
+          const { messages } = await site.ended()
+          for (const tab of [page, resumed, other.state])
+            assert.deepEqual(plain([tab.messages, tab.error ?? null]), plain([messages, null]))
+        } finally {
+          close()
+          other.close()
+        }
+      }),
+    )
+  }
+
+  it(
+    "gets an error in a plain useChat that has asked, and goes on with the option direct",
+    withSite(async (site) => {
+      for (const direct of [false, true]) {
+        const worker = new Worker()
+        const [first, gate] = [site.add(worker.generate, { direct }), worker.at("text 2")]
+        const page = openPage({
+          id: site.id,
+          transport: new DefaultChatTransport({ fetch: directFetch(site.mainstem, first.routes.fetch) }),
+        })
+        const sent = page.sendMessage({ text: "q" })
+        await gate.reached
+        await shows(page, "q", "step 1 output-available step ")
+        await first.runs.handOver()
+        const second = await site.start(worker.generate)
+        await sent
+        const { messages } = await site.ended()
+        if (direct) assert.deepEqual(plain([page.messages, page.status]), plain([messages, "ready"]))
+        else assert.match(page.error!.message, /continues on another server/)
+        await second.runs.handOver()
+        await site.chats.delete(site.id)
+      }
+    }),
+  )
+
+  it(
+    "shows the rest through the mirror if useChat cannot take the steps back",
+    withSite(async (site) => {
+      const gate = deferred()
+      const generate: GenerateRun = async function* (signal, _, { attempt }) {
+        for (const text of attempt > 1 ? ["new"] : ["a", "b"]) yield* [{ type: "start-step" } as const, ...say(text)]
+        await Promise.race([gate.promise, aborted(signal)])
+      }
+      const first = site.add(generate)
       const { page, close, loaded } = follow(site)
-      const other = new Device(second.routes.fetch, { id: site.id })
+      try {
+        await loaded
+        const sent = page.sendMessage({ text: "q" })
+        await shows(page, "q", "a b")
+        await site.start(generate)
+        await first.runs.handOver()
+        await shows(page, "q", "new")
+        assert.equal(page.status, "streaming")
+        gate.resolve()
+        await sent
+        assert.deepEqual(
+          [summary(page.messages), page.status, (await site.ended()).texts],
+          [["q", "new"], "ready", ["q", "new"]],
+        )
+      } finally {
+        close()
+      }
+    }),
+  )
+
+  it(
+    "ends with the history in a tab of 0.2.0",
+    withSite(async (site) => {
+      const worker = new Worker()
+      const [first, gate] = [site.add(worker.generate), worker.at("text 2")]
+      const { page, close, loaded } = follow(site, (await importRelease("76d0d314")).SharedChatTransport)
       try {
         await loaded
         const sent = page.sendMessage({ text: "q" })
         await gate.reached
-        await other.shows("q", "step 1 output-available step ")
-        const resumed = openPage({ id: site.id, messages: page.messages.slice(0, 1), transport: new DefaultChatTransport({ fetch: second.routes.fetch }) })
-        const read = resumed.resumeStream()
-        await shows(resumed, "q", "step 1 output-available step ")
-        await (ending === "crash" ? site.crash(first) : first.runs.handOver())
-        for (const tab of [page, resumed]) await shows(tab, "q", "step 1 output-available step 2 output-available do")
-        last.open()
-        await Promise.all([sent, read, other.rests(...whole)])
-        const { messages } = await site.ended()
-        for (const tab of [page, resumed, other.state]) assert.deepEqual(plain([tab.messages, tab.error ?? null]), plain([messages, null]))
+        await site.start(worker.generate)
+        await first.runs.handOver()
+        await sent
+        await shows(page, ...whole)
       } finally {
         close()
-        other.close()
       }
-    }))
-  }
+    }),
+  )
 
-  it("gets an error in a plain useChat that has asked, and goes on with the option direct", withSite(async (site) => {
-    for (const direct of [false, true]) {
-      const worker = new Worker()
-      const [first, gate] = [site.add(worker.generate, { direct }), worker.at("text 2")]
-      const page = openPage({ id: site.id, transport: new DefaultChatTransport({ fetch: directFetch(site.mainstem, first.routes.fetch) }) })
-      const sent = page.sendMessage({ text: "q" })
-      await gate.reached
-      await shows(page, "q", "step 1 output-available step ")
-      await first.runs.handOver()
-      const second = await site.start(worker.generate)
-      await sent
-      const { messages } = await site.ended()
-      if (direct) assert.deepEqual(plain([page.messages, page.status]), plain([messages, "ready"]))
-      else assert.match(page.error!.message, /continues on another server/)
-      await second.runs.handOver()
-      await site.chats.delete(site.id)
-    }
-  }))
-
-  it("shows the rest through the mirror if useChat cannot take the steps back", withSite(async (site) => {
-    const gate = deferred()
-    const generate: GenerateRun = async function* (signal, _, { attempt }) {
-      for (const text of attempt > 1 ? ["new"] : ["a", "b"]) yield* [{ type: "start-step" } as const, ...say(text)]
-      await Promise.race([gate.promise, aborted(signal)])
-    }
-    const first = site.add(generate)
-    const { page, close, loaded } = follow(site)
-    try {
-      await loaded
-      const sent = page.sendMessage({ text: "q" })
-      await shows(page, "q", "a b")
-      await site.start(generate)
-      await first.runs.handOver()
-      await shows(page, "q", "new")
-      assert.equal(page.status, "streaming")
-      gate.resolve()
-      await sent
-      assert.deepEqual([summary(page.messages), page.status, (await site.ended()).texts], [["q", "new"], "ready", ["q", "new"]])
-    } finally {
-      close()
-    }
-  }))
-
-  it("ends with the history in a tab of 0.2.0", withSite(async (site) => {
-    const worker = new Worker()
-    const [first, gate] = [site.add(worker.generate), worker.at("text 2")]
-    const { page, close, loaded } = follow(site, (await importRelease("76d0d314")).SharedChatTransport)
-    try {
-      await loaded
-      const sent = page.sendMessage({ text: "q" })
-      await gate.reached
-      await site.start(worker.generate)
-      await first.runs.handOver()
-      await sent
-      await shows(page, ...whole)
-    } finally {
-      close()
-    }
-  }))
-
-  for (const moment of ["before its request is finished", "before it starts", "while it runs", "while it runs, and repeats an idempotent call"]) {
+  for (const moment of [
+    "before its request is finished",
+    "before it starts",
+    "while it runs",
+    "while it runs, and repeats an idempotent call",
+  ]) {
     const [isRunning, isRepeated] = [moment.startsWith("while"), moment.includes("repeats")]
-    it(`uses an approval once if the server ends ${moment}`, withSite(async (site) => {
-      const worker = Object.assign(new Worker(), { needsApproval: true, idempotent: isRepeated ? ["work"] : [] })
-      const [first, gate] = [site.add(worker.generate), worker.at("tool 1")]
-      const device = new Device(site.fetch, { id: site.id })
-      try {
-        if (moment.includes("request")) first.freezesAt = (request) => request.includes('"finish"')
-        void device.chat.send({ text: "q" })
-        if (moment.includes("request")) await site.stores("tool-approval-request").then(() => site.crash(first))
-        await site.start(worker.generate)
-        await device.rests("q", "step 1 approval-requested")
-        await site.ended()
-        assert.equal(worker.prompts.length, 1)
-        if (moment === "before it starts") await first.runs.handOver()
-        if (!isRunning) gate.open()
-        const part = device.state.messages[1]!.parts.find((part) => "approval" in part)!
-        await device.chat.approve((part as { approval: { id: string } }).approval.id, true)
-        if (isRunning) await gate.reached.then(() => site.crash(first))
-        await device.rests("q", `step 1 ${isRunning && !isRepeated ? "output-error" : "output-available"} done`)
-        assert.deepEqual([plain(device.state.messages), worker.calls], [plain((await site.ended()).messages), isRepeated ? ["c1", "c1"] : ["c1"]])
-      } finally {
-        device.close()
-      }
-    }))
+    it(
+      `uses an approval once if the server ends ${moment}`,
+      withSite(async (site) => {
+        const worker = Object.assign(new Worker(), { needsApproval: true, idempotent: isRepeated ? ["work"] : [] })
+        const [first, gate] = [site.add(worker.generate), worker.at("tool 1")]
+        const device = new Device(site.fetch, { id: site.id })
+        try {
+          if (moment.includes("request")) first.freezesAt = (request) => request.includes('"finish"')
+          void device.chat.send({ text: "q" })
+          if (moment.includes("request")) await site.stores("tool-approval-request").then(() => site.crash(first))
+          await site.start(worker.generate)
+          await device.rests("q", "step 1 approval-requested")
+          await site.ended()
+          assert.equal(worker.prompts.length, 1)
+          if (moment === "before it starts") await first.runs.handOver()
+          if (!isRunning) gate.open()
+          const part = device.state.messages[1]!.parts.find((part) => "approval" in part)!
+          await device.chat.approve((part as { approval: { id: string } }).approval.id, true)
+          if (isRunning) await gate.reached.then(() => site.crash(first))
+          await device.rests("q", `step 1 ${isRunning && !isRepeated ? "output-error" : "output-available"} done`)
+          assert.deepEqual(
+            [plain(device.state.messages), worker.calls],
+            [plain((await site.ended()).messages), isRepeated ? ["c1", "c1"] : ["c1"]],
+          )
+        } finally {
+          device.close()
+        }
+      }),
+    )
   }
 
-  it("ends its waiting request with the hand-over", withSite(async (site) => {
-    const first = site.add(answer("a"), { pollSeconds: 25 })
-    const poll = first.routes.fetch(`/api/chat/${site.id}/stream?after=none&changes=1`)
-    await first.runs.handOver()
-    assert.equal((await poll).status, 204)
-  }))
+  it(
+    "ends its waiting request with the hand-over",
+    withSite(async (site) => {
+      const first = site.add(answer("a"), { pollSeconds: 25 })
+      const poll = first.routes.fetch(`/api/chat/${site.id}/stream?after=none&changes=1`)
+      await first.runs.handOver()
+      assert.equal((await poll).status, 204)
+    }),
+  )
 })

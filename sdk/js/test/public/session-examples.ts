@@ -21,7 +21,10 @@ export async function testClaudeExample(run: Run): Promise<void> {
       pathToClaudeCodeExecutable: join(import.meta.dirname, "claude-program.mjs"),
       env: { PATH: process.env.PATH, HOME: home, CLAUDE_CONFIG_DIR: home, ...model },
     }
-    const example = await run<{ ask: (...args: unknown[]) => Promise<SDKResultSuccess> }>({ mainstem: connect(), settings })
+    const example = await run<{ ask: (...args: unknown[]) => Promise<SDKResultSuccess> }>({
+      mainstem: connect(),
+      settings,
+    })
     return example.ask(...args)
   }
   const user = unique()
@@ -36,7 +39,9 @@ export async function testOpenAIExample(run: Run): Promise<void> {
   const server = createServer((request, response) => {
     void json(request).then((body) => {
       const message = { role: "assistant", content: `${(body as { messages: unknown[] }).messages.length}` }
-      response.setHeader("Content-Type", "application/json").end(JSON.stringify({ id: unique(), choices: [{ message }] }))
+      response
+        .setHeader("Content-Type", "application/json")
+        .end(JSON.stringify({ id: unique(), choices: [{ message }] }))
     })
   }).listen(0, "127.0.0.1")
   await once(server, "listening")

@@ -6,7 +6,13 @@ import { runSessionStoreConformance } from "@anthropic-ai/claude-agent-sdk/testi
 import type { AgentInputItem } from "@openai/agents"
 import { ClaudeSessionStore } from "../../src/adapters/claude-agent-sdk.ts"
 import { OpenAISession } from "../../src/adapters/openai-agents.ts"
-import { ConflictError, type ConnectionOptions, InvalidRequestError, Mainstem, UnavailableError } from "../../src/index.ts"
+import {
+  ConflictError,
+  type ConnectionOptions,
+  InvalidRequestError,
+  Mainstem,
+  UnavailableError,
+} from "../../src/index.ts"
 import { connect, startNode, urls } from "./cluster.ts"
 import { read } from "./examples.ts"
 import { all, losingFetch, range, timeout, unique } from "./support.ts"
@@ -15,11 +21,18 @@ const mainstem = connect()
 const key = { projectKey: "-app", sessionId: unique() }
 const folder = (prefix = "plain/") => ({ prefix: `${prefix}${unique()}/` })
 const item = (content: unknown): AgentInputItem => ({ role: "user", content: String(content) })
-const entry = (content: string): SessionStoreEntry => ({ type: "user", uuid: unique(), message: { role: "user", content } })
-const large = "é💥\"\\".repeat(150_000)
+const entry = (content: string): SessionStoreEntry => ({
+  type: "user",
+  uuid: unique(),
+  message: { role: "user", content },
+})
+const large = 'é💥"\\'.repeat(150_000)
 
 /** A client that calls `observe` after each response. An error of it loses the response. */
-function observed(observe: (method: string, response: Response) => unknown, options: Partial<ConnectionOptions> = {}): Mainstem {
+function observed(
+  observe: (method: string, response: Response) => unknown,
+  options: Partial<ConnectionOptions> = {},
+): Mainstem {
   const send: typeof fetch = async (url, init) => {
     const response = await fetch(url, init)
     await observe(init?.method ?? "GET", response)
@@ -74,7 +87,11 @@ describe("ClaudeSessionStore", { timeout, concurrency: 4 }, () => {
     const client = observed((_, response) => (reads += Number(response.url.includes("before="))))
     const options = { dir: "/app", sessionStore: new ClaudeSessionStore(client, folder()) }
     await options.sessionStore.append(key, [entry("Where to?")])
-    for (const [title, wanted] of [["Trip", 0], ["旅".repeat(400), 1], ["Short again", 0]] as const) {
+    for (const [title, wanted] of [
+      ["Trip", 0],
+      ["旅".repeat(400), 1],
+      ["Short again", 0],
+    ] as const) {
       await renameSession(key.sessionId, title, options)
       reads = 0
       const sessions = await listSessions(options)
@@ -84,7 +101,10 @@ describe("ClaudeSessionStore", { timeout, concurrency: 4 }, () => {
 
   it("shows nothing of a first batch that a crash has cut", async () => {
     const options = folder()
-    await assert.rejects(new ClaudeSessionStore(failingOnce(), options).append(key, [entry("Hi"), entry(large)]), UnavailableError)
+    await assert.rejects(
+      new ClaudeSessionStore(failingOnce(), options).append(key, [entry("Hi"), entry(large)]),
+      UnavailableError,
+    )
     const [store, next] = [new ClaudeSessionStore(mainstem, options), entry("Next")]
     assert.deepEqual([await store.load(key), await store.listSessions(key.projectKey)], [null, []])
     await store.append(key, [next])
@@ -96,23 +116,36 @@ describe("OpenAISession", { timeout, concurrency: 4 }, () => {
   it("adds, limits, pops, replaces and clears, although each write loses its response", async () => {
     const options = { ...folder(), ttlSeconds: 3600 }
     const session = new OpenAISession(connect({ fetch: losingFetch() }), "s", options)
-    assert.deepEqual([await session.getItems(), await session.popItem(), await all(mainstem.list(options.prefix))], [[], undefined, []])
+    assert.deepEqual(
+      [await session.getItems(), await session.popItem(), await all(mainstem.list(options.prefix))],
+      [[], undefined, []],
+    )
     await session.addItems([item(0), item(1)])
     await session.addItems([item(large), item(3)])
     assert.deepEqual([await session.popItem(), await session.popItem()], [item(3), item(large)])
     await session.addItems([item(1)])
     assert.deepEqual(await session.getItems(), [0, 1, 1].map(item))
-    assert.deepEqual([await session.getItems(2), await session.getItems(0), await session.getItems(-1)], [[1, 1].map(item), [], []])
+    assert.deepEqual(
+      [await session.getItems(2), await session.getItems(0), await session.getItems(-1)],
+      [[1, 1].map(item), [], []],
+    )
     await session.replaceHistoryWithCompaction([item("summary")])
     assert.deepEqual(await session.getItems(), [item("summary")])
-    assert.deepEqual((await all(mainstem.list(options.prefix))).map((stream) => stream.ttl_seconds), [3600])
+    assert.deepEqual(
+      (await all(mainstem.list(options.prefix))).map((stream) => stream.ttl_seconds),
+      [3600],
+    )
     await session.clearSession()
     assert.deepEqual(await all(mainstem.list(options.prefix)), [])
   })
 
   it("stores an item that is larger than an append, and reads the next one without it", async () => {
     let reads = 0
-    const session = new OpenAISession(observed((method) => (reads += Number(method === "GET"))), "s", folder())
+    const session = new OpenAISession(
+      observed((method) => (reads += Number(method === "GET"))),
+      "s",
+      folder(),
+    )
     const items = [item("x".repeat(11 << 20)), item("last")]
     await session.addItems(items)
     reads = 0
@@ -147,13 +180,19 @@ describe("OpenAISession", { timeout, concurrency: 4 }, () => {
     const headers = { "Stream-Earliest-Offset": (await mainstem.info(name))!.offset }
     await session.addItems([item("new")])
     assert.ok((await mainstem.fetch(mainstem.url(name), { method: "PATCH", headers })).ok)
-    assert.deepEqual([await session.getItems(), await session.popItem(), await session.popItem()], [[item("new")], item("new"), undefined])
+    assert.deepEqual(
+      [await session.getItems(), await session.popItem(), await session.popItem()],
+      [[item("new")], item("new"), undefined],
+    )
   })
 
   it("applies a transaction once, and only to the expected items", async () => {
     const options = folder()
     const session = () => new OpenAISession(mainstem, "s", options)
-    const append = (content: string) => ({ operationId: "1", transaction: { type: "append_items" as const, items: [item(content)] } })
+    const append = (content: string) => ({
+      operationId: "1",
+      transaction: { type: "append_items" as const, items: [item(content)] },
+    })
     const replace = (expected: AgentInputItem) => ({
       operationId: "2",
       transaction: { type: "replace_suffix" as const, expectedSuffix: [expected], replacement: [item("c")] },
@@ -172,7 +211,9 @@ describe("OpenAISession", { timeout, concurrency: 4 }, () => {
     const session = new OpenAISession(mainstem, "s", folder())
     const call = (input: string) => ({ type: "function_call" as const, callId: "c", name: "search", arguments: input })
     await session.addItems([item("a"), call("1"), item("b"), call("2")])
-    await session.applyHistoryMutations({ mutations: [{ type: "replace_function_call", callId: "c", replacement: call("3") }] })
+    await session.applyHistoryMutations({
+      mutations: [{ type: "replace_function_call", callId: "c", replacement: call("3") }],
+    })
     assert.deepEqual(await session.getItems(), [item("a"), call("3"), item("b")])
   })
 
@@ -188,13 +229,17 @@ describe("OpenAISession", { timeout, concurrency: 4 }, () => {
 
   it("reads the sample of the format", async () => {
     const options = folder()
-    const entries = [...read("session-format.md").matchAll(/^\d {2}(.*)/gm)].map((match) => JSON.parse(match[1]!) as unknown)
+    const entries = [...read("session-format.md").matchAll(/^\d {2}(.*)/gm)].map(
+      (match) => JSON.parse(match[1]!) as unknown,
+    )
     await mainstem.appendAll(`${options.prefix}s`, entries, { create: true })
     assert.deepEqual(await new OpenAISession(mainstem, "s", options).getItems(), [{ text: "A" }, { text: "C" }])
   })
 
   it("keeps its items with a full quota, and stays erased in a blocked folder", async () => {
-    const client = new Mainstem({ url: await startNode({ DS_STREAMS__QUOTAS: '[{folders = "users/*/", max_bytes = "1MiB"}]' }) })
+    const client = new Mainstem({
+      url: await startNode({ DS_STREAMS__QUOTAS: '[{folders = "users/*/", max_bytes = "1MiB"}]' }),
+    })
     const session = new OpenAISession(client, "s", { prefix: "users/ada/openai/" })
     await session.addItems([item("a")])
     await assert.rejects(session.addItems([item("b"), item(large)]), { reason: "QUOTA_EXCEEDED" })

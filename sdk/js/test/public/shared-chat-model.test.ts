@@ -42,7 +42,9 @@ class World {
     const handlers = this.servers.map(({ chats }) => handlerOf(chats, generate))
     let requests = 0
     const look = (_: unknown, { toolCallId }: { toolCallId: string }) => (this.agent.calls.push(toolCallId), "seen")
-    this.devices = range(0, 3).map(() => new Device((...args) => handlers[requests++ % 2]!(...args), { id: this.id, tools: { look } }))
+    this.devices = range(0, 3).map(
+      () => new Device((...args) => handlers[requests++ % 2]!(...args), { id: this.id, tools: { look } }),
+    )
   }
 
   pick<T>(values: readonly T[]): T {
@@ -54,18 +56,38 @@ class World {
   settle(): Promise<HistoryPage> {
     return until("equal pages", async () => {
       const isQuiet = () => this.devices.every(({ state }) => !state.pending.length && !state.isReconnecting)
-      const ends = new Set(this.devices.map(({ state, texts }) => `${state.status === "submitted"} ${texts.slice(-2).join()}`))
+      const ends = new Set(
+        this.devices.map(({ state, texts }) => `${state.status === "submitted"} ${texts.slice(-2).join()}`),
+      )
       if (!isQuiet() || ends.size > 1) return false
       const history = await this.servers[0]!.chats.history(this.id)
       const isSlow = history.isAnswering && summary(history.messages).at(-1)!.startsWith("slow")
-      const versions = Object.entries(history.versions ?? {}).map(([id, { index, branches }]) => [id, { index, count: branches.length }])
+      const versions = Object.entries(history.versions ?? {}).map(([id, { index, branches }]) => [
+        id,
+        { index, count: branches.length },
+      ])
       const isEqual = ({ state, texts }: Device) => {
-        if (isSlow) return state.status === "streaming" && texts.slice(-2).join() === `${summary(history.messages).at(-1)},re `
+        if (isSlow)
+          return state.status === "streaming" && texts.slice(-2).join() === `${summary(history.messages).at(-1)},re `
         const ids = new Set(history.messages.map(({ id }) => id))
         const ofPage = (map: object) => Object.fromEntries(Object.entries(map).filter(([id]) => ids.has(id)))
-        const shown = [state.messages.slice(state.hasOlder || history.before ? -ids.size : 0).map(referToFiles), ofPage(state.outcomes), ofPage(state.versions), state.metadata]
-        const stored: unknown[] = [history.messages, history.outcomes ?? {}, Object.fromEntries(versions), history.metadata ?? {}]
-        return !history.isAnswering && ["ready", "error"].includes(state.status) && isDeepStrictEqual(plain(shown), plain(stored))
+        const shown = [
+          state.messages.slice(state.hasOlder || history.before ? -ids.size : 0).map(referToFiles),
+          ofPage(state.outcomes),
+          ofPage(state.versions),
+          state.metadata,
+        ]
+        const stored: unknown[] = [
+          history.messages,
+          history.outcomes ?? {},
+          Object.fromEntries(versions),
+          history.metadata ?? {},
+        ]
+        return (
+          !history.isAnswering &&
+          ["ready", "error"].includes(state.status) &&
+          isDeepStrictEqual(plain(shown), plain(stored))
+        )
       }
       return isQuiet() && this.devices.every(isEqual) && history
     })
@@ -75,11 +97,18 @@ class World {
 function actionsOf(world: World, before: HistoryPage, n: number): Action[] {
   const has = (text: string) => (history: HistoryPage) => summary(history.messages).includes(text)
   const send = (text: string): Action => ({ type: "send", run: ({ chat }) => chat.send({ text }), isIn: has(text) })
-  if (before.isAnswering) return [{ type: "stop", run: ({ chat }) => chat.stop(), isIn: ({ isAnswering }) => !isAnswering }, send(`ask ${n}`)]
+  if (before.isAnswering)
+    return [{ type: "stop", run: ({ chat }) => chat.stop(), isIn: ({ isAnswering }) => !isAnswering }, send(`ask ${n}`)]
   const actions = ["ask", "pay", "pay", "look", "fail", "slow"].map((word) => send(`${word} ${n}`))
-  const hasFile = ({ messages }: HistoryPage) => messages.some(({ parts }) => parts.some((part) => part.type === "file" && part.filename === `${n}`))
+  const hasFile = ({ messages }: HistoryPage) =>
+    messages.some(({ parts }) => parts.some((part) => part.type === "file" && part.filename === `${n}`))
   const files = [new File([`${n}`], `${n}`, { type: "text/plain" })]
-  actions.push({ type: "send", run: ({ chat }) => chat.send({ text: `file ${n}`, files }), isIn: hasFile, hasFile: true })
+  actions.push({
+    type: "send",
+    run: ({ chat }) => chat.send({ text: `file ${n}`, files }),
+    isIn: hasFile,
+    hasFile: true,
+  })
   const last = before.messages.at(-1)
   if (!last) return actions
   const question = world.pick(before.messages.filter(({ role }) => role === "user").slice(-3))
@@ -88,16 +117,25 @@ function actionsOf(world: World, before: HistoryPage, n: number): Action[] {
     { type: "metadata", run: ({ chat }) => chat.setMetadata({ n }), isIn: ({ metadata }) => metadata?.n === n },
   )
   if (last.role === "assistant") {
-    actions.push({ type: "regenerate", run: ({ chat }) => chat.regenerate(), isIn: ({ messages }) => messages.at(-1)!.id !== last.id })
+    actions.push({
+      type: "regenerate",
+      run: ({ chat }) => chat.regenerate(),
+      isIn: ({ messages }) => messages.at(-1)!.id !== last.id,
+    })
   }
   for (const [id, { index, branches }] of Object.entries(before.versions ?? {}).slice(-2)) {
     const [place, other] = [before.messages.findIndex((message) => message.id === id), (index + 1) % branches.length]
     const isIn = ({ messages, versions }: HistoryPage) => versions?.[messages[place]!.id]?.index === other
     actions.push({ type: "version", run: ({ chat }) => chat.showVersion(id, other), isIn })
   }
-  const approval = last.parts.flatMap((part) => ("toolCallId" in part && part.state === "approval-requested" ? [part.approval.id] : []))[0]
+  const approval = last.parts.flatMap((part) =>
+    "toolCallId" in part && part.state === "approval-requested" ? [part.approval.id] : [],
+  )[0]
   for (const approved of approval ? range(0, 12).map((i) => i % 3 > 0) : []) {
-    const isIn = ({ messages }: HistoryPage) => summary(messages).at(-1)!.startsWith(approved ? "output-available" : "output-denied")
+    const isIn = ({ messages }: HistoryPage) =>
+      summary(messages)
+        .at(-1)!
+        .startsWith(approved ? "output-available" : "output-denied")
     actions.push({ type: "results", run: ({ chat }) => chat.approve(approval!, approved), isIn })
   }
   return actions
@@ -141,7 +179,9 @@ async function runChat(seed: number): Promise<void> {
     let history = await world.settle()
     for (const n of range(0, stepsPerChat)) history = await step(world, history, n, steps)
   } catch (cause) {
-    const pages = world.devices.map(({ state, texts }) => `${state.status} ${texts.slice(-4).join()} ${state.error?.message}`)
+    const pages = world.devices.map(
+      ({ state, texts }) => `${state.status} ${texts.slice(-4).join()} ${state.error?.message}`,
+    )
     throw new Error(`SEED=${seed} has failed after these steps:\n${[...steps, ...pages].join("\n")}`, { cause })
   } finally {
     for (const device of world.devices) device.close()
@@ -150,11 +190,15 @@ async function runChat(seed: number): Promise<void> {
   }
 }
 
-it("each action of SharedChat is stored or shown as failed after random steps", { timeout: timeout + soakMs }, async (t) => {
-  setTimes({ claimMs: 500 })
-  const end = performance.now() + soakMs
-  let seed = Number(process.env.SEED ?? 1)
-  do await runChat(seed++)
-  while (performance.now() < end)
-  t.diagnostic(`the last seed was ${seed - 1}`)
-})
+it(
+  "each action of SharedChat is stored or shown as failed after random steps",
+  { timeout: timeout + soakMs },
+  async (t) => {
+    setTimes({ claimMs: 500 })
+    const end = performance.now() + soakMs
+    let seed = Number(process.env.SEED ?? 1)
+    do await runChat(seed++)
+    while (performance.now() < end)
+    t.diagnostic(`the last seed was ${seed - 1}`)
+  },
+)

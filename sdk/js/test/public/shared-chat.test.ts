@@ -35,7 +35,8 @@ function setUp(t: TestContext, setup: Setup = {}) {
   const routes = handlerOf(server.chats, generate, setup.handle)
   const keep = (device: Device) => (t.after(() => device.close()), device)
   const look = (_: unknown, { toolCallId }: { toolCallId: string }) => (agent.calls.push(toolCallId), "seen")
-  const open = (options: Partial<SharedChatOptions> = {}, send = routes) => keep(new Device(send, { id, tools: { look }, ...options }))
+  const open = (options: Partial<SharedChatOptions> = {}, send = routes) =>
+    keep(new Device(send, { id, tools: { look }, ...options }))
   const reload = (device: Device) => keep(device.reload())
   const stored = async () => summary((await server.chats.history(id)).messages)
   t.after(() => gate.resolve())
@@ -44,7 +45,12 @@ function setUp(t: TestContext, setup: Setup = {}) {
 
 const approvalsOf = ({ state }: Device) =>
   state.messages.at(-1)!.parts.flatMap((part) => ("toolCallId" in part && part.approval ? [part.approval.id] : []))
-const call = (toolCallId: string, toolName: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName, input: {} })
+const call = (toolCallId: string, toolName: string): UIMessageChunk => ({
+  type: "tool-input-available",
+  toolCallId,
+  toolName,
+  input: {},
+})
 
 // With all tests at once, each wait on a busy machine lasts as long as the whole suite.
 describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
@@ -54,14 +60,23 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const [laptop, phone] = [open({ body: () => ({ model: "small" }) }, record.fetch), open()]
     assert.equal(laptop.state.status, "loading")
     const sent = laptop.chat.send({ text: "one" })
-    assert.deepEqual([laptop.texts, laptop.state.status, laptop.state.pending.map(({ type }) => type)], [["one"], "submitted", ["send"]])
+    assert.deepEqual(
+      [laptop.texts, laptop.state.status, laptop.state.pending.map(({ type }) => type)],
+      [["one"], "submitted", ["send"]],
+    )
     assert.equal(await sent, true)
     await laptop.rests("one", "re one")
     const [first] = laptop.state.messages
     await laptop.chat.send({ text: "two" }, { body: { tone: "dry" } })
     for (const device of [laptop, phone]) await device.rests("one", "re one", "two", "re two")
-    const body = JSON.parse(record.requests.findLast(({ method }) => method === "POST")!.body as string) as Record<string, never>
-    assert.deepEqual([summary(body.messages!), body.model, body.tone, agent.questions], [["two"], "small", "dry", ["one", "two"]])
+    const body = JSON.parse(record.requests.findLast(({ method }) => method === "POST")!.body as string) as Record<
+      string,
+      never
+    >
+    assert.deepEqual(
+      [summary(body.messages!), body.model, body.tone, agent.questions],
+      [["two"], "small", "dry", ["one", "two"]],
+    )
     assert.equal(laptop.state.messages[0], first)
 
     const question = phone.state.messages[2]!.id
@@ -69,7 +84,8 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     assert.deepEqual(phone.texts, ["one", "re one", "three"])
     for (const device of [laptop, phone]) await device.rests("one", "re one", "three", "re three")
     assert.equal(await laptop.chat.regenerate(), true)
-    const versions = ({ state }: Device) => state.messages.map(({ id }) => Object.values(state.versions[id] ?? {}).join("/")).join()
+    const versions = ({ state }: Device) =>
+      state.messages.map(({ id }) => Object.values(state.versions[id] ?? {}).join("/")).join()
     for (const device of [laptop, phone]) await until("the versions", () => versions(device) === ",,1/2,1/2")
     await laptop.rests("one", "re one", "three", "re three")
     assert.equal(await laptop.chat.showVersion(question, 0), true)
@@ -84,7 +100,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     await page.rests("a", "re a")
     const { id } = page.state.messages[0]!
     once(page, loseRequest)
-    assert.deepEqual(await Promise.all([page.chat.edit(id, { text: "b" }), page.chat.edit(id, { text: "a" })]), [true, true])
+    assert.deepEqual(await Promise.all([page.chat.edit(id, { text: "b" }), page.chat.edit(id, { text: "a" })]), [
+      true,
+      true,
+    ])
     await page.rests("a", "re a")
     assert.deepEqual([await stored(), page.state.versions[id]], [["a", "re a"], { index: 2, count: 3 }])
   })
@@ -119,7 +138,12 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     })
     const withLastCredit = async (act: () => Promise<boolean>, ...want: string[]) => {
       ;[credits, delay] = [1, deferred()]
-      once(page, (send) => send().then((response) => response.text()).then(idle).then(loseRequest))
+      once(page, (send) =>
+        send()
+          .then((response) => response.text())
+          .then(idle)
+          .then(loseRequest),
+      )
       assert.equal(await act(), true, want.join())
       delay.resolve()
       await page.rests(...want)
@@ -141,7 +165,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const approved = page.chat.approve(approvalsOf(page)[0]!, true)
     assert.deepEqual(page.texts, ["pay", "approval-responded"])
     assert.equal(await approved, false)
-    assert.deepEqual([page.texts, page.state.status, `${page.state.error}`], [["pay", "approval-requested"], "error", "TypeError: fetch failed"])
+    assert.deepEqual(
+      [page.texts, page.state.status, `${page.state.error}`],
+      [["pay", "approval-requested"], "error", "TypeError: fetch failed"],
+    )
     page = reload(page)
     await page.rests("pay", "approval-requested")
     assert.deepEqual([page.state.failed.map(({ type }) => type), agent.calls], [["results"], []])
@@ -151,12 +178,16 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   })
 
   it("shows a refusal with its text, and an edit that would hide unseen messages as failed", async (t) => {
-    const check = ({ isOver }: Record<string, unknown>) => (isOver ? new Response("Your plan is used up.", { status: 429 }) : undefined)
+    const check = ({ isOver }: Record<string, unknown>) =>
+      isOver ? new Response("Your plan is used up.", { status: 429 }) : undefined
     const { open, stored } = setUp(t, { handle: { check } })
     const [laptop, phone] = [open(), open()]
     assert.equal(await laptop.chat.send({ text: "no" }, { body: { isOver: true } }), false)
     const [failed] = laptop.state.failed
-    assert.deepEqual([laptop.texts, laptop.state.error?.message, summary([failed!.message!])], [[], "Your plan is used up.", ["no"]])
+    assert.deepEqual(
+      [laptop.texts, laptop.state.error?.message, summary([failed!.message!])],
+      [[], "Your plan is used up.", ["no"]],
+    )
     failed!.discard()
     assert.deepEqual([laptop.state.failed, laptop.state.error, laptop.hasSavedActions], [[], undefined, false])
 
@@ -192,16 +223,25 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   it("shows a question as failed if the store is full, or if the backend answers without it", async (t) => {
     let isFull = true
     const send: typeof fetch = (url, init) =>
-      isFull && (init?.body || init?.method === "PUT") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+      isFull && (init?.body || init?.method === "PUT")
+        ? Promise.resolve(new Response(null, { status: 507 }))
+        : fetch(url, init)
     const { open, runs } = setUp(t, { connection: { fetch: send } })
     const page = open()
     assert.equal(await page.chat.send({ text: "one" }), false)
     assert.match(`${page.state.error}`, /no room/)
     isFull = false
-    const events = [{ type: "start" }, ...say("perfect"), { type: "finish" }].map((event) => `data: ${JSON.stringify(event)}\n\n`)
-    once(page, () => Promise.resolve(new Response(`${events.join("")}data: [DONE]\n\n`, { headers: UI_MESSAGE_STREAM_HEADERS })))
+    const events = [{ type: "start" }, ...say("perfect"), { type: "finish" }].map(
+      (event) => `data: ${JSON.stringify(event)}\n\n`,
+    )
+    once(page, () =>
+      Promise.resolve(new Response(`${events.join("")}data: [DONE]\n\n`, { headers: UI_MESSAGE_STREAM_HEADERS })),
+    )
     assert.equal(await page.state.failed[0]!.retry(), false)
-    assert.deepEqual([page.texts, runs, page.state.error?.message], [[], [], "The server has not stored the message. Send it again."])
+    assert.deepEqual(
+      [page.texts, runs, page.state.error?.message],
+      [[], [], "The server has not stored the message. Send it again."],
+    )
     assert.equal(await page.state.failed[0]!.retry(), true)
     await page.rests("one", "re one")
   })
@@ -209,7 +249,9 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   it("stores a question after an outage of the store that has taken the ID of its run", async (t) => {
     let isAway = true
     const send: typeof fetch = (url, init) =>
-      isAway && init?.body && (url as string).endsWith("/log") ? Promise.resolve(new Response(null, { status: 503 })) : fetch(url, init)
+      isAway && init?.body && (url as string).endsWith("/log")
+        ? Promise.resolve(new Response(null, { status: 503 }))
+        : fetch(url, init)
     const { open, runs } = setUp(t, { connection: { fetch: send, retrySeconds: 0 } })
     const page = open()
     once(page, (send) => send().finally(() => (isAway = false)))
@@ -234,7 +276,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     release.resolve()
     assert.equal(await sent, true)
     await page.rests("one", "two")
-    assert.deepEqual([await stored(), Object.values(page.state.outcomes), runs.length], [["one", "two"], ["stopped", "stopped"], 1])
+    assert.deepEqual(
+      [await stored(), Object.values(page.state.outcomes), runs.length],
+      [["one", "two"], ["stopped", "stopped"], 1],
+    )
   })
 
   it("continues an answer after a break, and shows the error of a model and of a dead server", async (t) => {
@@ -254,7 +299,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     for (const device of [laptop, phone]) await device.rests("slow", "re slow")
 
     await laptop.chat.send({ text: "fail" })
-    await until("the error", () => laptop.state.status === "error" && laptop.state.error!.message.includes("is incomplete"))
+    await until(
+      "the error",
+      () => laptop.state.status === "error" && laptop.state.error!.message.includes("is incomplete"),
+    )
 
     const end = deferred()
     agent.gate = end.promise
@@ -263,7 +311,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     await phone.shows("slow again", "re ")
     nodes.fail()
     await expire((await reader.lastAnswer(id))!)
-    await until("the lost answer", () => phone.state.status === "error" && Object.values(phone.state.outcomes).join() === "lost")
+    await until(
+      "the lost answer",
+      () => phone.state.status === "error" && Object.values(phone.state.outcomes).join() === "lost",
+    )
     nodes.recover()
   })
 
@@ -273,7 +324,8 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     void laptop.chat.send({ text: "slow" })
     await phone.shows("slow", "re ")
     assert.equal(await phone.chat.send({ text: "next" }), true)
-    for (const device of [laptop, phone]) await until("the question", () => summary(device.state.waiting).join() === "next")
+    for (const device of [laptop, phone])
+      await until("the question", () => summary(device.state.waiting).join() === "next")
     assert.deepEqual(phone.texts, ["slow", "re "])
     await phone.chat.stop()
     for (const device of [laptop, phone]) await device.rests("slow", "re ", "next", "re next")
@@ -316,7 +368,11 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   it("sends the responses to all calls of a step together, also the error of a tool", async (t) => {
     setTimes({ claimMs: 50 })
     const prompts: string[] = []
-    const approval = (toolCallId: string): UIMessageChunk => ({ type: "tool-approval-request", toolCallId, approvalId: `p${toolCallId}` })
+    const approval = (toolCallId: string): UIMessageChunk => ({
+      type: "tool-approval-request",
+      toolCallId,
+      approvalId: `p${toolCallId}`,
+    })
     const generate: GenerateRun = (_, messages) => {
       if (messages.length === 1) return streamOf(call("1", "pay"), approval("1"), call("2", "ask"), call("3", "look"))
       prompts.push(summary(messages)[1]!)
@@ -368,7 +424,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const [photo, records] = [randomBytes(3_000_000), [recording(routes), recording(routes)]]
     const [laptop, phone] = records.map((record) => open({}, record.fetch)) as [Device, Device]
     const fileOf = ({ state }: Device) => state.messages[0]!.parts[0] as FileUIPart
-    const sent = laptop.chat.send({ text: "photo", files: [new File([photo], "a.jpg", { type: "image/jpeg" }), new File([], "")] })
+    const sent = laptop.chat.send({
+      text: "photo",
+      files: [new File([photo], "a.jpg", { type: "image/jpeg" }), new File([], "")],
+    })
     assert.match(fileOf(laptop).url, /^blob:/)
     await sent
     for (const device of [laptop, phone]) await device.rests("photo", "nice")
@@ -379,7 +438,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     await phone.chat.edit(phone.state.messages[0]!.id, { text: "again" })
     await laptop.rests("again", "nice")
     assert.ok(prompt.includes(photo.toString("base64")))
-    assert.deepEqual([fileOf(laptop).url.split("=")[0], fileOf(laptop).filename], [`/api/chat/${id}/stream?mainstem-file`, "a.jpg"])
+    assert.deepEqual(
+      [fileOf(laptop).url.split("=")[0], fileOf(laptop).filename],
+      [`/api/chat/${id}/stream?mainstem-file`, "a.jpg"],
+    )
     assert.ok(photo.equals(Buffer.from(await (await phone.chat.loadFile(fileOf(phone).url)).arrayBuffer())))
   })
 
@@ -471,8 +533,13 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const long = "x".repeat(50_000)
     const generate: GenerateRun = (_, messages) =>
       messages.length > 1
-        ? ((prompt = JSON.stringify(messages)), streamOf<UIMessageChunk>({ type: "tool-output-denied", toolCallId: "1" }))
-        : streamOf<UIMessageChunk>(...say(long), call("1", "pay"), { type: "tool-approval-request", toolCallId: "1", approvalId: "p" })
+        ? ((prompt = JSON.stringify(messages)),
+          streamOf<UIMessageChunk>({ type: "tool-output-denied", toolCallId: "1" }))
+        : streamOf<UIMessageChunk>(...say(long), call("1", "pay"), {
+            type: "tool-approval-request",
+            toolCallId: "1",
+            approvalId: "p",
+          })
     const { open, routes } = setUp(t, { generate })
     const record = recording(routes)
     const page = open({}, record.fetch)
@@ -485,9 +552,14 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   })
 
   it("lets the user decide after maxToolRounds, and gives up its claim if the user discards the results", async (t) => {
-    const { open, runs, agent } = setUp(t, { generate: () => streamOf<UIMessageChunk>({ type: "start-step" }, call(unique(), "look")) })
+    const { open, runs, agent } = setUp(t, {
+      generate: () => streamOf<UIMessageChunk>({ type: "start-step" }, call(unique(), "look")),
+    })
     let signal!: AbortSignal
-    const page = open({ maxToolRounds: 2, tools: { look: (_, call) => ((signal = call.abortSignal), agent.calls.push("look")) } })
+    const page = open({
+      maxToolRounds: 2,
+      tools: { look: (_, call) => ((signal = call.abortSignal), agent.calls.push("look")) },
+    })
     await page.chat.send({ text: "q" })
     for (const count of [3, 5]) {
       await until("the limit", () => page.state.failed.length && page.state.status === "error")
@@ -501,7 +573,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   it("keeps older messages, and follows their deletion and metadata", async (t) => {
     const { id, chats, open } = setUp(t)
     const texts = range(0, 30).map((i) => `q${i}`)
-    await chats.addMessages(id, texts.map((text) => message(text)))
+    await chats.addMessages(
+      id,
+      texts.map((text) => message(text)),
+    )
     const [laptop, phone] = [open({ messages: [message("q29")] }), open()]
     assert.deepEqual([laptop.texts, laptop.state.status], [["q29"], "loading"])
     await laptop.rests(...texts.slice(5))
@@ -509,7 +584,11 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     await chats.deleteMessages(id, ["q1"])
     await laptop.rests("q0", ...texts.slice(2))
 
-    const changes = [phone.chat.setMetadata({ pin: true, old: 1 }), phone.chat.setMetadata({ vote: 1 }, "q0"), phone.chat.setMetadata({ old: null })]
+    const changes = [
+      phone.chat.setMetadata({ pin: true, old: 1 }),
+      phone.chat.setMetadata({ vote: 1 }, "q0"),
+      phone.chat.setMetadata({ old: null }),
+    ]
     const want = JSON.stringify([{ pin: true }, { q0: { vote: 1 } }])
     const metadataOf = ({ state }: Device) => JSON.stringify([state.metadata, state.messageMetadata])
     assert.equal(metadataOf(phone), want)
@@ -526,7 +605,8 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const [tokens, end] = [deferred(), deferred()]
     const deltas = range(0, 50).map((): UIMessageChunk => ({ type: "text-delta", id: "t", delta: "x" }))
     const toast: UIMessageChunk = { type: "data-toast", data: 1, transient: true }
-    const generate = () => streamOf<UIMessageChunk>({ type: "text-start", id: "t" }, tokens.promise, ...deltas, toast, end.promise)
+    const generate = () =>
+      streamOf<UIMessageChunk>({ type: "text-start", id: "t" }, tokens.promise, ...deltas, toast, end.promise)
     const { open } = setUp(t, { generate })
     const data: unknown[] = []
     const [slow, fast] = [open({ throttle: 2000, onData: (part) => data.push(part.data) }), open()]
@@ -558,7 +638,9 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     const page = setUp(t).open()
     await page.chat.send({ text: "one" })
     once(page, async (send, { signal }) => {
-      const body = new ReadableStream({ start: (queue) => signal!.addEventListener("abort", () => queue.error(signal!.reason)) })
+      const body = new ReadableStream({
+        start: (queue) => signal!.addEventListener("abort", () => queue.error(signal!.reason)),
+      })
       return Object.defineProperty(new Response(body), "status", { value: (await send()).status })
     })
     assert.equal(await page.chat.setMetadata({ pin: true }), true)
@@ -614,7 +696,10 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     close()
     assert.equal(await page.state.failed[0]!.retry(), true)
     await idle()
-    assert.deepEqual(requests, [["expired", "private"], ["fresh", "private"]])
+    assert.deepEqual(requests, [
+      ["expired", "private"],
+      ["fresh", "private"],
+    ])
   })
 
   it("finishes an action without a subscriber, and shows wrong calls as errors", async (t) => {
@@ -641,7 +726,11 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
 // It runs alone, because a file that the store takes too long for keeps its data URL.
 it("SharedChat receives only the reference of a file that the model generates", { timeout }, async (t) => {
   const image = randomBytes(1_000_000)
-  const chunk = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${image.toString("base64")}` } as const
+  const chunk = {
+    type: "file",
+    mediaType: "image/png",
+    url: `data:image/png;base64,${image.toString("base64")}`,
+  } as const
   const { id, open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
   const records = [recording(routes), recording(routes)]
   const devices = records.map((record) => open({}, record.fetch))

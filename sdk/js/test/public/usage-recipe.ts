@@ -8,7 +8,11 @@ import { valuesOf } from "./streams.ts"
 import { all, streamOf } from "./support.ts"
 
 type OnUsage = (chargeId: string, tokens: number) => unknown
-type StreamWithUsage = (messages: ai.UIMessage[], options: object, onUsage: OnUsage) => ReadableStream<ai.UIMessageChunk>
+type StreamWithUsage = (
+  messages: ai.UIMessage[],
+  options: object,
+  onUsage: OnUsage,
+) => ReadableStream<ai.UIMessageChunk>
 
 export async function testUsage(): Promise<void> {
   const errors: unknown[] = []
@@ -32,6 +36,9 @@ export async function testUsage(): Promise<void> {
       return chunk.type === "message-metadata" ? chunk.messageMetadata : []
     })
     assert.deepEqual(new Set(found), new Set([text, { tokens: charges }]))
-    assert.deepEqual([Object.values(charges), chunks.at(-1)?.type, errors.splice(0).length], [[2], "finish", errorCount])
+    assert.deepEqual(
+      [Object.values(charges), chunks.at(-1)?.type, errors.splice(0).length],
+      [[2], "finish", errorCount],
+    )
   }
 }

@@ -92,7 +92,10 @@ describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () =>
       await until("the first token", () => summary(chat.state.messages).join() === "look,output-available a")
       model.gate.resolve()
       await until("the end", () => chat.state.status === "ready").then(idle)
-      assert.deepEqual([plain(chat.state.messages), summary(chat.state.messages)], [await history(), ["look", "output-available ab"]])
+      assert.deepEqual(
+        [plain(chat.state.messages), summary(chat.state.messages)],
+        [await history(), ["look", "output-available ab"]],
+      )
     })
 
     it(`version ${version} asks, resumes, follows, approves and regenerates`, async (t) => {

@@ -1,7 +1,14 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { describe, it } from "node:test"
-import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, NotFoundError, type Writer } from "../../src/index.ts"
+import {
+  ClosedError,
+  ConflictError,
+  InvalidRequestError,
+  LeaseExpiredError,
+  NotFoundError,
+  type Writer,
+} from "../../src/index.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until, withLimits } from "./support.ts"
 
@@ -29,7 +36,12 @@ describe("writer", { concurrency: true, timeout }, () => {
     await mainstem.create(name)
     await assert.rejects(mainstem.create(name, { headers: { "stream-closed": "true" } }), /different closed status/)
     await mainstem.stop(name)
-    const expected = { name: "ConflictError", status: 409, reason: "CONFIG_MISMATCH", message: /is closed\. Use a new name/ }
+    const expected = {
+      name: "ConflictError",
+      status: 409,
+      reason: "CONFIG_MISMATCH",
+      message: /is closed\. Use a new name/,
+    }
     await assert.rejects(mainstem.writer(name), { ...expected, causeCode: "CLOSED" })
   })
 

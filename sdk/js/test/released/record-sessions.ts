@@ -23,7 +23,10 @@ await openai("popped").popItem()
 await openai("popped").addItems(items("C"))
 await openai("compacted").replaceHistoryWithCompaction(items("summary"))
 await openai("large").addItems(items("ä".repeat(10) + "x".repeat(66_000)))
-const transaction: SessionHistoryTransactionArgs = { operationId: "o", transaction: { type: "append_items", items: items("C") } }
+const transaction: SessionHistoryTransactionArgs = {
+  operationId: "o",
+  transaction: { type: "append_items", items: items("C") },
+}
 await openai("transaction").applyHistoryTransaction(transaction)
 
 for (const sessionId of ["plain", "..", "imported", "long title"]) {
@@ -31,7 +34,8 @@ for (const sessionId of ["plain", "..", "imported", "long title"]) {
 }
 const batch = [entry("e3"), { type: "custom-title", customTitle: "Café" }]
 await claude.append({ projectKey, sessionId: "plain" }, batch)
-for (const subpath of ["subagents/agent-1", "~hashed"]) await claude.append({ projectKey, sessionId: "plain", subpath }, [entry("s1")])
+for (const subpath of ["subagents/agent-1", "~hashed"])
+  await claude.append({ projectKey, sessionId: "plain", subpath }, [entry("s1")])
 await claude.append({ projectKey, sessionId: "imported" }, [entry("e1", "again")])
 await claude.append({ projectKey, sessionId: "long title" }, [{ type: "custom-title", customTitle: "t".repeat(1000) }])
 

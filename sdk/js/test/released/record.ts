@@ -15,7 +15,12 @@ const [chats, withoutHistory] = [createChats(mainstem, { ...options, history: tr
 const user = (id: string, text = id): UIMessage => ({ id, role: "user", parts: [{ type: "text", text }] })
 const whole = (...chunks: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start" }, ...chunks, { type: "finish" }]
 const messagesOf = async (id: string) => (await chats.history(id, { limit: 1000 })).messages
-const call = { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: { sum: 1.5 } } satisfies UIMessageChunk
+const call = {
+  type: "tool-input-available",
+  toolCallId: "c",
+  toolName: "pay",
+  input: { sum: 1.5 },
+} satisfies UIMessageChunk
 
 async function turn(id: string, messages: UIMessage[], chunks: UIMessageChunk[], more = {}) {
   await (await chats.answer({ id, messages, ...more }, () => streamOf(...chunks))).text()
@@ -24,7 +29,8 @@ async function turn(id: string, messages: UIMessage[], chunks: UIMessageChunk[],
 }
 
 let messages: UIMessage[] = []
-for (const i of [1, 2, 3, 4, 5]) messages = await turn("plain", [...messages, user(`q${i}`)], whole(...say(`a${i} ä 😀`)))
+for (const i of [1, 2, 3, 4, 5])
+  messages = await turn("plain", [...messages, user(`q${i}`)], whole(...say(`a${i} ä 😀`)))
 
 messages = []
 for (const i of [1, 2, 3]) messages = await turn("edited", [...messages, user(`q${i}`)], whole(...say(`a${i}`)))
@@ -41,7 +47,11 @@ Object.assign(messages[1]!.parts.at(-1)!, { state: "output-available", output: "
 await turn("tools", messages, whole(...say("done")), { messageId: messages[1]!.id })
 
 await turn("approval", [user("q")], whole(call, { type: "tool-approval-request", approvalId: "a", toolCallId: "c" }))
-await turn("failed", [user("q")], [{ type: "start" }, ...say("half"), { type: "error", errorText: "The model failed." }])
+await turn(
+  "failed",
+  [user("q")],
+  [{ type: "start" }, ...say("half"), { type: "error", errorText: "The model failed." }],
+)
 
 const stopped = await chats.start({ id: "stopped", messages: [user("q")] }, (signal) =>
   streamOf<UIMessageChunk>({ type: "start" }, ...say("half"), aborted(signal)),
@@ -71,7 +81,9 @@ await Promise.all(work)
 const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)
 const attach = (id: string) => chats.addFile(id, new File([bytes], "plän.png", { type: "image/png" }))
 const drawing: UIMessageChunk = { type: "file", mediaType: "text/csv", url: `data:text/csv;base64,${btoa("a,b")}` }
-await turn("files", [{ ...user("q"), parts: [await attach("files")] }], whole(...say("a table"), drawing), { mainstem: { answerId: "k3J9xQ2mV7pL0aZw" } })
+await turn("files", [{ ...user("q"), parts: [await attach("files")] }], whole(...say("a table"), drawing), {
+  mainstem: { answerId: "k3J9xQ2mV7pL0aZw" },
+})
 await chats.addFile("files", new File(["unused"], "unused.txt", { type: "text/plain" }))
 
 messages = await turn("metadata", [user("q")], whole(...say("a")))
@@ -89,7 +101,14 @@ async function startRun(id: string) {
   const generate: GenerateRun = (signal, _, { attempt }) => {
     const [toolCallId, waits] = [`c${attempt}`, aborted(signal)]
     return attempt === 1
-      ? streamOf<UIMessageChunk>({ type: "start" }, ...say("first"), { ...call, toolCallId }, paid(toolCallId), ...say("lost"), waits)
+      ? streamOf<UIMessageChunk>(
+          { type: "start" },
+          ...say("first"),
+          { ...call, toolCallId },
+          paid(toolCallId),
+          ...say("lost"),
+          waits,
+        )
       : streamOf<UIMessageChunk>({ ...call, toolCallId }, waits)
   }
   const newRuns = () => createRuns(server, generate, { folder: `${options.prefix}${id}.runs/`, deadlineSeconds: 7200 })
@@ -97,7 +116,8 @@ async function startRun(id: string) {
   question.parts.push(await attach(id))
   const request = { id, messages: [question], tone: "dry" }
   const name = await server.start(request, first, { data: { user: "ann" } })
-  const stored = (text: string) => until(text, async () => JSON.stringify((await mainstem.page(name)).messages).includes(text))
+  const stored = (text: string) =>
+    until(text, async () => JSON.stringify((await mainstem.page(name)).messages).includes(text))
   await stored("lost")
   await first.handOver()
   return { newRuns, stored }
@@ -110,7 +130,10 @@ await startRun("handed-over")
 const crashing = await startRun("crashed")
 await crashing.newRuns().start()
 await crashing.stored('"c2"')
-await until("the deletion of the first lease stream", async () => (await all(mainstem.list(`${options.prefix}crashed.runs/`))).length === 1)
+await until(
+  "the deletion of the first lease stream",
+  async () => (await all(mainstem.list(`${options.prefix}crashed.runs/`))).length === 1,
+)
 
 const sample: Sample = { streams: await readStreams(mainstem, options.prefix), chats: {} }
 await chats.stop("running")
@@ -123,7 +146,11 @@ sample.chats["no history"] = { history: false, ...(await show(withoutHistory, "n
 await restoreStreams(mainstem, "copy/", sample.streams)
 const copies = createChats(mainstem, { prefix: "copy/", history: true })
 for (const id of ["handed-over", "crashed"]) {
-  sample.chats[id] = { history: true, continuation: await continueRun(copies, "copy/", id), ...(await show(copies, id, true)) }
+  sample.chats[id] = {
+    history: true,
+    continuation: await continueRun(copies, "copy/", id),
+    ...(await show(copies, id, true)),
+  }
 }
 console.log(JSON.stringify(sample).replaceAll(/(?=\{"name":|"[a-z -]+":\{"history":)/g, "\n"))
 process.exit(0)

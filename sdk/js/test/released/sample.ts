@@ -50,7 +50,10 @@ export async function continueRun(chats: Chats, prefix: string, id: string): Pro
     got.body = { ...body, messages: undefined } // Only this package adds an empty list.
     return streamOf<UIMessageChunk>(...say("continued"), { type: "finish" })
   }
-  const runs = createRuns(chats, generate, { folder: `${prefix}${id}.runs/`, onAttempt: ({ cause }) => void (got.cause = cause) })
+  const runs = createRuns(chats, generate, {
+    folder: `${prefix}${id}.runs/`,
+    onAttempt: ({ cause }) => void (got.cause = cause),
+  })
   await runs.start()
   await until("the next attempt", () => got.attempt)
   await runs.idle()
@@ -68,14 +71,24 @@ export async function show(chats: Chats, id: string, hasHistory: boolean): Promi
   }
   const body = await (await chats.resume(id, { ended: true })).text()
   const resumed = [...body.matchAll(/^data: (\{.*)$/gm)].map(([, data]) => JSON.parse(data!) as unknown)
-  return JSON.parse(JSON.stringify({ messages, resumed, ...(hasHistory && (await details(chats, id, messages))) })) as Shown
+  return JSON.parse(
+    JSON.stringify({ messages, resumed, ...(hasHistory && (await details(chats, id, messages))) }),
+  ) as Shown
 }
 
 async function details(chats: Chats, id: string, messages: UIMessage[]) {
   const branches = []
-  for (const branch of await chats.branches(id)) branches.push((await chats.history(id, { branch: branch.id })).messages)
+  for (const branch of await chats.branches(id))
+    branches.push((await chats.history(id, { branch: branch.id })).messages)
   const row = (await chats.list()).chats.find((chat) => chat.id === id)
-  const { outcomes = {}, times = {}, attempts = {}, versions = {}, metadata = {}, messageMetadata = {} } = await chats.history(id)
+  const {
+    outcomes = {},
+    times = {},
+    attempts = {},
+    versions = {},
+    metadata = {},
+    messageMetadata = {},
+  } = await chats.history(id)
   const files: Record<string, string> = {}
   for (const part of messages.flatMap(({ parts }) => parts)) {
     const file = part.type === "file" && part.url.startsWith("mainstem-file:") && (await chats.readFile(id, part.url))

@@ -24,7 +24,10 @@ export function readSamples<S>(...directories: string[]): [string, S][] {
   return directories.flatMap((directory) => {
     const files = readdirSync(join(sdk, directory)).filter((name) => name.endsWith(".json"))
     assert.notEqual(files.length, 0)
-    return files.map((name): [string, S] => [join(directory, name), JSON.parse(readFileSync(join(sdk, directory, name), "utf8")) as S])
+    return files.map((name): [string, S] => [
+      join(directory, name),
+      JSON.parse(readFileSync(join(sdk, directory, name), "utf8")) as S,
+    ])
   })
 }
 
@@ -52,7 +55,9 @@ export async function restoreStreams(mainstem: Mainstem, prefix: string, streams
       assert.ok(response.ok, `${method} ${name}: ${await response.text()}`)
       return response.headers
     }
-    const query = Object.entries(labels).map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join("&")
+    const query = Object.entries(labels)
+      .map(([key, value]) => `${key}=${encodeURIComponent(value)}`)
+      .join("&")
     await send("PUT", { ...(ttl_seconds && { "Stream-TTL": ttl_seconds }), ...(query && { "Stream-Labels": query }) })
 
     const copy = structuredClone(messages) as { job?: { incarnation: string | null }; chat?: string }[] | undefined
@@ -65,6 +70,7 @@ export async function restoreStreams(mainstem: Mainstem, prefix: string, streams
     }
     const body = copy ? copy.length > 0 && JSON.stringify(copy) : Buffer.from(bytes!, "base64")
     if (body) await send("POST", isLease && !closed ? { "Stream-Lease": 1 } : {}, body)
-    if (closed) await send("POST", { "Stream-Closed": true, ...(close_reason && { "Stream-Close-Reason": close_reason }) })
+    if (closed)
+      await send("POST", { "Stream-Closed": true, ...(close_reason && { "Stream-Close-Reason": close_reason }) })
   }
 }

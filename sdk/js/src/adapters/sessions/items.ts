@@ -77,7 +77,8 @@ export class Items<T> {
     for (let number = this.state.head; number !== undefined && entries.length < limit;) {
       const entry = (await this.#log.get(number).catch(ignoreRemoved)) as ItemEntry<T> | undefined
       if (!entry) break
-      if (entry.type !== "item" || (entry.parent ?? -1) >= number) throw new MainstemError(`Entry ${number} is no item.`)
+      if (entry.type !== "item" || (entry.parent ?? -1) >= number)
+        throw new MainstemError(`Entry ${number} is no item.`)
       entries.push(entry)
       number = entry.parent
     }
@@ -116,7 +117,11 @@ export class Sessions<T> {
   }
 
   /** Stores what `edit` does to the latest items. It calls `edit` again if another client has written first. */
-  change<R>(keys: string[], edit: (items: Items<T>) => R | Promise<R>, labelsOf?: (state: State) => Labels): Promise<R> {
+  change<R>(
+    keys: string[],
+    edit: (items: Items<T>) => R | Promise<R>,
+    labelsOf?: (state: State) => Labels,
+  ): Promise<R> {
     return this.#inOrder(keys, async (name) => {
       for (let attempt = 0; attempt < attemptsMax; attempt++) {
         const { log, result } = await this.#view(name, 2, edit, { waitsForWriter: true })
@@ -145,7 +150,12 @@ export class Sessions<T> {
     return result
   }
 
-  async #view<R>(name: string, entries: number, view: (items: Items<T>) => R | Promise<R>, { waitsForWriter = false } = {}) {
+  async #view<R>(
+    name: string,
+    entries: number,
+    view: (items: Items<T>) => R | Promise<R>,
+    { waitsForWriter = false } = {},
+  ) {
     try {
       let log = await Log.read(this.#mainstem, name, entries)
       // Two long changes would otherwise interrupt each other for ever. A log that stands still has no writer.
@@ -167,7 +177,9 @@ export class Sessions<T> {
       }
     } catch (cause) {
       if (!isDamage(cause)) throw cause
-      throw new MainstemError(`${name} is not in the format of sessions. Use another prefix, or delete the stream.`, { cause })
+      throw new MainstemError(`${name} is not in the format of sessions. Use another prefix, or delete the stream.`, {
+        cause,
+      })
     }
   }
 }
@@ -184,7 +196,9 @@ export function copyOf<T>(items: T[]): T[] {
   try {
     return items.map((item) => JSON.parse(JSON.stringify(item, withBase64)) as T)
   } catch (cause) {
-    throw new InvalidRequestError(`An item is no JSON value (${String(cause)}). Convert or remove this part.`, { cause })
+    throw new InvalidRequestError(`An item is no JSON value (${String(cause)}). Convert or remove this part.`, {
+      cause,
+    })
   }
 }
 

@@ -1,7 +1,14 @@
 // What a run that can continue has beyond another one: the record from which a server continues it, its lease stream,
 // and its hand-over. One object is one attempt. It ends with the run, or it is released, and then changes nothing more.
 import type { UIMessageChunk } from "ai"
-import { AuthenticationError, ClosedError, ConflictError, PermissionError, UnavailableError, WrongUrlError } from "../../errors.ts"
+import {
+  AuthenticationError,
+  ClosedError,
+  ConflictError,
+  PermissionError,
+  UnavailableError,
+  WrongUrlError,
+} from "../../errors.ts"
 import type { CreateOptions } from "../../mainstem.ts"
 import { noop } from "../../streams.ts"
 import { leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
@@ -30,7 +37,10 @@ export interface Job {
     | {
         overlap: Overlap
         context: "page" | "store"
-        request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & { message_id?: string | undefined; context?: "store" | undefined }
+        request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & {
+          message_id?: string | undefined
+          context?: "store" | undefined
+        }
       }
     | undefined
 }
@@ -88,7 +98,12 @@ export class Attempt {
   #state: "entering" | "entered" | "ended" = "entering"
   #handOver: { timer: ReturnType<typeof setTimeout>; isOverdue: boolean } | undefined
 
-  constructor(leases: Leases, id: LeaseId, source: { data: unknown; deadline: number; taken?: Taken }, onEnd: () => void) {
+  constructor(
+    leases: Leases,
+    id: LeaseId,
+    source: { data: unknown; deadline: number; taken?: Taken },
+    onEnd: () => void,
+  ) {
     this.number = id.number
     this.data = source.data
     this.taken = source.taken
@@ -107,7 +122,12 @@ export class Attempt {
   }
 
   /** Returns the writer of the run. The first attempt creates it with `create`, and stores what a later one needs. */
-  async open(chat: Chat, turn: Turn, overlap: Overlap, create: (settings: Settings) => Promise<Writer>): Promise<Writer> {
+  async open(
+    chat: Chat,
+    turn: Turn,
+    overlap: Overlap,
+    create: (settings: Settings) => Promise<Writer>,
+  ): Promise<Writer> {
     if (this.taken) return (this.#hold(Promise.resolve(this.taken.lease)), this.taken.writer)
     const { leaseSeconds } = chat.options
     const settings = writerOptions(chat, turn.id, 1, 0, this.#deadline)
@@ -116,7 +136,10 @@ export class Attempt {
     const writer = await create({ ...settings, headers: leaseHeaders({ leaseSeconds, will }) })
     try {
       await this.#lease
-      await writer.writeAll([{ mainstem: "job", job: this.#jobOf(chat, turn, overlap, writer) }], leaseHeaders(settings))
+      await writer.writeAll(
+        [{ mainstem: "job", job: this.#jobOf(chat, turn, overlap, writer) }],
+        leaseHeaders(settings),
+      )
     } catch (error) {
       await writer.fail().catch(noop)
       // A repetition of the request must be able to start again.
@@ -131,7 +154,8 @@ export class Attempt {
     this.steps.onUnprepared = () => {
       if (warned.has(this.#leases)) return
       warned.add(this.#leases)
-      const text = "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
+      const text =
+        "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
       report(new Error(text), this.#chat.options)
     }
   }
@@ -172,7 +196,11 @@ export class Attempt {
     const lease = await this.#lease?.catch(noop)
     try {
       if (this.released.aborted) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
-      else if (lease) await lease.leave().catch(noop).then(() => this.#leases.delete(this.#id))
+      else if (lease)
+        await lease
+          .leave()
+          .catch(noop)
+          .then(() => this.#leases.delete(this.#id))
     } catch (error) {
       report(error, this.#chat.options)
     } finally {
@@ -183,7 +211,11 @@ export class Attempt {
   #hold(lease: Promise<Writer | undefined>): void {
     this.#lease = lease
     const onLoss = ({ signal }: Writer) => !this.#delivery.recording.hasEnded && this.release(signal.reason)
-    lease.then((writer) => (writer?.signal.aborted ? onLoss(writer) : writer?.signal.addEventListener("abort", () => onLoss(writer))), noop)
+    lease.then(
+      (writer) =>
+        writer?.signal.aborted ? onLoss(writer) : writer?.signal.addEventListener("abort", () => onLoss(writer)),
+      noop,
+    )
   }
 
   #releaseIfDue(): void {
@@ -194,10 +226,30 @@ export class Attempt {
   #jobOf({ options }: Chat, { request, continues, isNamed }: Turn, overlap: Overlap, { incarnation }: Writer): Job {
     const { messages, trigger, messageId, seen, mainstem } = request
     const body = { ...request, messages: undefined, message: undefined }
-    const last = { messages: messages.slice(-1), trigger, message_id: messageId, seen, context: mainstem && ("store" as const) }
-    const waits = overlap !== "replace" || hasApproval(request) ? { overlap, context: options.context ?? "page", request: last } : undefined
+    const last = {
+      messages: messages.slice(-1),
+      trigger,
+      message_id: messageId,
+      seen,
+      context: mainstem && ("store" as const),
+    }
+    const waits =
+      overlap !== "replace" || hasApproval(request)
+        ? { overlap, context: options.context ?? "page", request: last }
+        : undefined
     const files = isNamed || undefined
-    return { incarnation, deadline: this.#deadline, history: true, format, key: this.#id.key, data: this.data, body, continues, files, waits }
+    return {
+      incarnation,
+      deadline: this.#deadline,
+      history: true,
+      format,
+      key: this.#id.key,
+      data: this.data,
+      body,
+      continues,
+      files,
+      waits,
+    }
   }
 }
 

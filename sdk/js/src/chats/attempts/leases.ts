@@ -33,15 +33,30 @@ export class Leases {
   /** Returns the ID of a lease stream, or `undefined` for another name. */
   idOf(name: string): LeaseId | undefined {
     const [, folder, key, number] = /^(.*\/)([\w-]+)\.(\d{1,9})$/.exec(name) ?? []
-    return folder && key && canonicalName(folder) === canonicalName(this.folder) ? { key, number: Number(number) } : undefined
+    return folder && key && canonicalName(folder) === canonicalName(this.folder)
+      ? { key, number: Number(number) }
+      : undefined
   }
 
   /** Creates a lease stream, unless it exists. If `isElection`, the stream of another server has no result. */
-  async create(id: LeaseId, run: RunName, leaseSeconds: number | undefined, isElection: boolean): Promise<Writer | undefined> {
-    const [name, options, request] = [this.#nameOf(id), { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true }, crypto.randomUUID()]
+  async create(
+    id: LeaseId,
+    run: RunName,
+    leaseSeconds: number | undefined,
+    isElection: boolean,
+  ): Promise<Writer | undefined> {
+    const [name, options, request] = [
+      this.#nameOf(id),
+      { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true },
+      crypto.randomUUID(),
+    ]
     const condition = isElection && { "If-None-Match": "*", ...labelHeaders({ request }) }
     const settings = { "Stream-TTL": `${this.#ttlSeconds}`, ...leaseHeaders(options), ...noRules, ...condition }
-    const init = { method: "PUT", headers: { "Content-Type": "application/json", ...settings }, body: JSON.stringify([run]) }
+    const init = {
+      method: "PUT",
+      headers: { "Content-Type": "application/json", ...settings },
+      body: JSON.stringify([run]),
+    }
     const response = await this.mainstem.fetch(this.mainstem.url(name), init)
     if (response.ok) return this.mainstem.writerAfter(response, name, options)
     const error = await errorOf(response, `PUT ${name}`)

@@ -42,9 +42,13 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
   const { tools = {} as T, idempotent = [], prepareStep } = options
   const { steps, abortSignal } = run
   const unknown = idempotent.find((name) => !tools[name]?.execute)
-  if (unknown !== undefined) throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
+  if (unknown !== undefined)
+    throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
   const stored = steps?.kept.interrupted.length ? await run.reload() : run.messages
-  const messages = await convertToModelMessages(stored.map((message) => withoutMalformedInput(message, tools)), { tools })
+  const messages = await convertToModelMessages(
+    stored.map((message) => withoutMalformedInput(message, tools)),
+    { tools },
+  )
   if (!steps) return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
 
   steps.isPrepared = true
@@ -52,7 +56,8 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
   for (const call of steps.kept.interrupted) {
     const tool = Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
     // A tool without execute runs in the browser, so the end of a server has not interrupted it.
-    if (tool && (!tool.execute || idempotent.includes(call.toolName))) await repetition.add(call, tool).catch(run.onError)
+    if (tool && (!tool.execute || idempotent.includes(call.toolName)))
+      await repetition.add(call, tool).catch(run.onError)
   }
   const start = async (call: Call) => {
     repetition.check(call)
@@ -83,7 +88,10 @@ function withoutMalformedInput(message: UIMessage, tools: ToolSet): UIMessage {
     const input = part.input ?? (part as { rawInput?: unknown }).rawInput
     return part.state === "output-error" && typeof input === "string" && tools[nameOf(part)]?.type !== "provider"
   }
-  return { ...message, parts: message.parts.map((part) => ("toolCallId" in part && isMalformed(part) ? { ...part, input: {} } : part)) }
+  return {
+    ...message,
+    parts: message.parts.map((part) => ("toolCallId" in part && isMalformed(part) ? { ...part, input: {} } : part)),
+  }
 }
 
 // The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function decides.

@@ -60,7 +60,11 @@ export class Repetition {
   }
 
   /** Is called before each step. It returns the settings of the step that repeats the calls, but only once. */
-  takeStep({ model, messages, experimental_steeringMessages: steering }: Step): (Step & { toolChoice: "auto" }) | undefined {
+  takeStep({
+    model,
+    messages,
+    experimental_steeringMessages: steering,
+  }: Step): (Step & { toolChoice: "auto" }) | undefined {
     this.#due = []
     if (this.#position !== undefined) return undefined
     // The step could end the answer with an open call, and then no model would respond to the steering message.
@@ -79,14 +83,23 @@ export class Repetition {
     const step = messages.findIndex(({ role }, i) => i >= (this.#position ?? Infinity) && role === "assistant")
     if (step < 0) return undefined
     const callOf = (part: Part) => this.#calls.find((call) => isErrorOf(call, part))
-    const [before, after] = [messages.slice(0, step).findLast((message) => partsOf(message).some(callOf)), messages[step + 1]]
+    const [before, after] = [
+      messages.slice(0, step).findLast((message) => partsOf(message).some(callOf)),
+      messages[step + 1],
+    ]
     // Version 7 of the AI SDK goes on with the merged messages, in which a later step has this position.
     this.#results ??= after
     if (after !== this.#results || before?.role !== "tool" || after?.role !== "tool") return undefined
     const isResultOf = (call: Call | undefined, part: Part) =>
-      part.type === "tool-result" && part.toolCallId === call?.toolCallId && (this.#started.has(call) || part.output.type === "execution-denied")
-    const content = before.content.map((error) => after.content.find((part) => isResultOf(callOf(error), part)) ?? error)
-    return messages.map((message) => (message === before ? { ...before, content } : message)).filter((_, i) => i !== step && i !== step + 1)
+      part.type === "tool-result" &&
+      part.toolCallId === call?.toolCallId &&
+      (this.#started.has(call) || part.output.type === "execution-denied")
+    const content = before.content.map(
+      (error) => after.content.find((part) => isResultOf(callOf(error), part)) ?? error,
+    )
+    return messages
+      .map((message) => (message === before ? { ...before, content } : message))
+      .filter((_, i) => i !== step && i !== step + 1)
   }
 }
 
@@ -100,12 +113,21 @@ function partsOf(message: ModelMessage | undefined): Part[] {
 }
 
 function isErrorOf({ toolCallId }: Call, part: Part): boolean {
-  return part.type === "tool-result" && part.toolCallId === toolCallId && part.output.type === "error-text" && part.output.value === unknownText
+  return (
+    part.type === "tool-result" &&
+    part.toolCallId === toolCallId &&
+    part.output.type === "error-text" &&
+    part.output.value === unknownText
+  )
 }
 
 function isApproved({ toolCallId }: Call, messages: ModelMessage[]): boolean {
-  const ids = partsOf(messages.at(-2)).flatMap((part) => (part.type === "tool-approval-request" && part.toolCallId === toolCallId ? part.approvalId : []))
-  return partsOf(messages.at(-1)).some((part) => part.type === "tool-approval-response" && part.approved && ids.includes(part.approvalId))
+  const ids = partsOf(messages.at(-2)).flatMap((part) =>
+    part.type === "tool-approval-request" && part.toolCallId === toolCallId ? part.approvalId : [],
+  )
+  return partsOf(messages.at(-1)).some(
+    (part) => part.type === "tool-approval-response" && part.approved && ids.includes(part.approvalId),
+  )
 }
 
 // The stream has the JSON of what the schema has returned. A date survives a second pass, but a multiplication does not.
@@ -123,7 +145,12 @@ function modelOf(calls: Call[], isOld: boolean): LanguageModel {
   const end = isOld
     ? { finishReason: "tool-calls", usage: { inputTokens: 0, outputTokens: 0, totalTokens: 0 } }
     : { finishReason: { unified: "tool-calls" }, usage: { inputTokens: { total: 0 }, outputTokens: { total: 0 } } }
-  const parts = calls.map(({ toolCallId, toolName, input }) => ({ type: "tool-call", toolCallId, toolName, input: JSON.stringify(input) }))
+  const parts = calls.map(({ toolCallId, toolName, input }) => ({
+    type: "tool-call",
+    toolCallId,
+    toolName,
+    input: JSON.stringify(input),
+  }))
   const start = (controller: ReadableStreamDefaultController) => {
     for (const part of [...parts, { type: "finish", ...end }]) controller.enqueue(part)
     controller.close()

@@ -62,7 +62,12 @@ const deadlineSecondsMax = 86_400
 const runners = new WeakMap<object, Runner>()
 
 /** Returns a function like `generate`. The chats recognise it, so they need no second kind of argument. */
-export function withRunner(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions): Generate & RunsControls {
+export function withRunner(
+  mainstem: Mainstem,
+  options: ChatsOptions,
+  generate: Generate,
+  own: RunsOptions,
+): Generate & RunsControls {
   const runner = new Runner(mainstem, options, generate, own)
   const controls: RunsControls = {
     start: () => runner.start(),
@@ -81,7 +86,10 @@ export function runnerOf(generate: object): Runner | undefined {
 
 class Runner implements RunsControls {
   readonly #generate: Generate
-  readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<RunsOptions, "onAttempt">
+  readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<
+    RunsOptions,
+    "onAttempt"
+  >
   readonly #attempts = new Map<Attempt, Promise<void>>()
   readonly #takeovers = new Set<Promise<unknown>>()
   // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due again.
@@ -98,15 +106,27 @@ class Runner implements RunsControls {
   constructor(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions) {
     const { folder, maxAttempts = 10, deadlineSeconds: deadline = 600, onAttempt } = own ?? {}
     if (typeof folder !== "string" || !folder.endsWith("/") || !escapeName(folder)) {
-      throw new InvalidRequestError('The option folder is invalid. Pass a name that ends with a slash, such as "runs/chat/".')
+      throw new InvalidRequestError(
+        'The option folder is invalid. Pass a name that ends with a slash, such as "runs/chat/".',
+      )
     }
-    if (!(maxAttempts >= 1)) throw new InvalidRequestError("The option maxAttempts is invalid. Pass a number of at least 1.")
+    if (!(maxAttempts >= 1))
+      throw new InvalidRequestError("The option maxAttempts is invalid. Pass a number of at least 1.")
     const { leaseSeconds = 10 } = options
-    if (!(leaseSeconds > 0 && Number.isInteger(deadline) && deadline > leaseSeconds && deadline <= deadlineSecondsMax)) {
-      throw new InvalidRequestError(`Runs need 0 < leaseSeconds < deadlineSeconds <= ${deadlineSecondsMax}, in whole seconds.`)
+    if (!(
+      leaseSeconds > 0 &&
+      Number.isInteger(deadline) &&
+      deadline > leaseSeconds &&
+      deadline <= deadlineSecondsMax
+    )) {
+      throw new InvalidRequestError(
+        `Runs need 0 < leaseSeconds < deadlineSeconds <= ${deadlineSecondsMax}, in whole seconds.`,
+      )
     }
     if (deadline > (options.ttlSeconds || Infinity)) {
-      throw new InvalidRequestError("A run would expire before its deadline. Pass a deadlineSeconds of at most ttlSeconds.")
+      throw new InvalidRequestError(
+        "A run would expire before its deadline. Pass a deadlineSeconds of at most ttlSeconds.",
+      )
     }
     this.#generate = generate
     this.#settings = { leases: new Leases(mainstem, folder, deadline), options, maxAttempts, deadline, onAttempt }
@@ -118,8 +138,14 @@ class Runner implements RunsControls {
       try {
         await leases.check().catch((error: unknown) => throwWithRights(error, `${leases.folder}**`))
         // Without a prefix, the requests can have their own ones.
-        const chat = options.prefix === undefined ? undefined : new Chat(leases.mainstem, options.prefix, crypto.randomUUID(), options)
-        if (chat) await leases.mainstem.info(chat.logName).catch((error: unknown) => throwWithRights(error, `${options.prefix}**`))
+        const chat =
+          options.prefix === undefined
+            ? undefined
+            : new Chat(leases.mainstem, options.prefix, crypto.randomUUID(), options)
+        if (chat)
+          await leases.mainstem
+            .info(chat.logName)
+            .catch((error: unknown) => throwWithRights(error, `${options.prefix}**`))
       } catch (error) {
         this.#started = undefined
         throw error
@@ -161,7 +187,8 @@ class Runner implements RunsControls {
   }
 
   async idle(): Promise<void> {
-    while (this.#attempts.size || this.#takeovers.size) await Promise.allSettled([...this.#attempts.values(), ...this.#takeovers])
+    while (this.#attempts.size || this.#takeovers.size)
+      await Promise.allSettled([...this.#attempts.values(), ...this.#takeovers])
   }
 
   /** Starts the first attempt of a run. `create` returns its `Run`. */
@@ -169,7 +196,9 @@ class Runner implements RunsControls {
     const text = JSON.stringify(data) as string | undefined
     if (new TextEncoder().encode(text).length > dataBytesMax) {
       // This is no mistake of the page, so `handle` throws it.
-      throw new RangeError(`The option data has more than ${dataBytesMax} bytes as JSON. Store an ID in place of the value.`)
+      throw new RangeError(
+        `The option data has more than ${dataBytesMax} bytes as JSON. Store an ID in place of the value.`,
+      )
     }
     const source = { data: text && (JSON.parse(text) as unknown), deadline: this.#settings.deadline }
     return this.#add({ key: crypto.randomUUID().replaceAll("-", ""), number: 1 }, source, create)
@@ -246,7 +275,10 @@ class Runner implements RunsControls {
     this.#takeovers.add(work)
     try {
       const streams = `${this.#settings.leases.folder}** and for all chats. Without them, this server cannot continue a run`
-      return await work.then(() => true, (error: unknown) => throwWithRights(error, streams))
+      return await work.then(
+        () => true,
+        (error: unknown) => throwWithRights(error, streams),
+      )
     } catch (error) {
       report(error, this.#settings.options)
       return false
@@ -261,13 +293,22 @@ class Runner implements RunsControls {
     const { context = "page", overlap = "replace" } = job.waits ?? {}
     const silenceSeconds = options.silenceSeconds ?? (job.files ? handleSilenceSeconds : 0)
     const request = requestOf(job, taken.chat.id)
-    const chat = taken.chat.with({ context: request.mainstem ? "store" : job.waits ? context : options.context, silenceSeconds })
+    const chat = taken.chat.with({
+      context: request.mainstem ? "store" : job.waits ? context : options.context,
+      silenceSeconds,
+    })
     const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
     const source = { data: job.data, deadline: job.deadline, taken }
     const run = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
     inBackground(this.#attempts.get(run.attempt!)!, options)
     run.start(this.#generate).catch(noop) // The run has reported its error.
-    const info = { chat: chat.name, answerId: runId, attempt: id.number, cause, interrupted: run.attempt!.steps.interrupted }
+    const info = {
+      chat: chat.name,
+      answerId: runId,
+      attempt: id.number,
+      cause,
+      interrupted: run.attempt!.steps.interrupted,
+    }
     new Promise((resolve) => resolve(onAttempt?.(info))).catch((error: unknown) => report(error, options))
   }
 }
@@ -275,14 +316,25 @@ class Runner implements RunsControls {
 function throwWithRights(error: unknown, streams: string): never {
   if (!(error instanceof PermissionError || error instanceof AuthenticationError)) throw error
   const text = `Runs need the scopes read, append, create and delete for ${streams}. ${error.message}`
-  throw new (error.constructor as typeof PermissionError)(text, { status: error.status, reason: error.reason, cause: error })
+  throw new (error.constructor as typeof PermissionError)(text, {
+    status: error.status,
+    reason: error.reason,
+    cause: error,
+  })
 }
 
 // Python stores `null` for a missing field.
 function requestOf({ body, waits }: Job, id: string): ChatRequest {
   if (!waits) return { id, ...body, messages: [] }
   const { messages, trigger, message_id, seen } = waits.request
-  return { id, ...body, messages, trigger: trigger ?? undefined, messageId: message_id ?? undefined, seen: seen ?? undefined }
+  return {
+    id,
+    ...body,
+    messages,
+    trigger: trigger ?? undefined,
+    messageId: message_id ?? undefined,
+    seen: seen ?? undefined,
+  }
 }
 
 function pauseMs(failures: number): number {

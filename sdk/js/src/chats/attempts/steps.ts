@@ -21,7 +21,13 @@ export function approvedCalls(message: UIMessage | undefined): Call[] {
     .filter(({ state, approval }) => state === "approval-responded" && approval?.approved)
     .map((part) => {
       const { toolCallId, input, providerExecuted, type } = part
-      return { toolCallId, toolName: nameOf(part), input, providerExecuted, dynamic: type === "dynamic-tool" || undefined }
+      return {
+        toolCallId,
+        toolName: nameOf(part),
+        input,
+        providerExecuted,
+        dynamic: type === "dynamic-tool" || undefined,
+      }
     })
 }
 
@@ -73,7 +79,8 @@ export class Steps {
   get lastEvents(): UIMessageChunk[] {
     const { events } = this.kept
     if (events.some(({ type }) => ["finish", "error", "abort"].includes(type))) return []
-    const isInStep = events.findLast(({ type }) => type === "start-step" || type === "finish-step")?.type === "start-step"
+    const isInStep =
+      events.findLast(({ type }) => type === "start-step" || type === "finish-step")?.type === "start-step"
     return [...(isInStep ? [{ type: "finish-step" } as const] : []), { type: "finish", finishReason: "tool-calls" }]
   }
 
@@ -117,7 +124,9 @@ export class Steps {
     this.#throwIfEnded()
     if (isStored) return void this.#calls.set(toolCallId, "started")
     const remedy = "Return the result of streamText, or all its chunks, from the function of the run."
-    throw new InvalidRequestError(`The answer has no event for the tool call ${toolCallId}, so the tool has not run. ${remedy}`)
+    throw new InvalidRequestError(
+      `The answer has no event for the tool call ${toolCallId}, so the tool has not run. ${remedy}`,
+    )
   }
 
   /** Waits until the store has the result of each tool that has started, and of each call of the repetition. */
@@ -170,7 +179,8 @@ export class Steps {
   }
 
   #withKeptError(event: UIMessageChunk): UIMessageChunk {
-    const isError = event.type === "tool-output-error" || (event.type === "tool-input-error" && this.#repetition !== undefined)
+    const isError =
+      event.type === "tool-output-error" || (event.type === "tool-input-error" && this.#repetition !== undefined)
     const call = isError && this.#unstarted.get(event.toolCallId)
     return call ? unknownResult(call) : event
   }
@@ -179,7 +189,9 @@ export class Steps {
   #skips({ type }: UIMessageChunk): boolean {
     if (!this.#repetition) return false
     if (type === "tool-input-available" || type === "tool-input-error") this.#repetition = "running"
-    return type === "tool-input-available" || type === "start-step" || (type === "finish-step" && this.#repetition === "due")
+    return (
+      type === "tool-input-available" || type === "start-step" || (type === "finish-step" && this.#repetition === "due")
+    )
   }
 
   // The outcome of a reopened call is unknown again if the answer goes on without it.
@@ -209,10 +221,12 @@ export class Steps {
   }
 
   #pass(event: UIMessageChunk): UIMessageChunk[] {
-    if (event.type === "tool-input-available" || event.type === "tool-input-error") this.#unstarted.delete(event.toolCallId)
+    if (event.type === "tool-input-available" || event.type === "tool-input-error")
+      this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
     if (event.type === "tool-output-available" && !event.providerExecuted && !this.isPrepared) this.onUnprepared?.()
-    if (event.type === "reset-step") for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
+    if (event.type === "reset-step")
+      for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type !== "start") return [event]
     const [isFirst, { messageMetadata }] = [!this.#hasStart, event]
     this.#hasStart = true
@@ -224,7 +238,8 @@ export class Steps {
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "stored")
     const asked = event.type === "tool-approval-request" && !event.isAutomatic ? event : undefined
     if (asked) this.#approvals.set(asked.approvalId, asked.toolCallId)
-    const approved = event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
+    const approved =
+      event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
     if (approved !== undefined) this.#calls.set(approved, "stored")
     this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
     this.#wake()

@@ -49,7 +49,11 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
     await lease?.leave().catch(noop) // Its lease ends, which paces the next election.
     throw error
   }
-  if (lease && !taken) await lease.leave().catch(noop).then(() => leases.delete(id))
+  if (lease && !taken)
+    await lease
+      .leave()
+      .catch(noop)
+      .then(() => leases.delete(id))
   await leases.delete(closed).catch((error: unknown) => report(error, options))
   return taken && { ...taken, lease: lease! }
 }
@@ -70,13 +74,20 @@ function chatOf({ leases, options }: Settings, { chat, answerId }: Partial<RunNa
 }
 
 // "missing": also if the run has a later attempt. "foreign": only the Python package continues this format.
-async function stateOf({ mainstem, runs }: Chat, runId: string, { key, number }: LeaseId): Promise<"open" | "closed" | "missing" | "foreign"> {
+async function stateOf(
+  { mainstem, runs }: Chat,
+  runId: string,
+  { key, number }: LeaseId,
+): Promise<"open" | "closed" | "missing" | "foreign"> {
   const name = runs.nameOf(runId)
   const info = await mainstem.info(name)
   if (!info || info.closed) return info ? "closed" : "missing"
   if (Number(info.labels.attempt) > number) return "missing"
   const options = { before: info.nextIndex! > 1 ? "index:1" : "now", limit: 1 }
-  const page = await mainstem.page<{ job?: Job } | null>(name, options).catch(ignore(NotFoundError)).catch(ignore(GoneError))
+  const page = await mainstem
+    .page<{ job?: Job } | null>(name, options)
+    .catch(ignore(NotFoundError))
+    .catch(ignore(GoneError))
   const first = page?.messages[0]
   if (first?.job?.key !== key) return "missing"
   return controlOf(first) === "job" ? "open" : "foreign"
@@ -98,10 +109,17 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
 
     const epoch = length * 2 ** 24 + Math.floor(Math.random() * 2 ** 24)
     const put = new Response(null, { status: 201, headers: { "Stream-Incarnation": job.incarnation } })
-    const writer = chat.mainstem.writerAfter(put, chat.runs.nameOf(runId), writerOptions(chat, runId, id.number, epoch, job.deadline))
+    const writer = chat.mainstem.writerAfter(
+      put,
+      chat.runs.nameOf(runId),
+      writerOptions(chat, runId, id.number, epoch, job.deadline),
+    )
     try {
       const record = { mainstem: "attempt", number: id.number, cause, kept: kept.events.length }
-      await append(writer, [record, ...kept.events], { "If-Match": `"${offset}"`, ...labelHeaders({ attempt: `${id.number}` }) })
+      await append(writer, [record, ...kept.events], {
+        "If-Match": `"${offset}"`,
+        ...labelHeaders({ attempt: `${id.number}` }),
+      })
       return { ...candidate, job, writer, kept }
     } catch (error) {
       if (error instanceof ConflictError || error instanceof ClosedError || error instanceof NotFoundError) continue
@@ -115,7 +133,9 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
 // It has no result for a stream that is closed, or has lost its beginning.
 async function read({ mainstem, runs }: Chat, runId: string) {
   const stream = { progress: new Progress(), job: undefined as Job | undefined, offset: "", length: 0 }
-  for await (const { messages, index, offset, closed } of mainstem.read<{ job?: Job } | null>(runs.nameOf(runId), { live: false })) {
+  for await (const { messages, index, offset, closed } of mainstem.read<{ job?: Job } | null>(runs.nameOf(runId), {
+    live: false,
+  })) {
     if (closed) return undefined
     if (index === 0) stream.job ??= messages[0]?.job
     for (const record of messages) stream.progress.add(record)
@@ -142,6 +162,9 @@ async function append(writer: Writer, records: unknown[], headers: Record<string
 async function giveUp({ chat, runId }: Candidate, maxAttempts: number): Promise<undefined> {
   const text = `The answer is incomplete, because its server has stopped in ${maxAttempts} attempts.`
   const last: UIMessageChunk = { type: "error", errorText: `${text} Ask again.` }
-  report(new Error(`${text} It is ${chat.runs.nameOf(runId)}. Check whether it crashes its servers, or raise maxAttempts.`), chat.options)
+  report(
+    new Error(`${text} It is ${chat.runs.nameOf(runId)}. Check whether it crashes its servers, or raise maxAttempts.`),
+    chat.options,
+  )
   await chat.runs.close(runId, "failed", last)
 }

@@ -44,7 +44,11 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
 }
 
 /** Reports whether a regeneration has taken place, after its response has ended. A model can choose the ID of its message. */
-export function hasRegenerated(change: Change, answer: { message?: UIMessage; error?: Error }, stored: Stored): boolean {
+export function hasRegenerated(
+  change: Change,
+  answer: { message?: UIMessage; error?: Error },
+  stored: Stored,
+): boolean {
   if (change.type !== "regenerate") return false
   if (answer.message) return true
   const replacesAnswer = change.messageId !== change.message.id
@@ -56,7 +60,10 @@ export function hasRegenerated(change: Change, answer: { message?: UIMessage; er
  * Returns what becomes of results while no answer is running. A model needs a response to each call, so "incomplete"
  * results wait for the others. "obsolete": another response or a later message has come first.
  */
-export function fateOf(change: Extract<Change, { type: "results" }>, stored: Stored): "due" | "incomplete" | "obsolete" {
+export function fateOf(
+  change: Extract<Change, { type: "results" }>,
+  stored: Stored,
+): "due" | "incomplete" | "obsolete" {
   const last = stored.messages.at(-1)
   if (last?.id !== change.messageId) return "obsolete"
   const calls = new Map(toolsOf(last).map((call) => [call.toolCallId, call]))
@@ -76,7 +83,10 @@ export function needsResponse({ state, providerExecuted }: ToolPart): boolean {
 /** Returns an answer with only the calls that have a new response. The server compares the number of its parts. */
 export function onlyResponses(answer: UIMessage, results: ToolResult[]): UIMessage {
   const parts = answer.parts.map((part) => {
-    const isNeeded = "toolCallId" in part ? results.some(({ toolCallId }) => toolCallId === part.toolCallId) : part.type === "step-start"
+    const isNeeded =
+      "toolCallId" in part
+        ? results.some(({ toolCallId }) => toolCallId === part.toolCallId)
+        : part.type === "step-start"
     return isNeeded ? part : { type: "text" as const, text: "" }
   })
   return { id: answer.id, role: answer.role, parts }

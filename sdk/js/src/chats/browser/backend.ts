@@ -11,7 +11,11 @@ import type { SharedChatOptions } from "./interface.ts"
 export const answerHeader = "Mainstem-Answer"
 
 /** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
-export const movedChunk = { type: "error", errorText: "The answer continues on another server. Reload the page.", mainstem: "moved" }
+export const movedChunk = {
+  type: "error",
+  errorText: "The answer continues on another server. Reload the page.",
+  mainstem: "moved",
+}
 
 /** Sends a request to one route, with the headers and credentials of the page. */
 export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
@@ -82,7 +86,11 @@ export async function change(send: Send, query: Record<string, string>, method: 
 /** Repeats a request until it reaches the application, but not after the time `end` or after `signal` is aborted. */
 export async function repeat<T>(
   request: () => Promise<T>,
-  { end, signal, onError }: { end: number; signal?: AbortSignal | undefined; onError: (error: Error | undefined) => void },
+  {
+    end,
+    signal,
+    onError,
+  }: { end: number; signal?: AbortSignal | undefined; onError: (error: Error | undefined) => void },
 ): Promise<T> {
   for (let failures = 0; ; failures++) {
     try {

@@ -69,7 +69,8 @@ export class ChatList {
 
   constructor(options: ChatListOptions = {}) {
     // The function of a released program can rely on an object of the class Headers.
-    const send: typeof fetch = (url, init) => (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
+    const send: typeof fetch = (url, init) =>
+      (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
     this.#api = options.api
     this.#user = options.user
     this.#send = routeOf(urlOf(options), { ...options, fetch: send })

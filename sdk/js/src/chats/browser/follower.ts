@@ -67,7 +67,10 @@ export class Follower {
 
   /** The attempts of the stored messages, and of the running answer. */
   get attempts(): Stored["attempts"] {
-    const [{ attempts } = nothingStored, { message, attempt = 1 } = {} as LiveAnswer] = [this.stored, this.#running ?? this.#last]
+    const [{ attempts } = nothingStored, { message, attempt = 1 } = {} as LiveAnswer] = [
+      this.stored,
+      this.#running ?? this.#last,
+    ]
     return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
   }
 
@@ -230,7 +233,9 @@ export class Follower {
       let message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
       if (kept.length) {
         // The page shows the copy in one change.
-        const stream = new ReadableStream<UIMessageChunk>({ start: (all) => (kept.forEach((event) => all.enqueue(event)), all.close()) })
+        const stream = new ReadableStream<UIMessageChunk>({
+          start: (all) => (kept.forEach((event) => all.enqueue(event)), all.close()),
+        })
         for await (message of valuesOf(readMessages({ message, stream, onError: noop })));
         answer.message = structuredClone(message)
         answer.hasEvents = true

@@ -115,8 +115,7 @@ export interface AskOptions {
 }
 
 export type ToolOutput = { toolCallId: string; tool?: string } & (
-  | { state?: "output-available"; output: unknown }
-  | { state: "output-error"; errorText: string }
+  { state?: "output-available"; output: unknown } | { state: "output-error"; errorText: string }
 )
 
 /**

@@ -53,7 +53,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
       throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
     }
-    if (typeof (options.user ?? "") !== "string") throw new InvalidRequestError("user is invalid. Pass the ID of the user as a text.")
+    if (typeof (options.user ?? "") !== "string")
+      throw new InvalidRequestError("user is invalid. Pass the ID of the user as a text.")
     this.#latest = options
     this.user = options.user ?? undefined
     this.url = urlOf(options, options.id)
@@ -65,12 +66,14 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       onEvent: (answerId, event) => {
         const isOwn = this.#outbox.answerIds.has(answerId)
         // An error of the application must not end the answer.
-        if (isOwn && "data" in event && event.type.startsWith("data-")) queueMicrotask(() => this.#options.onData?.(event))
+        if (isOwn && "data" in event && event.type.startsWith("data-"))
+          queueMicrotask(() => this.#options.onData?.(event))
       },
     })
     this.#outbox = new Outbox(this.#options, this.#follower, this.#update)
     this.#tools = new PageTools(this.#send, newId(), {
-      toolOf: (call) => this.#handles().find(({ tools = {} }) => Object.hasOwn(tools, nameOf(call)))?.tools?.[nameOf(call)],
+      toolOf: (call) =>
+        this.#handles().find(({ tools = {} }) => Object.hasOwn(tools, nameOf(call)))?.tools?.[nameOf(call)],
       onResult: (messageId, result) => {
         // The answer continues with the options of its question.
         const options = (this.#hasAsked && this.#outbox.askedWith) || this.#options
@@ -113,7 +116,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly send: Actions<M>["send"] = (question, { body } = {}) =>
     this.#act(() => {
       const message = this.#messageOf(newId(), question, undefined)
-      return message.parts.length > 0 && this.#outbox.add({ type: "send", messageId: message.id, message }, this.#latest, body)
+      return (
+        message.parts.length > 0 &&
+        this.#outbox.add({ type: "send", messageId: message.id, message }, this.#latest, body)
+      )
     })
 
   readonly stop: Actions<M>["stop"] = () =>
@@ -125,7 +131,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly edit: Actions<M>["edit"] = (messageId, question, { body } = {}) =>
     this.#act(() => {
       const old = this.#shown().find(({ id, role }) => id === messageId && role === "user")
-      if (!old) throw new InvalidRequestError("The chat has no such user message. Pass the ID of a message that the user has sent.")
+      if (!old)
+        throw new InvalidRequestError(
+          "The chat has no such user message. Pass the ID of a message that the user has sent.",
+        )
       const message = this.#messageOf(messageId, question, old)
       if (isEqual(message.parts, old.parts)) {
         if (isEqual(message.metadata, old.metadata)) return this.regenerate(messageId, { body })
@@ -139,10 +148,18 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const shown = this.#shown()
       // A handler of a button gets an event as its argument.
       const index = typeof messageId === "string" ? shown.findIndex(({ id }) => id === messageId) : shown.length - 1
-      const message = shown.slice(0, index + 1).filter(({ role }) => role === "user").at(-1)
-      if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a user message.")
+      const message = shown
+        .slice(0, index + 1)
+        .filter(({ role }) => role === "user")
+        .at(-1)
+      if (!message)
+        throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a user message.")
       const next = shown[shown.indexOf(message) + 1]
-      return this.#outbox.add({ type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message }, this.#latest, body)
+      return this.#outbox.add(
+        { type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message },
+        this.#latest,
+        body,
+      )
     })
 
   readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
@@ -152,7 +169,12 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       // A second click changes nothing.
       if (call.approval?.approved === approval.approved) return true
       if (call.state !== "approval-requested") throw new InvalidRequestError("The call already has another response.")
-      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval }, "user", this.#latest)
+      return this.#outbox.addResult(
+        messageId,
+        { toolCallId, state: "approval-responded", approval },
+        "user",
+        this.#latest,
+      )
     })
 
   readonly addToolOutput: Actions<M>["addToolOutput"] = (result) =>
@@ -160,23 +182,31 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const { toolCallId } = result
       const { messageId, call } = this.#find((call) => call.toolCallId === toolCallId)
       if (!isOpen(call.state)) throw new InvalidRequestError("The call already has a result.")
-      const values = result.state === "output-error" ? { errorText: result.errorText } : { output: asJson(result.output) }
-      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values }, "user", this.#latest)
+      const values =
+        result.state === "output-error" ? { errorText: result.errorText } : { output: asJson(result.output) }
+      return this.#outbox.addResult(
+        messageId,
+        { toolCallId, state: result.state ?? "output-available", ...values },
+        "user",
+        this.#latest,
+      )
     })
 
   readonly showVersion: Actions<M>["showVersion"] = (messageId, index) =>
     this.#act(() => {
       const versions = this.#follower.stored?.versions[messageId]
       const branch = versions?.branches?.[index]
-      if (branch === undefined) throw new InvalidRequestError("The message has no such version. Pass an index below its count.")
+      if (branch === undefined)
+        throw new InvalidRequestError("The message has no such version. Pass an index below its count.")
       return this.#outbox.add({ type: "version", messageId, branch }, this.#latest)
     })
 
   readonly setMetadata: Actions<M>["setMetadata"] = (values, messageId) =>
-    this.#act(() => this.#outbox.add({ type: "metadata", messageId, values: asJson(values) as typeof values }, this.#latest))
+    this.#act(() =>
+      this.#outbox.add({ type: "metadata", messageId, values: asJson(values) as typeof values }, this.#latest),
+    )
 
-  readonly loadOlder: Actions<M>["loadOlder"] = () =>
-    this.#act(() => this.#follower.loadOlder().then(() => true))
+  readonly loadOlder: Actions<M>["loadOlder"] = () => this.#act(() => this.#follower.loadOlder().then(() => true))
 
   readonly loadFile: Actions<M>["loadFile"] = (url) => downloadFile(url, this.#send)
 
@@ -277,7 +307,9 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     outbox.review()
     const last = stored?.answerId ? undefined : stored?.messages.at(-1)
     const blocks = ({ state, saved: { change } }: Action) =>
-      state === "failed" ? change.type === "results" && change.messageId === last?.id : state !== "held" && isAsk(change)
+      state === "failed"
+        ? change.type === "results" && change.messageId === last?.id
+        : state !== "held" && isAsk(change)
     const mayRun = this.#listeners.size > 0 && (this.#hasAsked || !isHidden()) && !outbox.actions.some(blocks)
     this.#tools.review(last, mayRun && last ? outbox.show([last])[0] : undefined, this.#hasAsked)
     const need = this.#need()
@@ -294,7 +326,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     const { stored, error } = this.#follower
     const isWatched = this.#listeners.size > 0
     const isUnderWay = ({ state }: Action) => state !== "held" || !stored || !!stored.answerId
-    if (this.#tools.state === "running" || (this.#outbox.pending.some(isUnderWay) && (isWatched || !error))) return "always"
+    if (this.#tools.state === "running" || (this.#outbox.pending.some(isUnderWay) && (isWatched || !error)))
+      return "always"
     if (!isWatched) return "never"
     return this.#hasAsked && (stored?.answerId || this.#tools.state === "claiming") ? "always" : "visible"
   }
@@ -305,19 +338,22 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     const messages = this.#shown()
     const interruption = outbox.pending.find(({ error }) => error)?.error ?? follower.error ?? this.#tools.error
     const activity = this.#activity()
-    const failure = this.#mistake ?? outbox.failure?.error ?? (activity ? undefined : this.#answerError(stored, messages))
+    const failure =
+      this.#mistake ?? outbox.failure?.error ?? (activity ? undefined : this.#answerError(stored, messages))
     return {
       messages: messages.map(this.#show),
       status: activity ?? (failure ? "error" : follower.stored ? "ready" : "loading"),
       error: failure ?? interruption,
       isReconnecting: !!interruption,
       pending: outbox.pending.map(this.#describe),
-      failed: outbox.actions.filter(({ state }) => state === "failed").map((action) => ({
-        ...this.#describe(action),
-        error: action.error!,
-        retry: async () => outbox.actions.includes(action) && this.#act(() => outbox.retry(action)),
-        discard: () => outbox.discard(action),
-      })),
+      failed: outbox.actions
+        .filter(({ state }) => state === "failed")
+        .map((action) => ({
+          ...this.#describe(action),
+          error: action.error!,
+          retry: async () => outbox.actions.includes(action) && this.#act(() => outbox.retry(action)),
+          discard: () => outbox.discard(action),
+        })),
       waiting: stored.waiting.filter(({ id }) => !isSteering(follower.runningMessage, id)).map(this.#show),
       hasOlder: !!stored.before,
       versions: Object.fromEntries(
@@ -334,7 +370,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   #activity(): "submitted" | "streaming" | undefined {
     const { stored, runningMessage } = this.#follower
     const ask = this.#outbox.pending.filter(({ state, saved }) => state !== "held" && isAsk(saved.change)).at(-1)
-    if (ask || stored?.answerId) return (ask ? ask.answer?.message : runningMessage)?.parts.length ? "streaming" : "submitted"
+    if (ask || stored?.answerId)
+      return (ask ? ask.answer?.message : runningMessage)?.parts.length ? "streaming" : "submitted"
     return this.#tools.state === "done" ? undefined : "streaming"
   }
 

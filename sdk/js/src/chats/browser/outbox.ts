@@ -4,7 +4,16 @@ import type { FileUIPart, UIMessage } from "ai"
 import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, onlyResponses, withChange } from "./actions.ts"
-import { answerHeader, change as sendChange, newId, repeat, routeOf, type Send, type StatusError, urlOf } from "./backend.ts"
+import {
+  answerHeader,
+  change as sendChange,
+  newId,
+  repeat,
+  routeOf,
+  type Send,
+  type StatusError,
+  urlOf,
+} from "./backend.ts"
 import type { Follower, LiveAnswer } from "./follower.ts"
 import type { ToolResult } from "../log/log.ts"
 import type { SharedChatOptions } from "./interface.ts"
@@ -81,7 +90,10 @@ export class Outbox {
 
   /** Returns the messages with the effects of the pending actions. */
   show(messages: UIMessage[]): UIMessage[] {
-    return this.pending.reduce((shown, { saved, answer }) => withMessage(withChange(shown, saved.change), answer?.message), messages)
+    return this.pending.reduce(
+      (shown, { saved, answer }) => withMessage(withChange(shown, saved.change), answer?.message),
+      messages,
+    )
   }
 
   /** Takes over what the page has left at its last reload. */
@@ -110,7 +122,12 @@ export class Outbox {
   }
 
   /** Adds a result to the others for the same answer, and repeats those that have failed. */
-  addResult(messageId: string, result: ToolResult, source: "user" | "tool", options: SharedChatOptions): Promise<boolean> {
+  addResult(
+    messageId: string,
+    result: ToolResult,
+    source: "user" | "tool",
+    options: SharedChatOptions,
+  ): Promise<boolean> {
     if (source === "user" || this.#rounds.messageId !== messageId) this.#rounds = { messageId, count: 0 }
     for (const action of this.actions) {
       const { change } = action.saved
@@ -166,7 +183,8 @@ export class Outbox {
     if (!stored) return
     for (const action of [...this.actions]) {
       const { change } = action.saved
-      const hasEnded = change.type === "stop" && action.state === "failed" && !change.answerIds.includes(stored.answerId!)
+      const hasEnded =
+        change.type === "stop" && action.state === "failed" && !change.answerIds.includes(stored.answerId!)
       if (hasEnded || this.#isStored(action, stored)) this.#remove(action, true)
     }
     for (const action of this.pending) {
@@ -194,7 +212,10 @@ export class Outbox {
   #continueAnswer(action: Action): void {
     const { maxToolRounds = defaultToolRounds } = this.#options
     if (action.saved.isStopped || this.#rounds.count++ < Math.max(1, maxToolRounds)) return this.#enqueue(action, true)
-    this.#fail(action, new Error(`The answer has used tools in the browser ${maxToolRounds} times. Try again to let it go on.`))
+    this.#fail(
+      action,
+      new Error(`The answer has used tools in the browser ${maxToolRounds} times. Try again to let it go on.`),
+    )
   }
 
   #push(saved: SavedAction, options: SharedChatOptions): Action {
@@ -278,7 +299,8 @@ export class Outbox {
     const response = await routeOfAction(action, signal)({}, { method: "POST", body: JSON.stringify(body) })
     // A backend that does not pass the field on chooses another ID.
     const answerId = response.headers.get(answerHeader) ?? saved.answerId
-    if (saved.isStopped && answerId !== saved.answerId) void this.add({ type: "stop", answerIds: [answerId] }, action.login)
+    if (saved.isStopped && answerId !== saved.answerId)
+      void this.add({ type: "stop", answerIds: [answerId] }, action.login)
     this.answerIds.add((saved.answerId = answerId))
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }

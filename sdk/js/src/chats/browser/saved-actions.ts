@@ -66,5 +66,7 @@ export function storageOf(option: SharedChatOptions["storage"]): KeyValues | und
 }
 
 function parse(text: string | null): SavedAction[] {
-  return (JSON.parse(text ?? "[]") as (SavedAction | null)[]).filter((saved): saved is SavedAction => !!saved?.change?.type)
+  return (JSON.parse(text ?? "[]") as (SavedAction | null)[]).filter(
+    (saved): saved is SavedAction => !!saved?.change?.type,
+  )
 }

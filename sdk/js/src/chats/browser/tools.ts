@@ -47,8 +47,14 @@ export class PageTools {
    * if the page may begin a call of it.
    */
   review(last: UIMessage | undefined, shown: UIMessage | undefined, hasAsked: boolean): void {
-    const open = new Set(toolsOf(last).filter(isLeftToPage).map(({ toolCallId }) => toolCallId))
-    const own = toolsOf(shown).filter((call) => isLeftToPage(call) && open.has(call.toolCallId) && this.#owner.toolOf(call))
+    const open = new Set(
+      toolsOf(last)
+        .filter(isLeftToPage)
+        .map(({ toolCallId }) => toolCallId),
+    )
+    const own = toolsOf(shown).filter(
+      (call) => isLeftToPage(call) && open.has(call.toolCallId) && this.#owner.toolOf(call),
+    )
     // A result goes to the server together with the other responses. Two pages must not each hold a part of them.
     const due = toolsOf(shown).some((call) => needsResponse(call) && !own.includes(call)) ? [] : own
     const work = this.#work
@@ -65,9 +71,17 @@ export class PageTools {
     if (!work || work.state === "done") return
     work.state = "done"
     work.end.abort()
-    const open = new Set(toolsOf(shown).filter(isLeftToPage).map(({ toolCallId }) => toolCallId))
+    const open = new Set(
+      toolsOf(shown)
+        .filter(isLeftToPage)
+        .map(({ toolCallId }) => toolCallId),
+    )
     for (const { toolCallId } of work.calls.filter(({ toolCallId }) => open.has(toolCallId))) {
-      this.#owner.onResult(work.messageId, { toolCallId, state: "output-error", errorText: "The tool call was interrupted." })
+      this.#owner.onResult(work.messageId, {
+        toolCallId,
+        state: "output-error",
+        errorText: "The tool call was interrupted.",
+      })
     }
   }
 
@@ -99,7 +113,8 @@ export class PageTools {
   async #claim({ calls, end: { signal } }: Work): Promise<boolean> {
     let error: StatusError | undefined
     try {
-      for (const { toolCallId } of calls) await change(this.#send, {}, "PATCH", { claim: toolCallId, page: this.#pageId })
+      for (const { toolCallId } of calls)
+        await change(this.#send, {}, "PATCH", { claim: toolCallId, page: this.#pageId })
     } catch (cause) {
       error = cause as StatusError
     }

@@ -16,7 +16,10 @@ export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: A
   const body = "url" in file ? bytesOf(file.url) : file
   if (!body) return part
   try {
-    const response = await send({ [fileParameter]: "" }, { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal })
+    const response = await send(
+      { [fileParameter]: "" },
+      { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal },
+    )
     return { ...part, url: ((await response.json()) as { url: string }).url }
   } catch (error) {
     if (![404, 405, 501].includes((error as { status?: number }).status ?? 0)) throw error

@@ -220,7 +220,8 @@ function absorb(earlier: Fields, event: Fields): boolean {
 
 // The whole input of a call replaces its deltas, and each result the one before it.
 function replaces(event: Fields, earlier: Fields): boolean {
-  if (earlier.type === "tool-input-delta") return event.type === "tool-input-available" || event.type === "tool-input-error"
+  if (earlier.type === "tool-input-delta")
+    return event.type === "tool-input-available" || event.type === "tool-input-error"
   return earlier.type === "tool-output-available" && (event.type === earlier.type || event.type === "tool-output-error")
 }
 

@@ -9,7 +9,10 @@ import { replay, withoutCalls } from "./messages.ts"
 import { callIdOf, endsOfOpenText } from "./progress.ts"
 
 /** The last chunk for a `useChat` that cannot follow an attempt. */
-export const restartChunk: UIMessageChunk = { type: "error", errorText: "The answer has started again. Reload the page." }
+export const restartChunk: UIMessageChunk = {
+  type: "error",
+  errorText: "The answer has started again. Reload the page.",
+}
 
 export class Rewinder {
   readonly #continues: boolean
@@ -31,7 +34,8 @@ export class Rewinder {
     if (isAttempt(first)) return this.#rewindTo(copy)
     if (!first || controlOf(first) !== undefined) return []
     this.#shown.add(first)
-    if (first.type === "steering-message") return this.#steered.has(first.id) ? [] : (this.#steered.add(first.id), [first])
+    if (first.type === "steering-message")
+      return this.#steered.has(first.id) ? [] : (this.#steered.add(first.id), [first])
     if (first.type !== "start-step" || !this.#hasEmptyStep) return [first]
     this.#hasEmptyStep = false
     return []
@@ -65,7 +69,9 @@ function lastStepOf(events: UIMessageChunk[]): UIMessageChunk[] {
 function sizeOf(events: UIMessageChunk[]): number {
   const calls = new Set(events.filter(({ type }) => type.startsWith("tool-input-")).map(callIdOf))
   const sizeOfEvent = (event: UIMessageChunk) =>
-    "delta" in event ? event.delta.length : Number(/^(text-start|reasoning-start|data-|source-|custom)|file$/.test(event.type))
+    "delta" in event
+      ? event.delta.length
+      : Number(/^(text-start|reasoning-start|data-|source-|custom)|file$/.test(event.type))
   return events.reduce((sum, event) => sum + sizeOfEvent(event), calls.size)
 }
 

@@ -15,12 +15,18 @@ const toolReasons: unknown[] = ["stop", "tool-calls"]
 /** Throws if a question has a part that only a model makes. Pages and applications would take it for the model's. */
 export function checkQuestion({ role, parts }: UIMessage): void {
   if (role === "user" && parts.some((part) => answerPart.test(part.type) || "toolCallId" in part)) {
-    throw new InvalidRequestError("The user message has a part of an answer, such as a tool call. Send text, files and data.")
+    throw new InvalidRequestError(
+      "The user message has a part of an answer, such as a tool call. Send text, files and data.",
+    )
   }
 }
 
 /** Returns the approvals, and the results of the tools of the page. */
-export async function permittedResults(node: Node, results: ToolResult[], pageTools?: readonly string[]): Promise<ToolResult[]> {
+export async function permittedResults(
+  node: Node,
+  results: ToolResult[],
+  pageTools?: readonly string[],
+): Promise<ToolResult[]> {
   if (!results.length) return []
   const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToPage(node))
   return results.filter(({ toolCallId, state }) => state === "approval-responded" || own.has(toolCallId))
@@ -32,7 +38,9 @@ export async function callsAwaitingPage(node: Node): Promise<Map<string, number>
   const own = await callsLeftToPage(node)
   const calls = own.size ? toolsOf(await build(node.id, node.steps, noop)) : []
   const isOpen = (state: string) => state === "input-available" || state === "approval-responded"
-  return new Map(calls.flatMap(({ toolCallId, state }, i) => (own.has(toolCallId) && isOpen(state) ? [[toolCallId, i]] : [])))
+  return new Map(
+    calls.flatMap(({ toolCallId, state }, i) => (own.has(toolCallId) && isOpen(state) ? [[toolCallId, i]] : [])),
+  )
 }
 
 // Most answers have a result for each call, and need not be built.

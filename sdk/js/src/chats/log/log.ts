@@ -1,6 +1,15 @@
 // The log of a chat. docs/chat-format.md is its specification.
 import type { UIMessage } from "ai"
-import { ConflictError, errorOf, GoneError, ignore, isBlocked, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"
+import {
+  ConflictError,
+  errorOf,
+  GoneError,
+  ignore,
+  isBlocked,
+  MainstemError,
+  NotFoundError,
+  UnavailableError,
+} from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
@@ -179,7 +188,8 @@ export class Log {
 
   /** Returns a stored state entry. A number from a client can name anything else, and then has no result. */
   async stateAt(number: number): Promise<{ write?: string; state: State } | undefined> {
-    const entry = number >= 0 && number < this.#storedLength ? await this.#get(number).catch(ignore(GoneError)) : undefined
+    const entry =
+      number >= 0 && number < this.#storedLength ? await this.#get(number).catch(ignore(GoneError)) : undefined
     return entry?.type === "state" ? entry : undefined
   }
 
@@ -240,7 +250,9 @@ export class Log {
       const isLast = entries === this.#appends.at(-1)
       const texts = isLast ? [...entries, `{"type":"state","write":"${this.#write}","state":${state}}`] : entries
       const [body, headers] = [`[${texts.join()}]`, labelHeaders(isLast ? labels : undefined)]
-      const stored = await (offset ? this.#append(body, offset, first, headers) : this.#create(body, ttlSeconds, headers))
+      const stored = await (offset
+        ? this.#append(body, offset, first, headers)
+        : this.#create(body, ttlSeconds, headers))
       first += texts.length
       offset = stored ?? (await this.#findOwn(first - 1))
       if (!offset) return false

@@ -15,11 +15,15 @@ const totalBytesMax = 1024 * 1024
 const fewRows = 16
 
 /** Returns a change of metadata as it would arrive in JSON. */
-export function checkMetadata(values: unknown, messageId: unknown): { values: Metadata; messageId: string | undefined } {
+export function checkMetadata(
+  values: unknown,
+  messageId: unknown,
+): { values: Metadata; messageId: string | undefined } {
   if (messageId != null && !(typeof messageId === "string" && messageId && messageId.length <= idLengthMax)) {
     throw new InvalidRequestError("messageId is invalid. Pass the ID of a message.")
   }
-  const parsed = Object.prototype.toString.call(values) === "[object Object]" && parseObject(() => JSON.stringify(values))
+  const parsed =
+    Object.prototype.toString.call(values) === "[object Object]" && parseObject(() => JSON.stringify(values))
   if (!parsed) throw new InvalidRequestError("The metadata is invalid. Pass an object with values that JSON can hold.")
   return { values: parsed, messageId: (messageId as string | null) ?? undefined }
 }
@@ -35,7 +39,10 @@ export function parseObject(text: () => string): Metadata | undefined {
 }
 
 /** Merges values into the metadata of the chat or of a message. `null` removes a key. */
-export async function setMetadata(log: Log, { values, messageId: id }: ReturnType<typeof checkMetadata>): Promise<void> {
+export async function setMetadata(
+  log: Log,
+  { values, messageId: id }: ReturnType<typeof checkMetadata>,
+): Promise<void> {
   if (id === undefined) {
     const whole = mergedWithin(log.state.metadata, values, chatBytesMax)
     log.state.metadata = Object.keys(whole).length ? whole : undefined
@@ -47,7 +54,9 @@ export async function setMetadata(log: Log, { values, messageId: id }: ReturnTyp
   const row = { id, at: log.length, values: mergedWithin(old, values, messageBytesMax) }
   if (JSON.stringify(row.values) === JSON.stringify(old)) return
   if (bytesOf(row.values) > bytesOf(old) && bytesOf([...all.set(id, row).values()]) > totalBytesMax) {
-    throw new InvalidRequestError(`The messages of the chat have more than ${totalBytesMax} bytes of metadata. Remove some.`)
+    throw new InvalidRequestError(
+      `The messages of the chat have more than ${totalBytesMax} bytes of metadata. Remove some.`,
+    )
   }
   // The new entry takes over the small ones before it, so that a reader needs few of them.
   let rows = [row]
@@ -83,7 +92,9 @@ function latestOf(entries: { rows: MetadataRow[] }[]): Map<string, MetadataRow> 
 function mergedWithin(old: Metadata | undefined, values: Metadata, bytesMax: number): Metadata {
   const whole = merged(old ?? {}, values)
   if (bytesOf(whole) <= bytesMax) return whole
-  throw new InvalidRequestError(`The metadata has more than ${bytesMax} bytes as JSON. Store larger values in your database.`)
+  throw new InvalidRequestError(
+    `The metadata has more than ${bytesMax} bytes as JSON. Store larger values in your database.`,
+  )
 }
 
 function bytesOf(value: unknown): number {

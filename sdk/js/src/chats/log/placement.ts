@@ -185,7 +185,11 @@ async function complete(log: Log, node: Node, ofPage: UIMessage, options: ChatsO
   else if (results.length) log.extend({ type: "results", results })
 }
 
-async function placeContinuation(node: Node, ofPage: UIMessage, { context, pageTools }: ChatsOptions): Promise<Placement> {
+async function placeContinuation(
+  node: Node,
+  ofPage: UIMessage,
+  { context, pageTools }: ChatsOptions,
+): Promise<Placement> {
   const trustsPage = context !== "store"
   const stored = await build(node.id, node.steps, noop)
   if (stored && countParts(stored) > countParts(ofPage)) return "stale"

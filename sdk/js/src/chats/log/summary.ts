@@ -50,8 +50,11 @@ export function timeOf(log: StreamEntry | undefined, messages: StreamEntry | und
   if (isCurrent && (!messages || messages.next_offset === imported)) return new Date(time).toISOString()
   // Earlier releases stored no time, so the last write stands for it. The import of an old chat is no message. Without
   // labels, a log that has not grown since its creation counts as an import.
-  const writtenAt = (entry: StreamEntry | undefined) => (entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0)
-  const isImport = run ? run === importedRun : !log || writtenAt(log) - Date.parse(log.created_at) < answerTimes.importMs
+  const writtenAt = (entry: StreamEntry | undefined) =>
+    entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0
+  const isImport = run
+    ? run === importedRun
+    : !log || writtenAt(log) - Date.parse(log.created_at) < answerTimes.importMs
   const ofLog = isCurrent ? Date.parse(time) : messages && isImport ? 0 : writtenAt(log)
   return new Date(Math.max(writtenAt(messages), ofLog)).toISOString()
 }
@@ -103,7 +106,9 @@ export function summaryOf(labels: Record<string, string>): Omit<ListedChat, "id"
   const { title = "", state, run } = labels
   const needsResult = state === "needs-approval" && labels.needsResult === (run || "none")
   const metadata = labels.metadata && parseObject(() => labels.metadata!)
-  return state ? { title, state: state as ChatState, ...(needsResult && { needsResult }), ...(metadata && { metadata }) } : undefined
+  return state
+    ? { title, state: state as ChatState, ...(needsResult && { needsResult }), ...(metadata && { metadata }) }
+    : undefined
 }
 
 async function awaitsPage(log: Log): Promise<boolean> {
@@ -124,7 +129,12 @@ function hasOpenApproval(events: unknown[]): boolean {
 }
 
 function titleOf({ parts }: UIMessage): string {
-  const join = (values: unknown[]) => values.filter((value) => typeof value === "string").join(" ").replace(/\s+/g, " ").trim()
+  const join = (values: unknown[]) =>
+    values
+      .filter((value) => typeof value === "string")
+      .join(" ")
+      .replace(/\s+/g, " ")
+      .trim()
   const text = join(parts.map((part) => part.type === "text" && part.text))
   return fitted(text || join(filesOf({ parts }).map(({ part }) => part.filename))).trim()
 }

@@ -85,7 +85,8 @@ export async function deletedIds(log: Log, state = log.state): Promise<Set<strin
 /** Marks messages as deleted. The new entry takes over the small ones before it, so that a reader needs few of them. */
 export async function addDeleted(log: Log, ids: string[]): Promise<void> {
   const earlier = await deletions(log, log.state)
-  while (earlier[0] && earlier[0].ids.length <= Math.max(fewIds, 2 * ids.length)) ids = [...earlier.shift()!.ids, ...ids]
+  while (earlier[0] && earlier[0].ids.length <= Math.max(fewIds, 2 * ids.length))
+    ids = [...earlier.shift()!.ids, ...ids]
   log.state.deleted = log.add({ type: "deleted", ids, previous: earlier[0]?.number })
 }
 

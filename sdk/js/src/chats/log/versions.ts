@@ -63,7 +63,12 @@ export async function branchOf(log: Log, id: string): Promise<string> {
 }
 
 // Collects what each `branch` entry from `number` down to `since` opens. It returns `false` if it has ended earlier.
-async function addOpenings(log: Log, number: number | undefined, since: number, openings: Map<number, number | undefined>) {
+async function addOpenings(
+  log: Log,
+  number: number | undefined,
+  since: number,
+  openings: Map<number, number | undefined>,
+) {
   const sections = new Set<number>()
   while (number !== undefined && number > since) {
     if (sections.add(Math.floor(number / sectionEntries)).size > sectionsMax) return false

@@ -30,7 +30,8 @@ export async function serveFile(chat: Chat, request: Request, check?: CheckFile)
   const hash = new URL(url).searchParams.get(fileParameter)!
   const mediaType = /^[\da-f]{64}$/.test(hash) ? await chat.files.typeOf(hash) : undefined
   const headers = mediaType && headersOf(hash, mediaType)
-  if (headers && request.headers.get("If-None-Match")?.includes(hash)) return new Response(null, { status: 304, headers })
+  if (headers && request.headers.get("If-None-Match")?.includes(hash))
+    return new Response(null, { status: 304, headers })
   if (headers && request.method === "HEAD") return new Response(null, { headers })
   const range = headers ? await rangeOf(request.headers.get("Range"), chat.files, hash) : undefined
   const bytes = headers && (await chat.files.bytesOf(hash, signal, range))
@@ -76,7 +77,10 @@ async function upload({ files, options }: Chat, request: Request, check?: CheckF
     if (error.reason === "FILE_TOO_LARGE") return refuse(413, error.message)
     if (!lacksRoom(error)) throw error
     report(error, options)
-    return refuse(413, `The store has no room for the file. ${error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."}`)
+    return refuse(
+      413,
+      `The store has no room for the file. ${error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."}`,
+    )
   }
 }
 

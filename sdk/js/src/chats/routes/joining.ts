@@ -42,7 +42,10 @@ export async function* joinRun(
  * Returns the chunks for the page that has asked. It counts them to resume, but `useChat` rejects a record that is no
  * event. Such a record therefore becomes a chunk without an effect. A page that can resume does so at an attempt.
  */
-export async function* forAsker(records: AsyncIterable<UIMessageChunk>, continues: boolean): AsyncGenerator<UIMessageChunk, void, void> {
+export async function* forAsker(
+  records: AsyncIterable<UIMessageChunk>,
+  continues: boolean,
+): AsyncGenerator<UIMessageChunk, void, void> {
   let rewinder: Rewinder | undefined
   for await (const record of records) {
     const mainstem = controlOf(record)

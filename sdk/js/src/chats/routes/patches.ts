@@ -18,7 +18,8 @@ export async function patchChat(chat: Chat, request: Request): Promise<Response>
   if (["branch", "metadata", "claim"].filter((key) => key in body).length !== 1) {
     throw new InvalidRequestError("The body is invalid. Send a JSON object with one of branch, metadata and claim.")
   }
-  if ("metadata" in body) return responseOfChange(await describe(chat, { metadata: body.metadata, messageId: body.messageId }))
+  if ("metadata" in body)
+    return responseOfChange(await describe(chat, { metadata: body.metadata, messageId: body.messageId }))
   try {
     if ("claim" in body) await claim(chat, body.claim, body.page)
     else await chat.change((log) => openBranch(chat, log, typeof body.branch === "string" ? body.branch : ""))
@@ -32,7 +33,10 @@ export async function patchChat(chat: Chat, request: Request): Promise<Response>
 /** Responds to a PATCH at the path of the list. */
 export async function patchListed(chat: Chat, request: Request): Promise<Response> {
   const { title, metadata } = await bodyOf(request)
-  const changes = { ...(metadata !== undefined && { metadata }), ...((title !== undefined || metadata === undefined) && { title }) }
+  const changes = {
+    ...(metadata !== undefined && { metadata }),
+    ...((title !== undefined || metadata === undefined) && { title }),
+  }
   return responseOfChange(await describe(chat, changes))
 }
 

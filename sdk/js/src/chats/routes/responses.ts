@@ -41,7 +41,10 @@ export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOpti
   return responseOf(streamUrl ? (signal) => withUrls(chunks(signal), streamUrl) : chunks, options)
 }
 
-async function* withUrls(chunks: AsyncIterable<UIMessageChunk>, streamUrl: string): AsyncGenerator<UIMessageChunk, void> {
+async function* withUrls(
+  chunks: AsyncIterable<UIMessageChunk>,
+  streamUrl: string,
+): AsyncGenerator<UIMessageChunk, void> {
   for await (const chunk of chunks) yield showFiles({ parts: [chunk] }, streamUrl).parts[0]!
 }
 
@@ -56,10 +59,7 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
     // Only a resume has `earlier`, and its URL is that of the chat.
     const direct = (await response.json()) as Direct
     const url = input instanceof Request ? input.url : input.toString()
-    return withAnswerId(
-      responseOfRun(reader, direct, {}, direct.earlier && url),
-      response.headers.get(answerHeader),
-    )
+    return withAnswerId(responseOfRun(reader, direct, {}, direct.earlier && url), response.headers.get(answerHeader))
   }
 }
 
@@ -145,7 +145,10 @@ export function responseOf(
 }
 
 // A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
-async function* eventsOf(read: () => AsyncIterable<UIMessageChunk>, options: ChatsOptions): AsyncGenerator<string, void> {
+async function* eventsOf(
+  read: () => AsyncIterable<UIMessageChunk>,
+  options: ChatsOptions,
+): AsyncGenerator<string, void> {
   try {
     for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
   } catch (error) {

@@ -46,21 +46,34 @@ export async function follow(chat: Chat, request: Request): Promise<Response> {
 /** Returns for how long a request with `after` waits for a change. */
 export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax }: ChatsOptions): number {
   const wait = query.get("wait")
-  if (wait !== null && !/^\d{1,9}$/.test(wait)) throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+  if (wait !== null && !/^\d{1,9}$/.test(wait))
+    throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
   return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
 }
 
 async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {
   const continued = chat.options.history ? await chat.read((log) => continuedBy(chat, log, id)) : undefined
   const earlier = continued ? await chunksOf(continued) : []
-  return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options, request && streamUrlOf(request))
+  return responseOfRun(
+    chat.mainstem,
+    { stream: chat.runs.nameOf(id), earlier },
+    chat.options,
+    request && streamUrlOf(request),
+  )
 }
 
 // The page that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
 // a run with a key has an attempt before `from`, the page therefore gets the last attempt again.
-async function lastAttempt({ mainstem }: Chat, name: string, from: number, signal: AbortSignal): Promise<number | undefined> {
+async function lastAttempt(
+  { mainstem }: Chat,
+  name: string,
+  from: number,
+  signal: AbortSignal,
+): Promise<number | undefined> {
   const indexes = []
-  for await (const [index, record] of entriesOf(mainstem.read<{ job?: Partial<Job> } | null>(name, { live: false, signal }))) {
+  for await (const [index, record] of entriesOf(
+    mainstem.read<{ job?: Partial<Job> } | null>(name, { live: false, signal }),
+  )) {
     if (index === 0 && !record?.job?.key) return undefined
     if (isAttempt(record)) indexes.push(index)
   }
@@ -74,8 +87,14 @@ function eventsOf(chat: Chat, id: string, from: string, request: Request): Respo
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The page counts the records, so it gets those that are no events too.
   async function* records(signal: AbortSignal) {
-    const firstOf = async ({ labels }: StreamMetadata) => (labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined)
-    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })) {
+    const firstOf = async ({ labels }: StreamMetadata) =>
+      labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined
+    for await (const [, record] of entriesFrom(mainstem, name, +from, {
+      signal,
+      isInterruption,
+      firstOf,
+      isRestart: isAttempt,
+    })) {
       // The field job has the data of the application.
       yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
     }

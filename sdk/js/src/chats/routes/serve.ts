@@ -99,7 +99,8 @@ async function readBody({ method, headers, body }: Request, bytesMax: number): P
 function responseOfError(error: unknown): Response {
   if (!(error instanceof MainstemError)) throw error
   if (lacksRoom(error)) return refusal(507, "There is no room to store this. Delete chats that you no longer need.")
-  if (error instanceof InvalidRequestError && (!error.status || error.status === 414)) return refusal(400, error.message)
+  if (error instanceof InvalidRequestError && (!error.status || error.status === 414))
+    return refusal(400, error.message)
   return refusal(error instanceof ConflictError ? 409 : 503, forUser(error).message)
 }
 

@@ -61,7 +61,15 @@ interface Parts {
 }
 
 /** Returns the messages and the run for `generate`. */
-export async function modelCall({ chat, turn, steering, pass, recording, attempt, data }: Parts): Promise<[UIMessage[], ModelRun]> {
+export async function modelCall({
+  chat,
+  turn,
+  steering,
+  pass,
+  recording,
+  attempt,
+  data,
+}: Parts): Promise<[UIMessage[], ModelRun]> {
   const { id, request, continues, context = new Context(chat, request.messages) } = turn
   const [{ files, options }, steps] = [chat, attempt?.steps]
   const onError = (error: unknown) => report(error, options)

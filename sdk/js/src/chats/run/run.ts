@@ -115,7 +115,8 @@ export class Run {
     }
     const { isNamed } = this.#turn
     this.#options = options
-    this.#needsLog = storedOnly || isNamed || !!attempt || (!!history && (mayWait || context === "store" || hasApproval(request)))
+    this.#needsLog =
+      storedOnly || isNamed || !!attempt || (!!history && (mayWait || context === "store" || hasApproval(request)))
     // Only the store can refuse a request, and it refuses no question, unless this is a repetition.
     const replaces = !isNamed && !attempt && (!history || (isQuestion(request) && !mayWait))
     if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
@@ -138,7 +139,9 @@ export class Run {
     attempt?.bind(chat, this.delivery)
     this.#events.attempts = attempt?.number ?? 1
     for (const event of attempt?.taken?.kept.events ?? []) this.#events.add(event)
-    this.#outcome = attempt?.taken?.kept.isComplete ? attempt.taken.kept.events.reduce(outcomeAfter, "finished") : undefined
+    this.#outcome = attempt?.taken?.kept.isComplete
+      ? attempt.taken.kept.events.reduce(outcomeAfter, "finished")
+      : undefined
     const { recording } = this.delivery
     recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
     void this.#steps.stopped.promise.then(() => recording.stop())
@@ -179,7 +182,11 @@ export class Run {
   /** Waits for the log, starts the model, and leaves the rest to the background. */
   async start(generate: Generate): Promise<void> {
     const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
-    const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
+    const finish = (work: Promise<void>) =>
+      inBackground(
+        work.finally(() => Promise.all(rest)),
+        this.#chat.options,
+      )
     try {
       if (this.#needsLog) await this.#logged().catch(throwToHandler)
       else await within(answerTimes.logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
@@ -231,8 +238,9 @@ export class Run {
   async #open(earlier: Run[]): Promise<Writer | undefined> {
     const { mainstem, options, runs } = this.#chat
     const { attempt, overlap } = this.#options
-    const put = (settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }) =>
-      this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
+    const put = (
+      settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will },
+    ) => (this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings))
     const create = () => (attempt ? attempt.open(this.#chat, this.#turn, overlap, put) : put())
     let creating = create()
     creating.catch(noop)
@@ -243,13 +251,19 @@ export class Run {
         await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
         await within(times.patienceMs, Promise.all(earlier.map((run) => run.settled())))
       }
-      while (!(await this.#enter(creating).then(() => true, (error: unknown) => this.#awaitRetry(error)))) {
+      while (
+        !(await this.#enter(creating).then(
+          () => true,
+          (error: unknown) => this.#awaitRetry(error),
+        ))
+      ) {
         creating = creating.catch(create)
         creating.catch(noop)
       }
       return await creating
     } catch (error) {
-      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error)) return (attempt.release(error), creating)
+      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error))
+        return (attempt.release(error), creating)
       await creating.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
@@ -266,7 +280,10 @@ export class Run {
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
     if (!this.#turn.isNamed || this.#state !== "entering") return
-    await within(times.patienceMs, failed.then(() => this.#chat.runs.release(this.id)))
+    await within(
+      times.patienceMs,
+      failed.then(() => this.#chat.runs.release(this.id)),
+    )
   }
 
   async #yieldTo(first: "stop" | "request"): Promise<void> {
@@ -327,13 +344,25 @@ export class Run {
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
     // With `storedOnly`, and after a repetition of its request, a page reads only the stream of the run.
     const errorText = errorTextOf(this.refusal)
-    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt)) return sourceOf([{ type: "error", errorText }])
+    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt))
+      return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
     const [{ attempt, data }, { options }, { recording }] = [this.#options, this.#chat, this.delivery]
     const { signal } = recording
     if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
-    const pass = { isLogged: () => recording.opened.catch(noop).then(() => this.#state === "running"), signal: this.#modelEnd.signal }
-    const call = modelCall({ chat: this.#chat, turn: this.#turn, steering: this.#steering, pass, recording, attempt, data })
+    const pass = {
+      isLogged: () => recording.opened.catch(noop).then(() => this.#state === "running"),
+      signal: this.#modelEnd.signal,
+    }
+    const call = modelCall({
+      chat: this.#chat,
+      turn: this.#turn,
+      steering: this.#steering,
+      pass,
+      recording,
+      attempt,
+      data,
+    })
     const [messages, run] = await call.catch((error: unknown) => (signal.aborted ? [] : throwToHandler(error)))
     if (!messages || !run || signal.aborted) return sourceOf([])
     this.#heardAt = performance.now()
@@ -365,7 +394,12 @@ export class Run {
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
     // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
-    await this.delivery.pipe(source, { will, patienceMs: answerTimes.cancelMs, convert, isAbort: ({ type }) => type === "abort" })
+    await this.delivery.pipe(source, {
+      will,
+      patienceMs: answerTimes.cancelMs,
+      convert,
+      isAbort: ({ type }) => type === "abort",
+    })
   }
 
   async #end(closed: Promise<void>): Promise<void> {
@@ -406,7 +440,8 @@ export class Run {
     } else if (this.#options.storedOnly && signal.aborted) {
       // The user has only the events of the stream.
       const stored = await this.#chat.runs.read(this.id)
-      if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome, isGone || stored.outcome === "lost")
+      if (stored.outcome)
+        await turn.end(stored.events, failure ? stored.outcome : outcome, isGone || stored.outcome === "lost")
     } else await turn.end(this.#events, outcome, isGone)
   }
 
@@ -431,7 +466,8 @@ export class Run {
 
   #endIfSilent(): void {
     const { silenceSeconds } = this.#chat.options
-    if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000) return
+    if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000)
+      return
     const text = `The model has sent nothing for ${silenceSeconds} seconds.`
     report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
     this.#fail({ type: "error", errorText: `${text} Ask again.` })

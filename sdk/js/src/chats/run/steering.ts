@@ -1,6 +1,12 @@
 // Passes the waiting messages with `asks: "steer"` to the model of a run. The events of the answer show which of them it
 // has taken. The others keep waiting, so none is lost or doubled.
-import { convertToModelMessages, type FileUIPart, type TextUIPart, type UIMessageChunk, type UserModelMessage } from "ai"
+import {
+  convertToModelMessages,
+  type FileUIPart,
+  type TextUIPart,
+  type UIMessageChunk,
+  type UserModelMessage,
+} from "ai"
 import { answerTimes } from "../../times.ts"
 import type { Chat } from "../store/chat.ts"
 import { filesOf } from "../format/file-parts.ts"
@@ -40,10 +46,15 @@ export class SteeringMessages {
       for (const { id, entry, asks } of log.state.run?.id === this.#runId ? (log.state.waiting ?? []) : []) {
         if (asks !== "steer" || this.#kept.has(id) || this.#loaded.has(id)) continue
         const [stored] = await messagesOf(log, [{ entry }])
-        const [message] = await convertToModelMessages(await this.#chat.files.inline(stored ? [stored] : [], this.#room))
+        const [message] = await convertToModelMessages(
+          await this.#chat.files.inline(stored ? [stored] : [], this.#room),
+        )
         if (this.#room.isExceeded) break // With its own answer, the question gets all its files.
         if (stored && filesOf(stored).length) {
-          this.#parts.set(id, stored.parts.filter((part) => part.type === "text" || part.type === "file"))
+          this.#parts.set(
+            id,
+            stored.parts.filter((part) => part.type === "text" || part.type === "file"),
+          )
         }
         if (message?.role === "user") this.#loaded.set(id, message)
       }

@@ -12,7 +12,17 @@ import { addMessages } from "../store/history.ts"
 import type { Log, Outcome, Step } from "../log/log.ts"
 import { build } from "../format/messages.ts"
 import { type ChatRequest, findRun, hasApproval, isQuestion, place } from "../log/placement.ts"
-import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, type Node, nodesFrom, takeWaiting, waitingEntries } from "../log/tree.ts"
+import {
+  addWaiting,
+  dropWaiting,
+  isSame,
+  lastNodes,
+  moveHead,
+  type Node,
+  nodesFrom,
+  takeWaiting,
+  waitingEntries,
+} from "../log/tree.ts"
 
 /**
  * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
@@ -47,7 +57,13 @@ export class Turn {
   #idleSince: number | undefined
 
   /** `stop` ends the run that this one replaces. */
-  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>, attempt?: Attempt) {
+  constructor(
+    chat: Chat,
+    request: ChatRequest,
+    overlap: Overlap,
+    stop: (id: string) => Promise<unknown>,
+    attempt?: Attempt,
+  ) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
     this.#stop = stop
@@ -229,7 +245,8 @@ export class Turn {
     const index = log.state.waiting!.findIndex(({ id }) => id === message.id)
     const earlier = log.state.waiting!.slice(0, index).filter(({ asks }) => asks).length
     this.#idleSince = isIdle ? (this.#idleSince ?? performance.now()) : undefined
-    if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs) return "waiting"
+    if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs)
+      return "waiting"
     await takeWaiting(log, index)
     // A retention can have removed the entry of this question.
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
@@ -253,7 +270,14 @@ export class Turn {
     const { history } = this.#chat.options
     if (history) await openingOf(log)
     const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
-    const start = { type: "run", id: this.id, format, continues: this.continues, isVersion, window: this.context?.start } as const
+    const start = {
+      type: "run",
+      id: this.id,
+      format,
+      continues: this.continues,
+      isVersion,
+      window: this.context?.start,
+    } as const
     const entry = history ? log.extend(start) : undefined
     log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
   }

@@ -38,22 +38,30 @@ export function offsetOf(position: string): string | undefined {
 export async function readChanges(chat: Chat, after: string, expectsChange: boolean) {
   // The state alone shows that nothing has changed.
   const entries = !positionPattern.test(after) ? pageEntries(pageTurns) : expectsChange ? undefined : 1
-  return chat.read(async (log) => {
-    // The import of an old chat is not stored if the reader may not write.
-    const stored = log.isChanged ? undefined : await markOf(log, log.length - 1)
-    const isAnswering = !(await chat.runs.end(log))
-    const position = stored ? `${stored.mark}~${isAnswering ? "r" : "i"}~${log.offset}` : (log.offset ?? "none")
-    if (position === after) return undefined
-    const seen = stored && (await seenAt(log, after))
-    const turns = await lastTurns(chat, log, log.state.head, pageTurns, seen && keeper(log, seen, isAnswering))
-    if (!seen || !turns.kept) return { ...(await lastPage(log, turns, isAnswering)), position, changes: true }
-    return { ...(await changesOf(chat, log, seen, turns.shown, turns.kept, isAnswering)), position, changes: true }
-  }, { entries })
+  return chat.read(
+    async (log) => {
+      // The import of an old chat is not stored if the reader may not write.
+      const stored = log.isChanged ? undefined : await markOf(log, log.length - 1)
+      const isAnswering = !(await chat.runs.end(log))
+      const position = stored ? `${stored.mark}~${isAnswering ? "r" : "i"}~${log.offset}` : (log.offset ?? "none")
+      if (position === after) return undefined
+      const seen = stored && (await seenAt(log, after))
+      const turns = await lastTurns(chat, log, log.state.head, pageTurns, seen && keeper(log, seen, isAnswering))
+      if (!seen || !turns.kept) return { ...(await lastPage(log, turns, isAnswering)), position, changes: true }
+      return { ...(await changesOf(chat, log, seen, turns.shown, turns.kept, isAnswering)), position, changes: true }
+    },
+    { entries },
+  )
 }
 
 async function markOf(log: Log, number: number): Promise<{ mark: string; state: State } | undefined> {
   const entry = await log.stateAt(number)
-  return entry && { mark: `${number}~${`${entry.write ?? ""}`.replace(/[^a-zA-Z0-9]/g, "").slice(0, 12)}`, state: entry.state }
+  return (
+    entry && {
+      mark: `${number}~${`${entry.write ?? ""}`.replace(/[^a-zA-Z0-9]/g, "").slice(0, 12)}`,
+      state: entry.state,
+    }
+  )
 }
 
 async function seenAt(log: Log, position: string): Promise<Seen | undefined> {
@@ -97,14 +105,24 @@ async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], 
 
   // Both changes can give a kept message other versions.
   const shown = hasBranched || hasDeleted ? (await lastTurns(chat, log, log.state.head, pageTurns)).shown : fresh
-  const versions = (await versionsOf(log, shown.map(({ node }) => node)))
+  const versions = (
+    await versionsOf(
+      log,
+      shown.map(({ node }) => node),
+    )
+  )
     .map(([id, one]) => [id, one.branches.length > 1 ? one : null] as const)
     .filter(([, one]) => one ?? hasDeleted)
 
   // A new message can have got its metadata before the page has got the message.
-  const [seenRow, ids] = [state.messageMetadata ?? -1, new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))]
+  const [seenRow, ids] = [
+    state.messageMetadata ?? -1,
+    new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id)),
+  ]
   const rows = await metadataRows(log, hasBranched ? -1 : Math.min(seenRow, ids.size ? kept.node.first : seenRow))
-  const metadata = rows.filter(({ id, at }) => at > seenRow || ids.has(id)).map(({ id, values }) => [id, values] as const)
+  const metadata = rows
+    .filter(({ id, at }) => at > seenRow || ids.has(id))
+    .map(({ id, values }) => [id, values] as const)
 
   return {
     ...page,

@@ -95,7 +95,10 @@ export class Chat {
 
   /** Returns the same chat with further options. */
   with(options: ChatsOptions): Chat {
-    return new Chat(this.mainstem, this.name.slice(0, -path`${this.id}`.length), this.id, { ...this.options, ...options })
+    return new Chat(this.mainstem, this.name.slice(0, -path`${this.id}`.length), this.id, {
+      ...this.options,
+      ...options,
+    })
   }
 
   /** The TTL of the log, unless it is left to the rules. */
@@ -192,7 +195,8 @@ export class Chat {
 
   // Returns the log with all that servers of 0ad1fcd have added to their own streams.
   async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
-    const findOld = () => this.mainstem.info(this.folder + (oldStream ?? (this.options.history ? "messages" : "answers")))
+    const findOld = () =>
+      this.mainstem.info(this.folder + (oldStream ?? (this.options.history ? "messages" : "answers")))
     const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
     if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
       await addOldFormat(log, this.mainstem, this.folder, this.runs)

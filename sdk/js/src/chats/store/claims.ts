@@ -12,7 +12,9 @@ const claimSeconds = 15
 /** Takes or renews the claim. It throws a `ConflictError` if another page has it, or if the call needs no result. */
 export async function claim(chat: Chat, toolCallId: unknown, page: unknown): Promise<void> {
   if (typeof toolCallId !== "string" || typeof page !== "string" || !/^[\w-]{1,64}$/.test(page)) {
-    throw new InvalidRequestError("The claim is invalid. Pass the ID of a tool call, and a tab ID of 1 to 64 letters, digits, - or _ in the field page.")
+    throw new InvalidRequestError(
+      "The claim is invalid. Pass the ID of a tool call, and a tab ID of 1 to 64 letters, digits, - or _ in the field page.",
+    )
   }
   const findName = () => chat.read((log) => nameOf(chat, log, toolCallId))
   const hex = [...page].map((character) => character.charCodeAt(0).toString(16)).join("") // A content type has no case.

@@ -134,7 +134,8 @@ async function lastTurns(source: AsyncIterable<Node>, limit: number): Promise<{ 
   let turns = 0
   for await (const node of source) {
     if (node.role === "user") turns++
-    if (turns > limit || nodes.length >= limit * messagesPerTurnMax) return { nodes: upToQuestion(nodes, limit), isCut: true }
+    if (turns > limit || nodes.length >= limit * messagesPerTurnMax)
+      return { nodes: upToQuestion(nodes, limit), isCut: true }
     nodes.push(node)
   }
   return { nodes, isCut: false }

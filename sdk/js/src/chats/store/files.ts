@@ -119,7 +119,10 @@ export class Files {
       if (!bytes || bytes.length > this.bytesMax) return
       extracted = { ...chunk, url: await this.add(bytes, mediaType) } as UIMessageChunk
     }
-    await within(times.silenceMs, store().catch((error: unknown) => report(error, this.#chat.options)))
+    await within(
+      times.silenceMs,
+      store().catch((error: unknown) => report(error, this.#chat.options)),
+    )
     return extracted
   }
 
@@ -146,7 +149,8 @@ export class Files {
 
   async read(url: string): Promise<Blob | undefined> {
     const hash = hashOf(url)
-    if (!hash) throw new InvalidRequestError("The URL refers to no file of a chat. Pass one that begins with mainstem-file:.")
+    if (!hash)
+      throw new InvalidRequestError("The URL refers to no file of a chat. Pass one that begins with mainstem-file:.")
     const [mediaType, bytes] = await Promise.all([this.typeOf(hash), this.bytesOf(hash)])
     return mediaType && bytes ? new Blob([bytes], { type: mediaType }) : undefined
   }
@@ -194,7 +198,9 @@ export class Files {
 
   /** Gives the files of new entries the lifetime of the history. It returns whether the entries refer to a file. */
   async keep(entries: Entry[]): Promise<boolean> {
-    const owners = entries.flatMap((entry) => ("message" in entry ? [entry.message] : entry.type === "end" ? [{ parts: entry.events }] : []))
+    const owners = entries.flatMap((entry) =>
+      "message" in entry ? [entry.message] : entry.type === "end" ? [{ parts: entry.events }] : [],
+    )
     const hashes = new Set(owners.flatMap(filesOf).map(({ hash }) => hash))
     if (!hashes.size) return false
     for (const [hash, { closed }] of (await this.#list()).files) {
@@ -229,7 +235,9 @@ export class Files {
   }
 
   async #close(hash: string): Promise<void> {
-    await this.#send(this.#nameOf(hash), { method: "POST", headers: { "Stream-Closed": "true" } }).catch(ignore(NotFoundError))
+    await this.#send(this.#nameOf(hash), { method: "POST", headers: { "Stream-Closed": "true" } }).catch(
+      ignore(NotFoundError),
+    )
   }
 
   // Returns `false` if the token lacks the scopes for this.
@@ -263,9 +271,16 @@ export class Files {
   }
 
   // Without rules, no retention removes the bytes of a file, and no read waits for a missing one.
-  async #send(name: string, init: RequestOptions & { headers?: Record<string, string> }, query = ""): Promise<Response> {
+  async #send(
+    name: string,
+    init: RequestOptions & { headers?: Record<string, string> },
+    query = "",
+  ): Promise<Response> {
     const { mainstem } = this.#chat
-    const response = await mainstem.fetch(mainstem.url(name) + query, { ...init, headers: { ...init.headers, ...noRules } })
+    const response = await mainstem.fetch(mainstem.url(name) + query, {
+      ...init,
+      headers: { ...init.headers, ...noRules },
+    })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${name}`)
     return response
   }
@@ -273,7 +288,8 @@ export class Files {
 
 export function checkFileOptions(options: FileOptions): void {
   for (const name of ["maxFileBytes", "maxContextFileBytes"] as const) {
-    if (!((options[name] ?? 1) >= 1)) throw new InvalidRequestError(`The option ${name} is invalid. Pass a number of bytes.`)
+    if (!((options[name] ?? 1) >= 1))
+      throw new InvalidRequestError(`The option ${name} is invalid. Pass a number of bytes.`)
   }
 }
 

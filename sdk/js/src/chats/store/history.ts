@@ -94,19 +94,22 @@ export async function readPage(chat: Chat, options: PageOptions): Promise<{ page
   const { before, branch, limit = pageTurns } = options
   if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
   const entries = before || branch ? 1 : pageEntries(limit)
-  return chat.read(async (log) => {
-    if (before || branch) {
-      const leaf = before?.includes("~")
-        ? await oldCursorOf(chat.mainstem, chat.folder, log, before)
-        : await entryOf(log, await branchOf(log, (before || branch)!)).catch(ignore(GoneError))
-      const turns = await lastTurns(chat, log, leaf, limit)
-      const page = await withDetails(log, turns, pageWith(turns))
-      return { page: { ...page, messages: page.messages.map(settleTools) } }
-    }
-    const isAnswering = !(await chat.runs.end(log))
-    const turns = await lastTurns(chat, log, log.state.head, limit)
-    return { page: await lastPage(log, turns, isAnswering), offset: log.offset }
-  }, { entries })
+  return chat.read(
+    async (log) => {
+      if (before || branch) {
+        const leaf = before?.includes("~")
+          ? await oldCursorOf(chat.mainstem, chat.folder, log, before)
+          : await entryOf(log, await branchOf(log, (before || branch)!)).catch(ignore(GoneError))
+        const turns = await lastTurns(chat, log, leaf, limit)
+        const page = await withDetails(log, turns, pageWith(turns))
+        return { page: { ...page, messages: page.messages.map(settleTools) } }
+      }
+      const isAnswering = !(await chat.runs.end(log))
+      const turns = await lastTurns(chat, log, log.state.head, limit)
+      return { page: await lastPage(log, turns, isAnswering), offset: log.offset }
+    },
+    { entries },
+  )
 }
 
 /** Builds the messages of at most `limit` turns. It ends before the first message for which `isKept` is true. */
@@ -174,7 +177,12 @@ function pageWith({ shown, before }: Turns): HistoryPage {
 }
 
 async function withDetails(log: Log, { shown }: Turns, page: HistoryPage): Promise<HistoryPage> {
-  const versions = (await versionsOf(log, shown.map(({ node }) => node))).filter(([, { branches }]) => branches.length > 1)
+  const versions = (
+    await versionsOf(
+      log,
+      shown.map(({ node }) => node),
+    )
+  ).filter(([, { branches }]) => branches.length > 1)
   const ids = new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))
   const rows = (await metadataRows(log)).filter(({ id, values }) => ids.has(id) && Object.keys(values).length)
   return {

@@ -78,7 +78,10 @@ export class Listing {
     const end = childOf(signal)
     void sleep(waitMs, end.signal).then(() => end.abort())
     try {
-      for await (const { streams } of this.#mainstem.follow(this.#prefix, { withoutLabel: fileLabel, signal: end.signal })) {
+      for await (const { streams } of this.#mainstem.follow(this.#prefix, {
+        withoutLabel: fileLabel,
+        signal: end.signal,
+      })) {
         const view = await viewOf(await this.#pageOf(streams))
         if (view) return view
       }
@@ -114,10 +117,13 @@ export class Listing {
   async #readChat(id: string): Promise<Summary> {
     const chat = new Chat(this.#mainstem, this.#prefix, id, this.#options)
     try {
-      return await chat.read(async (log) => {
-        await chat.runs.end(log)
-        return summaryOf(await labelsOf(log))
-      }, { expectsOld: true })
+      return await chat.read(
+        async (log) => {
+          await chat.runs.end(log)
+          return summaryOf(await labelsOf(log))
+        },
+        { expectsOld: true },
+      )
     } catch (error) {
       // One damaged log must not hide the other chats.
       if (!isDamage(error)) throw error
@@ -173,8 +179,15 @@ async function changesOf({ chats, before }: ChatListPage, hash: string, known: s
 }
 
 async function markOf({ id, title, time, state, needsResult, metadata = {}, attempt }: ListedChat): Promise<string> {
-  const bytes = new Uint8Array(await digestOf([id, title, time, state, !!needsResult, metadata, ...(attempt ? [attempt] : [])]), 0, markLength)
-  return btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").slice(0, markLength)
+  const bytes = new Uint8Array(
+    await digestOf([id, title, time, state, !!needsResult, metadata, ...(attempt ? [attempt] : [])]),
+    0,
+    markLength,
+  )
+  return btoa(String.fromCharCode(...bytes))
+    .replaceAll("+", "-")
+    .replaceAll("/", "_")
+    .slice(0, markLength)
 }
 
 async function hashOf(page: ChatListPage): Promise<string> {

@@ -1,6 +1,14 @@
 // The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The request
 // that closes it states the outcome in a label, and the first close decides.
-import { ClosedError, ConflictError, errorOf, ignore, ignoreExisting, NotFoundError, UnavailableError } from "../../errors.ts"
+import {
+  ClosedError,
+  ConflictError,
+  errorOf,
+  ignore,
+  ignoreExisting,
+  NotFoundError,
+  UnavailableError,
+} from "../../errors.ts"
 import type { CreateOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { noRules, type StreamMetadata } from "../../reader.ts"
@@ -87,7 +95,11 @@ export class RunStreams {
   /** Stops a run that the log lacks so far. If its stream is missing too, the run finds a closed one. */
   async stopEarly(id: string): Promise<void> {
     if (await this.close(id, "stopped")) return
-    const options = { ttlSeconds: earlyStopSeconds, labels: { outcome: "stopped" }, headers: { "Stream-Closed": "true" } }
+    const options = {
+      ttlSeconds: earlyStopSeconds,
+      labels: { outcome: "stopped" },
+      headers: { "Stream-Closed": "true" },
+    }
     const created = this.#mainstem.create(this.nameOf(id), options)
     if (!(await created.catch(unlessRefused).catch(ignore(ConflictError)))) await this.stop(id)
   }
@@ -100,7 +112,11 @@ export class RunStreams {
   }
 
   /** Closes a stream with a last event and its outcome. It returns `true` if this event has certainly closed it. */
-  async close(id: string, outcome: "stopped" | "failed", last = outcome === "failed" ? will : abortChunk): Promise<boolean> {
+  async close(
+    id: string,
+    outcome: "stopped" | "failed",
+    last = outcome === "failed" ? will : abortChunk,
+  ): Promise<boolean> {
     const name = this.nameOf(id)
     const reason = outcome === "failed" && { "Stream-Close-Reason": "lease_expired" }
     const post = async (labels: Record<string, string>, body?: string) => {

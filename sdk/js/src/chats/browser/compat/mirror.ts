@@ -95,7 +95,12 @@ export class Mirror<M extends UIMessage> {
   #shown: unknown[] = []
   #isClosed = false
 
-  constructor(options: FollowOptions<M>, route: { send: Send; url: string }, requests: ReadonlySet<OwnRequest>, loadReader: LoadReader) {
+  constructor(
+    options: FollowOptions<M>,
+    route: { send: Send; url: string },
+    requests: ReadonlySet<OwnRequest>,
+    loadReader: LoadReader,
+  ) {
     this.id = options.id
     this.#options = options
     this.#route = route
@@ -145,7 +150,10 @@ export class Mirror<M extends UIMessage> {
       await stop(request.answerId)
     }
     const own = this.#own.filter((request) => request.state === "streaming" || !this.#isWaiting(request))
-    await Promise.all([stop(this.#answerId), ...own.filter(({ state, answerId }) => answerId || state === "asking").map(stopOwn)])
+    await Promise.all([
+      stop(this.#answerId),
+      ...own.filter(({ state, answerId }) => answerId || state === "asking").map(stopOwn),
+    ])
   }
 
   async loadOlder(): Promise<void> {
@@ -197,7 +205,8 @@ export class Mirror<M extends UIMessage> {
     this.#unchecked.add(request)
     await this.#follower.refresh()
     this.#unchecked.delete(request)
-    const leavesTrace = request.answerId && (request.isNew || request.answerMessageId || request.message?.role === "assistant")
+    const leavesTrace =
+      request.answerId && (request.isNew || request.answerMessageId || request.message?.role === "assistant")
     if (request.state === "received" && leavesTrace && !request.isStored) this.#missing.add(request)
     this.#shown = []
     this.#update()
@@ -227,13 +236,17 @@ export class Mirror<M extends UIMessage> {
   }
 
   #requestsFor(messageId: string): OwnRequest[] {
-    return this.#asked.filter(({ answerMessageId, answerId, message }) => [answerMessageId, answerId, message?.id].includes(messageId))
+    return this.#asked.filter(({ answerMessageId, answerId, message }) =>
+      [answerMessageId, answerId, message?.id].includes(messageId),
+    )
   }
 
   // The result goes to `useChat`. The claim lasts until the chat has it.
   async #call(call: ToolPart): Promise<never> {
     const { toolCallId, input } = call
-    const hasBegun = this.#requestsFor(this.#follower.stored!.messages.at(-1)!.id).some(({ toolCallIds }) => toolCallIds.has(toolCallId))
+    const hasBegun = this.#requestsFor(this.#follower.stored!.messages.at(-1)!.id).some(({ toolCallIds }) =>
+      toolCallIds.has(toolCallId),
+    )
     const toolCall = { toolCallId, toolName: nameOf(call), input, dynamic: call.type === "dynamic-tool" }
     try {
       if (!hasBegun) await this.#options.onToolCall!({ toolCall } as Parameters<ChatOnToolCallCallback<M>>[0])
@@ -246,7 +259,8 @@ export class Mirror<M extends UIMessage> {
   // While `useChat` reads an answer, the page needs no second connection. A hidden tab must claim its own calls.
   #setNeed(): void {
     const isReading = this.#own.some(({ state, isStored }) => state === "streaming" && isStored)
-    const mayCall = this.#options.onToolCall && (this.#unchecked.size || this.#answerId) && this.#asked.at(-1)?.toolCallIds.size
+    const mayCall =
+      this.#options.onToolCall && (this.#unchecked.size || this.#answerId) && this.#asked.at(-1)?.toolCallIds.size
     const hasWork = mayCall || this.#tools.state === "running"
     this.#follower.setNeed(this.#isClosed || isReading ? "never" : hasWork ? "always" : "visible")
   }
@@ -282,7 +296,9 @@ export class Mirror<M extends UIMessage> {
       const results = resultsOf(stored, message).filter(({ state }) => state !== "approval-responded")
       return this.#withUrls(withResults(stored, results))
     }
-    this.#options.setMessages((messages) => messages.map((message) => (message.id === messageId ? undo(message) : message)))
+    this.#options.setMessages((messages) =>
+      messages.map((message) => (message.id === messageId ? undo(message) : message)),
+    )
   }
 
   readonly #withUrls = (message: UIMessage): M => showFiles(message, this.#route.url) as M

@@ -5,7 +5,8 @@ type Fields = Record<string, unknown>
 // The fields in which the events of common models have their text.
 const textPaths = [["text"], ["delta"], ["delta", "text"], ["choices", "0", "delta", "content"]]
 // These patterns match the words in the name and the type of an event.
-const otherContent = /^(status|reasoning|thinking|thought|tool|function|argument|error|ping|heartbeat|usage|metadata)s?$/
+const otherContent =
+  /^(status|reasoning|thinking|thought|tool|function|argument|error|ping|heartbeat|usage|metadata)s?$/
 const endWord = /^(done|end|stop|final|finish(ed)?|completed?)$/
 const endFields = ["done", "final", "finished"]
 const otherRoles: unknown[] = ["user", "human", "system", "developer", "tool", "function"]
@@ -91,7 +92,8 @@ export function isFields(value: unknown): value is Fields {
 }
 
 function fieldOf(fields: Fields): [number, unknown] {
-  const at = (keys: string[]) => keys.reduce<unknown>((inner, key) => (inner as Fields | null | undefined)?.[key], fields)
+  const at = (keys: string[]) =>
+    keys.reduce<unknown>((inner, key) => (inner as Fields | null | undefined)?.[key], fields)
   const values = textPaths.map(at)
   const index = values.findIndex((value) => typeof value === "string")
   return [index, values[index]]
