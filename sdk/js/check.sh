@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs tsc and ESLint on the TypeScript projects of the repository, for make check. Further arguments, such as --fix,
-# go to ESLint.
+# Checks the format of the package, and runs tsc and ESLint on the TypeScript projects of the repository, for make check.
+# Further arguments, such as --fix, go to ESLint.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -8,6 +8,7 @@ cd "$(dirname "$0")/../.."
 projects=(sdk/js deploy/npm examples/chat examples/nextjs)
 
 sdk/js/setup.sh
+(cd sdk/js && npm run --silent format:check) || { echo "Run: npm --prefix sdk/js run format" >&2; exit 1; }
 examples/setup.sh
 # Of the console, tsc checks the files that begin with @ts-check.
 for project in "${projects[@]}" httpapi/console; do sdk/js/node_modules/.bin/tsc --project "$project"; done
