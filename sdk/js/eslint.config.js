@@ -3,14 +3,36 @@ import js from "@eslint/js"
 import { defineConfig } from "eslint/config"
 import ts from "typescript-eslint"
 
-export default defineConfig({ ignores: ["**/dist", "**/.next", "**/next-env.d.ts"] }, js.configs.recommended, {
-  files: ["**/*.ts", "**/*.tsx"],
-  extends: [ts.configs.recommendedTypeChecked],
-  languageOptions: { parserOptions: { projectService: true } },
-  rules: {
-    "@typescript-eslint/no-floating-promises": [
-      "error",
-      { allowForKnownSafeCalls: [{ from: "package", package: "node:test", name: ["describe", "it"] }] },
-    ],
+// The forms that hide several steps in one line.
+const hiddenSteps = [
+  { selector: "SequenceExpression", message: "Give each step its own statement." },
+  {
+    selector: "VariableDeclarator[id.type='ArrayPattern'][init.type='ArrayExpression']",
+    message: "Declare each variable in its own statement.",
   },
-})
+  {
+    selector: "AssignmentExpression[left.type='ArrayPattern'][right.type='ArrayExpression']",
+    message: "Give each assignment its own statement.",
+  },
+  { selector: "CallExpression > AssignmentExpression", message: "Assign the value before the call." },
+]
+
+export default defineConfig(
+  { ignores: ["**/dist", "**/.next", "**/next-env.d.ts"] },
+  js.configs.recommended,
+  {
+    files: ["**/*.ts", "**/*.tsx"],
+    extends: [ts.configs.recommendedTypeChecked],
+    languageOptions: { parserOptions: { projectService: true } },
+    rules: {
+      "@typescript-eslint/no-floating-promises": [
+        "error",
+        { allowForKnownSafeCalls: [{ from: "package", package: "node:test", name: ["describe", "it"] }] },
+      ],
+    },
+  },
+  {
+    files: ["sdk/js/src/**/*.ts"],
+    rules: { "no-restricted-syntax": ["error", ...hiddenSteps], "no-multi-assign": "error" },
+  },
+)

@@ -77,7 +77,8 @@ export class Credentials {
       }
     } catch (error) {
       if (error instanceof AuthenticationError) {
-        this.last = last = undefined
+        this.last = undefined
+        last = undefined
         this.#decidedAt = start
       }
       if (!last) throw error

@@ -185,7 +185,10 @@ export class Producer {
 
   async #wait(append: Append): Promise<void> {
     let wake!: () => void
-    const woken = new Promise<void>((resolve) => append.waiters.add((wake = resolve)))
+    const woken = new Promise<void>((resolve) => {
+      wake = resolve
+      append.waiters.add(resolve)
+    })
     await (this.#mayLoseSender ? within(times.beatMs, woken) : woken)
     append.waiters.delete(wake)
   }

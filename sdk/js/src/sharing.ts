@@ -143,7 +143,8 @@ export class Sharing {
     const key = `${headers["Producer-Id"]} ${name}`
     let lane = this.#lanes.get(key)
     if (!lane) {
-      this.#lanes.set(key, (lane = { ticket: null, renewAt: 0, respondedAt: now, streak: 0 }))
+      lane = { ticket: null, renewAt: 0, respondedAt: now, streak: 0 }
+      this.#lanes.set(key, lane)
       this.#activeLanes++
     }
     return lane

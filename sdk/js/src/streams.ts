@@ -70,7 +70,10 @@ export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
 export function within(ms: number, work: Promise<unknown> | undefined): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms, false)
-    const end = () => (clearTimeout(timer), resolve(true))
+    const end = () => {
+      clearTimeout(timer)
+      resolve(true)
+    }
     Promise.resolve(work).then(end, end)
   })
 }
@@ -85,7 +88,8 @@ export async function textWithin(
   bytesMax: number,
 ): Promise<string | undefined> {
   const decoder = new TextDecoder()
-  let [text, size] = ["", 0]
+  let text = ""
+  let size = 0
   for await (const bytes of body ? valuesOf(body) : []) {
     size += bytes.length
     if (size > bytesMax) return undefined

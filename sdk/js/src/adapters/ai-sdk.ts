@@ -293,7 +293,8 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
     const own = { ...optionsFor(chat, options), silenceSeconds }
     checkOptions({ ...own, overlap })
     const request = requestOf(chat, own)
-    const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
+    const target = new Chat(mainstem, prefix, request.id, own)
+    const last = request.messages.at(-1)
     if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
     const create = (attempt?: RunOptions["attempt"]) =>
       new Run(target, request, { overlap, storedOnly, respondsEarly, attempt, data })
@@ -335,7 +336,10 @@ function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOpt
 }
 
 function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
-  const filesOfChat = (id: string) => (needHistory(options), chatOf(id).files)
+  const filesOfChat = (id: string) => {
+    needHistory(options)
+    return chatOf(id).files
+  }
   return {
     addFile: guarded(options, async (chatId: string, file: Blob) => {
       if (!(file instanceof Blob)) throw new InvalidRequestError("The file is invalid. Pass a File or a Blob.")
@@ -352,7 +356,10 @@ function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
 }
 
 function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
-  const listing = (more: ListChatsOptions) => (needHistory(options), new Listing(mainstem, prefix, options, more))
+  const listing = (more: ListChatsOptions) => {
+    needHistory(options)
+    return new Listing(mainstem, prefix, options, more)
+  }
 
   const withChat = <T, R>(method: (chat: Chat, argument: T) => Promise<R>) =>
     guarded(options, async (chatId: string, argument: T) => {
@@ -381,7 +388,10 @@ function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, 
     rename: (chatId: string, title: string) => change(chatId, { title }),
     setMetadata: async (chatId: string, metadata: Metadata, more?: { messageId?: string | undefined }) =>
       change(chatId, { metadata, messageId: more?.messageId }),
-    serveList: async (request: Request) => (needHistory(options), serve(request).catch(responseOfMistake)),
+    serveList: async (request: Request) => {
+      needHistory(options)
+      return serve(request).catch(responseOfMistake)
+    },
   }
 }
 

@@ -34,15 +34,18 @@ export class ClaudeSessionStore implements SessionStore {
 
   /** Stores all entries or none. A batch that the SDK repeats is stored once. */
   async append(key: SessionKey, entries: SessionStoreEntry[]): Promise<void> {
-    const [keys, copies] = [keysOf(key), copyOf(entries)]
+    const keys = keysOf(key)
+    const copies = copyOf(entries)
     if (!copies.length) return
-    const [transcript, text] = [JSON.stringify(keys), JSON.stringify(copies)]
+    const transcript = JSON.stringify(keys)
+    const text = JSON.stringify(copies)
     // Without a UUID, an equal batch can be a new one, such as a title that the user has chosen again.
     const failed = this.#failed.get(transcript)
     const salt = copies.some(uuidOf) ? "" : failed?.text === text ? failed.salt : crypto.randomUUID()
     this.#failed.delete(transcript)
     const edit = async (items: Items<SessionStoreEntry>) => {
-      const [{ state }, batch] = [items, await digestOf(salt + text)]
+      const { state } = items
+      const batch = await digestOf(salt + text)
       if (state.batches?.includes(batch)) return
       state.batches = [...(state.batches ?? []), batch].slice(-batchesMax)
       if (isHash(await segmentOf(keys.at(-1)!))) state.key = keys.at(-1)

@@ -68,7 +68,8 @@ export class OpenAISession implements Session {
     const expected = type === "replace_suffix" ? copyOf(transaction.expectedSuffix) : []
     const added = copyOf(type === "replace_suffix" ? transaction.replacement : transaction.items)
     await this.#sessions.change(this.#keys, async (stored) => {
-      const [id, content] = [await digestOf(operationId), await digestOf(sortedJson([type, expected, added]))]
+      const id = await digestOf(operationId)
+      const content = await digestOf(sortedJson([type, expected, added]))
       const { transactions = [] } = stored.state
       const earlier = transactions.find(([other]) => other === id)
       if (earlier?.[1] === content) return

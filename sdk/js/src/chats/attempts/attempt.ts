@@ -128,7 +128,10 @@ export class Attempt {
     overlap: Overlap,
     create: (settings: Settings) => Promise<Writer>,
   ): Promise<Writer> {
-    if (this.taken) return (this.#hold(Promise.resolve(this.taken.lease)), this.taken.writer)
+    if (this.taken) {
+      this.#hold(Promise.resolve(this.taken.lease))
+      return this.taken.writer
+    }
     const { leaseSeconds } = chat.options
     const settings = writerOptions(chat, turn.id, 1, 0, this.#deadline)
     this.#hold(this.#leases.create(this.#id, { chat: chat.name, answerId: turn.id }, leaseSeconds, false))
@@ -169,7 +172,10 @@ export class Attempt {
   /** Releases the attempt as soon as it has no running call, and at the latest after the grace. */
   handOver(graceMs: number): void {
     if (this.#state === "ended" || this.#handOver) return
-    const expire = () => ((this.#handOver!.isOverdue = true), this.#releaseIfDue())
+    const expire = () => {
+      this.#handOver!.isOverdue = true
+      this.#releaseIfDue()
+    }
     this.#handOver = { timer: setTimeout(expire, graceMs), isOverdue: false }
     this.#releaseIfDue()
   }

@@ -45,11 +45,9 @@ export class Leases {
     leaseSeconds: number | undefined,
     isElection: boolean,
   ): Promise<Writer | undefined> {
-    const [name, options, request] = [
-      this.#nameOf(id),
-      { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true },
-      crypto.randomUUID(),
-    ]
+    const name = this.#nameOf(id)
+    const options = { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true }
+    const request = crypto.randomUUID()
     const condition = isElection && { "If-None-Match": "*", ...labelHeaders({ request }) }
     const settings = { "Stream-TTL": `${this.#ttlSeconds}`, ...leaseHeaders(options), ...noRules, ...condition }
     const init = {

@@ -83,10 +83,8 @@ export class Repetition {
     const step = messages.findIndex(({ role }, i) => i >= (this.#position ?? Infinity) && role === "assistant")
     if (step < 0) return undefined
     const callOf = (part: Part) => this.#calls.find((call) => isErrorOf(call, part))
-    const [before, after] = [
-      messages.slice(0, step).findLast((message) => partsOf(message).some(callOf)),
-      messages[step + 1],
-    ]
+    const before = messages.slice(0, step).findLast((message) => partsOf(message).some(callOf))
+    const after = messages[step + 1]
     // Version 7 of the AI SDK goes on with the merged messages, in which a later step has this position.
     this.#results ??= after
     if (after !== this.#results || before?.role !== "tool" || after?.role !== "tool") return undefined

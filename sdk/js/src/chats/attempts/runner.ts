@@ -223,7 +223,10 @@ class Runner implements RunsControls {
   #add(id: LeaseId, source: ConstructorParameters<typeof Attempt>[2], create: (attempt: Attempt) => Run): Run {
     let onEnd!: () => void
     const ended = new Promise<void>((resolve) => (onEnd = resolve))
-    const attempt = new Attempt(this.#settings.leases, id, source, () => (this.#attempts.delete(attempt), onEnd()))
+    const attempt = new Attempt(this.#settings.leases, id, source, () => {
+      this.#attempts.delete(attempt)
+      onEnd()
+    })
     const run = create(attempt)
     this.#attempts.set(attempt, ended)
     if (this.#leaving.signal.aborted) attempt.handOver(this.#graceMs)
@@ -231,7 +234,8 @@ class Runner implements RunsControls {
   }
 
   async #follow(): Promise<void> {
-    const [{ leases, options }, { signal }] = [this.#settings, this.#leaving]
+    const { leases, options } = this.#settings
+    const { signal } = this.#leaving
     for (let failures = 0; !signal.aborted; await sleep(pauseMs(failures++), signal)) {
       try {
         for await (const { streams } of leases.mainstem.follow(leases.folder, { shallow: true, signal })) {
@@ -263,7 +267,10 @@ class Runner implements RunsControls {
       await sleep((Math.random() * writeTimes.tickMs) / Math.ceil(due.length / concurrentTakeovers), signal)
       if (!this.#closed.has(name) || (await this.#take(lease.id))) continue
       // A run that cannot be taken must not hold up the others.
-      void sleep(pauseMs(lease.failures++), signal).then(() => ((lease.isDue = true), this.#takeClosed()))
+      void sleep(pauseMs(lease.failures++), signal).then(() => {
+        lease.isDue = true
+        return this.#takeClosed()
+      })
     }
     this.#takers--
   }

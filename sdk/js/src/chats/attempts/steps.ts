@@ -228,7 +228,8 @@ export class Steps {
     if (event.type === "reset-step")
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type !== "start") return [event]
-    const [isFirst, { messageMetadata }] = [!this.#hasStart, event]
+    const isFirst = !this.#hasStart
+    const { messageMetadata } = event
     this.#hasStart = true
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
   }

@@ -36,7 +36,8 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
   const { leases, options } = settings
   const found = await leases.read(closed)
   if (!found) return undefined
-  const [run, chat] = [found.run as RunName, chatOf(settings, found.run)]
+  const run = found.run as RunName
+  const chat = chatOf(settings, found.run)
   const state = chat ? await stateOf(chat, run.answerId, closed) : "missing"
   if (state === "foreign") return undefined
   const id = { key: closed.key, number: closed.number + 1 }
@@ -146,12 +147,15 @@ async function read({ mainstem, runs }: Chat, runId: string) {
 }
 
 async function append(writer: Writer, records: unknown[], headers: Record<string, string>): Promise<void> {
-  let [batch, length]: [unknown[], number] = [[], 0]
+  let batch: unknown[] = []
+  let length = 0
   for (const record of records) {
     const size = JSON.stringify(record).length
     if (batch.length && length + size > appendLengthMax) {
       await writer.writeAll(batch, headers)
-      ;[batch, length, headers] = [[], 0, {}]
+      batch = []
+      length = 0
+      headers = {}
     }
     batch.push(record)
     length += size

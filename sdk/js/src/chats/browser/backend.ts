@@ -73,7 +73,8 @@ export function checked(send: Send): Send {
       clearTimeout(timer)
     }
     if (response.ok) return response
-    const [{ status }, text] = [response, await response.text()]
+    const { status } = response
+    const text = await response.text()
     throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, text })
   }
 }
@@ -174,7 +175,10 @@ export async function* recordsOf(response: Response, signal: AbortSignal): Async
 export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
   const { body } = response
   // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its request.
-  if (!body || response.status === 204) return (onEnd(), body ? new Response(null, response) : response)
+  if (!body || response.status === 204) {
+    onEnd()
+    return body ? new Response(null, response) : response
+  }
   async function* chunks(cancelled: AbortSignal) {
     const end = childOf(cancelled)
     const watch = () => setTimeout(() => end.abort(new TypeError("The network is silent.")), times.liveSilenceMs)

@@ -67,10 +67,8 @@ export class Follower {
 
   /** The attempts of the stored messages, and of the running answer. */
   get attempts(): Stored["attempts"] {
-    const [{ attempts } = nothingStored, { message, attempt = 1 } = {} as LiveAnswer] = [
-      this.stored,
-      this.#running ?? this.#last,
-    ]
+    const { attempts } = this.stored ?? nothingStored
+    const { message, attempt = 1 } = this.#running ?? this.#last ?? {}
     return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
   }
 
@@ -138,7 +136,10 @@ export class Follower {
 
   #expect(answer: LiveAnswer): LiveAnswer {
     if (this.stored?.answerId === answer.id) this.#setRunning(answer)
-    else this.#requested.set(answer.id, (this.#last = answer))
+    else {
+      this.#last = answer
+      this.#requested.set(answer.id, answer)
+    }
     // A response that is newer than the end of an answer shows it as running only if its writer has died.
     void answer.ended.then(async () => {
       await sleep(times.momentMs, this.#poller.signal)
@@ -152,7 +153,8 @@ export class Follower {
     const stored = response ? withChanges(this.stored ?? nothingStored, response) : this.stored
     if (!stored) return false
     const hasChanged = stored !== this.stored || !!this.error
-    ;[this.stored, this.error] = [stored, undefined]
+    this.stored = stored
+    this.error = undefined
     const { answerId, messages, outcomes } = stored
     if (this.#running && (this.#running.id !== answerId || this.#running.end.signal.aborted)) {
       // Only the events have the text of an error.
@@ -175,7 +177,8 @@ export class Follower {
   }
 
   #setRunning(answer: LiveAnswer): void {
-    this.#running = this.#last = answer
+    this.#running = answer
+    this.#last = answer
     // The log changes after the end of an answer, unless the writer has died. A read then derives the end.
     void answer.ended.then(async () => {
       await sleep(times.momentMs, answer.end.signal)
@@ -205,7 +208,8 @@ export class Follower {
     const readMessages = await owner.loadReader()
     const copies = new Copies()
     // `copy` has the events with which the message begins again.
-    let [copy, failure] = [[] as UIMessageChunk[] | undefined, undefined as Error | undefined]
+    let copy: UIMessageChunk[] | undefined = []
+    let failure: Error | undefined
     // Returns the next event. The AI SDK would swallow an error of the request.
     async function next(): Promise<UIMessageChunk | undefined> {
       for (;;) {
@@ -214,7 +218,8 @@ export class Follower {
         const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record.value)
         if (isAttempt(event)) {
           answer.attempt = event.number
-          return void (copy = kept)
+          copy = kept
+          return
         }
         if (typeof event?.type !== "string" || event.mainstem !== undefined || event.type === "data-mainstem") continue
         if (event.type === "error") answer.error ??= new Error(event.errorText)
@@ -234,7 +239,10 @@ export class Follower {
       if (kept.length) {
         // The page shows the copy in one change.
         const stream = new ReadableStream<UIMessageChunk>({
-          start: (all) => (kept.forEach((event) => all.enqueue(event)), all.close()),
+          start: (controller) => {
+            for (const event of kept) controller.enqueue(event)
+            controller.close()
+          },
         })
         for await (message of valuesOf(readMessages({ message, stream, onError: noop })));
         answer.message = structuredClone(message)

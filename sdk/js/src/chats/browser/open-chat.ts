@@ -165,7 +165,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
     this.#act(() => {
       const { messageId, call } = this.#find(({ approval }) => approval?.id === approvalId)
-      const [{ toolCallId }, approval] = [call, { approved: !!approved, reason }]
+      const { toolCallId } = call
+      const approval = { approved: !!approved, reason }
       // A second click changes nothing.
       if (call.approval?.approved === approval.approved) return true
       if (call.state !== "approval-requested") throw new InvalidRequestError("The call already has another response.")
@@ -300,7 +301,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   }
 
   #review(): void {
-    const [outbox, stored] = [this.#outbox, this.#follower.stored]
+    const outbox = this.#outbox
+    const stored = this.#follower.stored
     if (stored?.answerId) this.#hasAsked = outbox.answerIds.has(stored.answerId)
     else if (outbox.pending.some(({ saved }) => outbox.answerIds.has(saved.answerId))) this.#hasAsked = true
     if (this.#hasUserLeft()) outbox.interrupt()
@@ -333,7 +335,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   }
 
   #derive(): SharedChatState<M> {
-    const [follower, outbox] = [this.#follower, this.#outbox]
+    const follower = this.#follower
+    const outbox = this.#outbox
     const stored = outbox.pending.reduce(withMetadata, follower.stored ?? nothingStored)
     const messages = this.#shown()
     const interruption = outbox.pending.find(({ error }) => error)?.error ?? follower.error ?? this.#tools.error

@@ -301,7 +301,8 @@ export class Outbox {
     const answerId = response.headers.get(answerHeader) ?? saved.answerId
     if (saved.isStopped && answerId !== saved.answerId)
       void this.add({ type: "stop", answerIds: [answerId] }, action.login)
-    this.answerIds.add((saved.answerId = answerId))
+    saved.answerId = answerId
+    this.answerIds.add(answerId)
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }
 

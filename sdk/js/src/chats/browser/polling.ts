@@ -89,7 +89,8 @@ export class Poller<V extends Positioned> {
         // The end of an answer whose writer has died can leave the position as it is.
         const isNews = view && (view.changes || isUrgent || view.position !== this.#last.position)
         if (view) this.#last = { position: view.position, changes: !!view.changes }
-        ;[isBehind, failures] = [false, 0]
+        isBehind = false
+        failures = 0
         if (!this.#subject.onResponse(isNews ? view : undefined)) return this.reset()
         for (const resolve of this.#callers.splice(0, callers)) resolve()
       } catch (error) {

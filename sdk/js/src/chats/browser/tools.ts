@@ -92,7 +92,8 @@ export class PageTools {
 
   #end(): void {
     this.#work?.end.abort()
-    this.#work = this.error = undefined
+    this.#work = undefined
+    this.error = undefined
   }
 
   async #run(work: Work, hasAsked: boolean): Promise<void> {
@@ -106,7 +107,11 @@ export class PageTools {
       this.#owner.onChange()
     })
     // The claims last until the chat has the results, so that no other page repeats a finished call.
-    while ((await sleep(answerTimes.claimRenewMs, signal), !signal.aborted)) await this.#claim(work)
+    for (;;) {
+      await sleep(answerTimes.claimRenewMs, signal)
+      if (signal.aborted) return
+      await this.#claim(work)
+    }
   }
 
   // All pages claim in the same order, so one of them gets all calls.

@@ -37,7 +37,10 @@ export function referToFiles<M extends WithParts>(message: M): M {
 /** Returns the parts that refer to a file of the chat, in their order. */
 export function filesOf(message: WithParts): { part: FileUIPart; hash: string }[] {
   const files: { part: FileUIPart; hash: string }[] = []
-  replaceFiles(message, (part, hash) => (files.push({ part, hash }), part))
+  replaceFiles(message, (part, hash) => {
+    files.push({ part, hash })
+    return part
+  })
   return files
 }
 

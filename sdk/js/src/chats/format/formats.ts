@@ -115,7 +115,8 @@ class Translator {
     if (type === "REASONING_ENCRYPTED_VALUE") this.#addSignature(event)
     if (type === "RUN_ERROR") this.chunks.push({ type: "error", errorText: String(event.message) })
     for (const interrupt of interruptsOf(event)) {
-      const [id, toolCallId] = [stringOf(interrupt, "id"), interrupt.toolCallId]
+      const id = stringOf(interrupt, "id")
+      const toolCallId = interrupt.toolCallId
       if (typeof toolCallId === "string" && this.#isDenied.has(toolCallId)) {
         this.chunks.push({ type: "tool-approval-request", toolCallId, approvalId: id })
       } else this.chunks.push({ type: "data-interrupt", id, data: interrupt })
@@ -131,7 +132,8 @@ class Translator {
 
   // A provider accepts earlier reasoning only with this value.
   #addSignature(event: Fields): void {
-    const [open, encryptedValue] = [this.#open, stringOf(event, "encryptedValue")]
+    const open = this.#open
+    const encryptedValue = stringOf(event, "encryptedValue")
     if (open?.kind !== "reasoning" || open.id !== event.entityId || !encryptedValue) return
     this.chunks.push({ type: "reasoning-end", id: open.id, providerMetadata: { agUi: { encryptedValue } } })
     this.#open = undefined

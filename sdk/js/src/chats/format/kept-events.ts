@@ -64,7 +64,8 @@ export class KeptEvents {
   #addEvent(whole: Fields): void {
     const event = essenceOf(whole)
     if (!event) return
-    const [type, part] = [typeOf(event), partOf(event)]
+    const type = typeOf(event)
+    const part = partOf(event)
     const earlier = part === "neighbour" && this.#body.hasText ? undefined : this.#latest.get(part)
     if (earlier && !this.#isStepEmpty && absorb(earlier, event)) return
     if (earlier && replaces(event, earlier)) {
@@ -94,7 +95,8 @@ export class KeptEvents {
     const begun = new Set<string>()
     const step = this.#events.splice(this.#events.map(typeOf).lastIndexOf("start-step") + 1)
     for (const event of step) {
-      const [type, part] = [typeOf(event), isFields(event) ? partOf(event) : ""]
+      const type = typeOf(event)
+      const part = isFields(event) ? partOf(event) : ""
       if (type.endsWith("-start") || type === "tool-input-available") begun.add(part)
       const isContent = type.endsWith("-delta") || type === "tool-output-available"
       if (!(isContent && begun.has(part))) this.#events.push(event)
@@ -142,7 +144,8 @@ class Body {
     this.#endsLine = text.endsWith("\n")
     if (!endsEvent || !(this.#isSse ??= beginsEvent(this.#rest))) return
     const end = this.#rest.lastIndexOf("\n\n") + 2
-    const [events, rest] = [this.#rest.slice(0, end), this.#rest.slice(end)]
+    const events = this.#rest.slice(0, end)
+    const rest = this.#rest.slice(end)
     this.#rest = ""
     for (const value of valuesOfBody(events)) {
       if (value instanceof Piece) this.#text.add(value)
@@ -211,7 +214,8 @@ function absorb(earlier: Fields, event: Fields): boolean {
   }
   const field = agUiDelta.test(type) ? "delta" : deltaFields.get(type)
   if (!field || earlier.messageId !== event.messageId || earlier.toolCallId !== event.toolCallId) return false
-  const [before, delta] = [earlier[field], event[field]]
+  const before = earlier[field]
+  const delta = event[field]
   if (typeof before !== "string" || typeof delta !== "string") return false
   earlier[field] = before + delta
   if (event.providerMetadata != null) earlier.providerMetadata = event.providerMetadata

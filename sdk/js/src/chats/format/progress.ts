@@ -82,7 +82,8 @@ export class Progress {
 
   #finishStep(): void {
     for (const event of this.#unfinished.splice(0)) this.#finished.add(event)
-    this.#hasEvents = this.#hasAdvanced = true
+    this.#hasEvents = true
+    this.#hasAdvanced = true
   }
 }
 

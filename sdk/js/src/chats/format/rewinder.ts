@@ -34,8 +34,11 @@ export class Rewinder {
     if (isAttempt(first)) return this.#rewindTo(copy)
     if (!first || controlOf(first) !== undefined) return []
     this.#shown.add(first)
-    if (first.type === "steering-message")
-      return this.#steered.has(first.id) ? [] : (this.#steered.add(first.id), [first])
+    if (first.type === "steering-message") {
+      if (this.#steered.has(first.id)) return []
+      this.#steered.add(first.id)
+      return [first]
+    }
     if (first.type !== "start-step" || !this.#hasEmptyStep) return [first]
     this.#hasEmptyStep = false
     return []

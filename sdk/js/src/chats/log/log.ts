@@ -131,7 +131,8 @@ export class Log {
     this.#name = name
     this.offset = page?.offset
     if (page?.messages.length && page.index === undefined) throw needsUpgrade()
-    this.#length = this.#storedLength = (page?.index ?? 0) + (page?.messages.length ?? 0)
+    this.#storedLength = (page?.index ?? 0) + (page?.messages.length ?? 0)
+    this.#length = this.#storedLength
     if (page) this.#keep(page)
     const last = page?.messages.at(-1)
     if (last !== undefined && (last?.type !== "state" || !isWhole(last))) throw this.#damaged(this.#length - 1)
@@ -228,8 +229,10 @@ export class Log {
 
   /** Returns a function that removes all changes from now on. */
   mark(): () => void {
-    const [state, appends] = [structuredClone(this.state), this.#appends.map((texts) => [...texts])]
-    const [appendLength, length] = [this.#appendLength, this.#length]
+    const state = structuredClone(this.state)
+    const appends = this.#appends.map((texts) => [...texts])
+    const appendLength = this.#appendLength
+    const length = this.#length
     return () => {
       for (let number = length; number < this.#length; number++) this.#entries.delete(number)
       this.state = state
@@ -245,11 +248,13 @@ export class Log {
    */
   async commit(ttlSeconds: number | undefined, labels?: Record<string, string>): Promise<boolean> {
     const state = JSON.stringify(this.state)
-    let [offset, first] = [this.offset, this.#storedLength]
+    let offset = this.offset
+    let first = this.#storedLength
     for (const entries of this.#appends) {
       const isLast = entries === this.#appends.at(-1)
       const texts = isLast ? [...entries, `{"type":"state","write":"${this.#write}","state":${state}}`] : entries
-      const [body, headers] = [`[${texts.join()}]`, labelHeaders(isLast ? labels : undefined)]
+      const body = `[${texts.join()}]`
+      const headers = labelHeaders(isLast ? labels : undefined)
       const stored = await (offset
         ? this.#append(body, offset, first, headers)
         : this.#create(body, ttlSeconds, headers))
@@ -259,7 +264,8 @@ export class Log {
     }
     this.offset = offset
     this.isPartial = false
-    this.#length = this.#storedLength = first
+    this.#storedLength = first
+    this.#length = first
     this.#storedState = state
     this.#write = crypto.randomUUID()
     this.#appends = [[]]

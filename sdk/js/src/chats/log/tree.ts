@@ -44,7 +44,8 @@ export async function* nodesFrom(log: Log, leaf: number | undefined): AsyncGener
         ? [step.message.id, step.message.role]
         : [ends.at(-1)?.messageId ?? (step as { id: string }).id, "assistant" as const]
     const steered = ends.flatMap((end) => end.steered ?? [])
-    const [{ time }, outcome] = [step as { time?: string }, ends[0]?.outcome]
+    const { time } = step as { time?: string }
+    const outcome = ends[0]?.outcome
     yield { id, role, steps: steps.reverse(), first, last: last!, parent: number, time, outcome, steered }
     steps = []
     last = number

@@ -49,7 +49,8 @@ export async function versionsOf(log: Log, nodes: Node[]): Promise<[string, Vers
  */
 export async function branchOf(log: Log, id: string): Promise<string> {
   if (!/^v\d{1,15}$/.test(id)) return id
-  const [first, visited] = [+id.slice(1), new Set<number>()]
+  const first = +id.slice(1)
+  const visited = new Set<number>()
   const leadsToFirst = async (number: number | undefined) => {
     while (number !== undefined && number > first && !visited.has(number)) {
       visited.add(number)

@@ -123,6 +123,7 @@ function headersOf(hash: string, mediaType: string): Record<string, string> {
 async function rangeOf(header: string | null, files: Files, hash: string) {
   const [, from, to] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(header ?? "") ?? []
   const size = (from && (await files.sizeOf(hash))) || 0
-  const [start, end] = [Number(from), Math.min(size, to ? +to + 1 : Infinity)]
+  const start = Number(from)
+  const end = Math.min(size, to ? +to + 1 : Infinity)
   return start < end ? { start, end, size } : undefined
 }

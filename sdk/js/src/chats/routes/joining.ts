@@ -15,7 +15,8 @@ export async function* joinRun(
   earlier: UIMessageChunk[],
   signal: AbortSignal,
 ): AsyncGenerator<UIMessageChunk, void, void> {
-  const [copies, rewinder] = [new Copies(), new Rewinder(earlier.length > 0)]
+  const copies = new Copies()
+  const rewinder = new Rewinder(earlier.length > 0)
   // The page gets the stored events at once, so it never sees those that an attempt has discarded.
   let stored: UIMessageChunk[] | undefined = []
   for await (const { messages, upToDate, closed } of reader.read<UIMessageChunk>(name, { signal })) {

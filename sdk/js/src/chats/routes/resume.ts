@@ -32,8 +32,11 @@ export async function resume(chat: Chat, ended: boolean, request?: Request): Pro
 
 /** Responds to a GET of `SharedChatTransport`. */
 export async function follow(chat: Chat, request: Request): Promise<Response> {
-  const [query, { signal }] = [new URL(request.url).searchParams, request]
-  const [answer, after, before] = [query.get("answer"), query.get("after"), query.get("before")]
+  const query = new URL(request.url).searchParams
+  const { signal } = request
+  const answer = query.get("answer")
+  const after = query.get("after")
+  const before = query.get("before")
   if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0", request)
   if (before !== null) return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
   const waitMs = waitMsOf(query, chat.options)

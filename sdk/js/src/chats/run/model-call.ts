@@ -71,7 +71,8 @@ export async function modelCall({
   data,
 }: Parts): Promise<[UIMessage[], ModelRun]> {
   const { id, request, continues, context = new Context(chat, request.messages) } = turn
-  const [{ files, options }, steps] = [chat, attempt?.steps]
+  const { files, options } = chat
+  const steps = attempt?.steps
   const onError = (error: unknown) => report(error, options)
   const prompt = async () => {
     const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages

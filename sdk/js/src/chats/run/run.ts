@@ -126,7 +126,13 @@ export class Run {
       firstIndex: attempt ? 1 : 0,
       flushesEffects: !!attempt,
       isUnattended: !!attempt?.taken,
-      releases: attempt && ((error) => isForAnother(error) && (attempt.release(error), true)),
+      releases:
+        attempt &&
+        ((error) => {
+          if (!isForAnother(error)) return false
+          attempt.release(error)
+          return true
+        }),
       open: () => this.#open(earlier),
       stopMessage: abortChunk,
       labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
@@ -262,8 +268,10 @@ export class Run {
       }
       return await creating
     } catch (error) {
-      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error))
-        return (attempt.release(error), creating)
+      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error)) {
+        attempt.release(error)
+        return creating
+      }
       await creating.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
@@ -305,14 +313,18 @@ export class Run {
   // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
   async #awaitRetry(error: unknown): Promise<void> {
     if (this.#needsLog || !isUnreachable(error)) throw error
-    if (!this.#outage) report((this.#outage = error), this.#chat.options)
+    if (!this.#outage) {
+      this.#outage = error
+      report(error, this.#chat.options)
+    }
     this.#steps.retries.resolve()
     await sleep(times.beatMs, this.#modelEnd.signal)
     if (!this.isCurrent) throw error
   }
 
   async #enter(creating: Promise<Writer>): Promise<void> {
-    const [chat, turn] = [this.#chat, this.#turn]
+    const chat = this.#chat
+    const turn = this.#turn
     let entrance
     while ((entrance = await turn.enter(creating)) === "waiting") {
       this.#moveTo("waiting")
@@ -347,7 +359,9 @@ export class Run {
     if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt))
       return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
-    const [{ attempt, data }, { options }, { recording }] = [this.#options, this.#chat, this.delivery]
+    const { attempt, data } = this.#options
+    const { options } = this.#chat
+    const { recording } = this.delivery
     const { signal } = recording
     if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
     const pass = {
@@ -403,7 +417,8 @@ export class Run {
   }
 
   async #end(closed: Promise<void>): Promise<void> {
-    const [{ options, runs }, { recording }] = [this.#chat, this.delivery]
+    const { options, runs } = this.#chat
+    const { recording } = this.delivery
     this.#moveTo("ending")
     try {
       await closed
@@ -432,7 +447,8 @@ export class Run {
 
   async #addEnd(): Promise<void> {
     const { signal, failure } = this.delivery.recording
-    const [turn, outcome] = [this.#turn, this.#outcome ?? "finished"]
+    const turn = this.#turn
+    const outcome = this.#outcome ?? "finished"
     const isGone = this.#isGone || this.delivery.recording.isGone
     if (!turn.isLogged) {
       const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
@@ -523,7 +539,10 @@ function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageCh
     const first = await next()
     pull = next
     if (first.done || first.value.type === "start") return first
-    pull = () => ((pull = next), Promise.resolve(first))
+    pull = () => {
+      pull = next
+      return Promise.resolve(first)
+    }
     return { value: { type: "start" } }
   }
   return { next: () => pull(), cancel }

@@ -76,7 +76,9 @@ function keeper(log: Log, { state, isAnswering }: Seen, isAnsweringNow: boolean)
   // Only the last message shows its tool calls as open. So such a message changes when the end of the chat does.
   let mayDiffer = endOf(state) !== endOf(log.state) || isAnswering !== isAnsweringNow
   const old = nodesFrom(log, state.head)
-  let [first, last, count] = [Infinity, Infinity, 0]
+  let first = Infinity
+  let last = Infinity
+  let count = 0
   return async ({ node, message }) => {
     while (first > node.first) {
       const next = count++ < leftNodesMax ? (await old.next()).value : undefined
@@ -98,7 +100,8 @@ function hasOpenCall(message: UIMessage): boolean {
 async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], kept: Shown, isAnswering: boolean) {
   const page = await withEnd(log, { shown: fresh, before: undefined }, isAnswering)
   const keep = kept.message.id
-  const [hasBranched, hasDeleted] = [state.branches !== log.state.branches, state.deleted !== log.state.deleted]
+  const hasBranched = state.branches !== log.state.branches
+  const hasDeleted = state.deleted !== log.state.deleted
 
   const known = hasDeleted ? await deletedIds(log, state) : undefined
   const deleted = known ? [...(await deletedIds(log))].filter((id) => !known.has(id)).sort() : []
@@ -115,10 +118,8 @@ async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], 
     .filter(([, one]) => one ?? hasDeleted)
 
   // A new message can have got its metadata before the page has got the message.
-  const [seenRow, ids] = [
-    state.messageMetadata ?? -1,
-    new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id)),
-  ]
+  const seenRow = state.messageMetadata ?? -1
+  const ids = new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))
   const rows = await metadataRows(log, hasBranched ? -1 : Math.min(seenRow, ids.size ? kept.node.first : seenRow))
   const metadata = rows
     .filter(({ id, at }) => at > seenRow || ids.has(id))

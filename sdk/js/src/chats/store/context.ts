@@ -85,7 +85,9 @@ export class Context {
   async #missingNotes(log: Log): Promise<UIMessage[]> {
     const numbers = (await openingOf(log)).notes
     if (!numbers) return []
-    const [deleted, present, notes] = [await deletedIds(log), this.#ids(), [] as UIMessage[]]
+    const deleted = await deletedIds(log)
+    const present = this.#ids()
+    const notes: UIMessage[] = []
     for (const number of numbers) {
       const note = (await log.expect(number, "message").catch(ignore(GoneError)))?.message
       if (note && !deleted.has(note.id) && !present.has(note.id)) notes.push(note)
@@ -94,7 +96,8 @@ export class Context {
   }
 
   async *#olderNodes(log: Log): AsyncGenerator<Node, void> {
-    const [deleted, present] = [await deletedIds(log), this.#ids()]
+    const deleted = await deletedIds(log)
+    const present = this.#ids()
     let { before } = this.#older
     // The log of a deleted chat can be shorter.
     for await (const node of nodesFrom(log, this.#older.leaf! < log.length ? this.#older.leaf : undefined)) {

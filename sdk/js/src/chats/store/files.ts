@@ -216,7 +216,8 @@ export class Files {
 
   /** Lets the files outlive the log, whose TTL can come from a rule. */
   async renew(): Promise<void> {
-    const [{ mainstem, folder }, { isDue }] = [this.#chat, this]
+    const { mainstem, folder } = this.#chat
+    const { isDue } = this
     const { log, files } = await this.#list()
     if (!log) return
     const lifetime = lifetimeOf(log.ttl_seconds)

@@ -122,7 +122,8 @@ export async function lastTurns(
 ): Promise<Turns> {
   const deleted = await deletedIds(log)
   const shown: Shown[] = []
-  let [turns, outcome]: [number, Node["outcome"]] = [0, undefined]
+  let turns = 0
+  let outcome: Node["outcome"]
   for await (const node of nodesFrom(log, leaf)) {
     if (deleted.has(node.id)) continue
     outcome ??= node.outcome
@@ -210,7 +211,10 @@ export async function listBranches(chat: Chat, log: Log, limit: number): Promise
     const own: Node[] = []
     let after: string | undefined
     for await (const node of nodesFrom(log, leaf)) {
-      while (oldest > node.first) firsts.add((oldest = (await current.next()).value?.first ?? -1))
+      while (oldest > node.first) {
+        oldest = (await current.next()).value?.first ?? -1
+        firsts.add(oldest)
+      }
       if (deleted.has(node.id)) continue
       if (firsts.has(node.first)) after = node.id
       if (after !== undefined) break

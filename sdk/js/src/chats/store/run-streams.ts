@@ -46,7 +46,8 @@ export class RunStreams {
   /** Creates the stream for one of all requests with this ID. The others get a `TakenError`. */
   async createOnce(id: string, options: CreateOptions & LeaseOptions): Promise<Writer> {
     // The label tells a repetition of the PUT after a lost response from another request.
-    const [name, request] = [this.nameOf(id), crypto.randomUUID()]
+    const name = this.nameOf(id)
+    const request = crypto.randomUUID()
     const create = (headers: Record<string, string>) =>
       this.#mainstem.writer(name, { ...options, labels: { request }, headers: { ...options.headers, ...headers } })
     const writer = await create({ "If-None-Match": "*" }).catch(ignoreExisting)
@@ -69,7 +70,8 @@ export class RunStreams {
 
   /** Lets a stream last as long as the log that has no room for its end. An answer that must expire counts as failed. */
   async keep(id: string, logName: string): Promise<void> {
-    const [mainstem, name] = [this.#mainstem, this.nameOf(id)]
+    const mainstem = this.#mainstem
+    const name = this.nameOf(id)
     const log = await mainstem.fetch(mainstem.url(logName), { method: "HEAD" })
     const init = { method: "PATCH", headers: { "Stream-TTL": log.headers.get("Stream-TTL") ?? "none" } }
     const response = log.ok ? await mainstem.fetch(mainstem.url(name), init) : log
@@ -168,7 +170,8 @@ export class RunStreams {
     const events = new Events()
     // A retention or a deletion can take a part of the stream.
     const readsAll = async () => {
-      let [count, isWhole] = [0, true]
+      let count = 0
+      let isWhole = true
       for await (const { messages, index = 0 } of this.#mainstem.read(this.nameOf(id), { live: false })) {
         isWhole &&= index <= count
         count += messages.length

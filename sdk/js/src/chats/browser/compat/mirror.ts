@@ -131,7 +131,10 @@ export class Mirror<M extends UIMessage> {
     if (state === "asking") request.earlierId = this.#follower.stored?.answerId
     if (state === "streaming" && !this.#asked.includes(request)) this.#asked = [...this.#asked.slice(-1), request]
     if (added && this.seen) this.seen = [...this.seen.slice(-2), added]
-    if (state === "received" && answerId) this.#follower.skip((this.#receivedId = answerId))
+    if (state === "received" && answerId) {
+      this.#receivedId = answerId
+      this.#follower.skip(answerId)
+    }
     if (state === "failed" && request.isNew) this.#missing.add(request)
     if (state === "failed" && message?.role === "assistant") this.#undoApprovals(message.id)
     if (state === "received" || state === "left") void this.#check(request)
