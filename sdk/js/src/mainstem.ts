@@ -7,17 +7,8 @@ import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } fr
 import { Sharing } from "./sharing.ts"
 import { noop, sleep, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
-import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
-import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
-
-export interface CreateOptions {
-  /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
-  ttlSeconds?: number | undefined
-  /** The labels of a new stream. An existing one keeps its own. Nodes before feature level 8 ignore them. */
-  labels?: Labels | undefined
-  /** Further headers of the PUT, such as `Stream-Retention-Age`. */
-  headers?: Record<string, string>
-}
+import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
+import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
 export interface AppendOptions extends WriteOptions {
   /** Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either. */

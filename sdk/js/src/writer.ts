@@ -7,13 +7,21 @@ import {
   type MainstemError,
   PermissionError,
 } from "./errors.ts"
-import { labelHeaders, type LabelOptions } from "./labels.ts"
-import type { CreateOptions } from "./mainstem.ts"
+import { labelHeaders, type LabelOptions, type Labels } from "./labels.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
 import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
 import { times } from "./times.ts"
+
+export interface CreateOptions {
+  /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
+  ttlSeconds?: number | undefined
+  /** The labels of a new stream. An existing one keeps its own. Nodes before feature level 8 ignore them. */
+  labels?: Labels | undefined
+  /** Further headers of the PUT, such as `Stream-Retention-Age`. */
+  headers?: Record<string, string>
+}
 
 export interface LeaseOptions {
   /**

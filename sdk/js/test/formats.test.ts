@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs"
 import { describe, it } from "node:test"
 import type { UIMessage } from "ai"
 import { KeptEvents } from "../src/chats/format/kept-events.ts"
-import type { Step } from "../src/chats/log/log.ts"
+import type { Step } from "../src/chats/format/entries.ts"
 import { build } from "../src/chats/format/messages.ts"
 
 interface Case {

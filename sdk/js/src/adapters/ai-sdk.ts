@@ -1,61 +1,64 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
-import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
-import type { Mainstem } from "../mainstem.ts"
-import { within } from "../streams.ts"
-import { answerTimes, times } from "../times.ts"
-import type { ChatListPage } from "../chats/browser/chat-list.ts"
-import { Chat, type ChatsOptions, handleSilenceSeconds, type Overlap } from "../chats/store/chat.ts"
-import { filesOf, referToFiles } from "../chats/format/file-parts.ts"
-import { asksForFile, type CheckFile, serveFile } from "../chats/routes/file-routes.ts"
-import { checkFileOptions } from "../chats/store/files.ts"
-import { isFields } from "../chats/format/formats.ts"
-import { type ChatBody, handle, type HandleOptions } from "../chats/routes/serve.ts"
+import { runnerOf, type RunsControls, type RunsOptions, withRunner } from "../chats/attempts/runner.ts"
+import type { Outcome } from "../chats/format/entries.ts"
+import { areTexts } from "../chats/format/fields.ts"
+import { filesOf, partOf, referToFiles } from "../chats/format/file-parts.ts"
 import {
-  addMessages,
-  type Branch,
-  deleteMessages,
-  type HistoryPage,
-  listBranches,
-  openBranch,
-  type PageOptions,
-  readPage,
-} from "../chats/store/history.ts"
-import { type ListChatsOptions, Listing } from "../chats/store/listing.ts"
-import type { Outcome } from "../chats/log/log.ts"
-import { idLengthMax } from "../chats/log/log.ts"
-import type { Metadata } from "../chats/log/metadata.ts"
-import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
-import { checkQuestion } from "../chats/log/browser-input.ts"
-import { describe, missingText, patchChat, patchListed } from "../chats/routes/patches.ts"
-import type { ChatRequest } from "../chats/log/placement.ts"
+  type ChatsOptions,
+  checkOptions,
+  checkPollSeconds,
+  handleSilenceSeconds,
+  needHistory,
+  type Overlap,
+} from "../chats/format/options.ts"
+import { errorTextOf } from "../chats/format/refusals.ts"
+import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
+import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.ts"
+import { asksForFile, type CheckFile, serveFile } from "../chats/routes/file-routes.ts"
 import { forAsker } from "../chats/routes/joining.ts"
+import { missingText, patchChat, patchListed } from "../chats/routes/patches.ts"
+import { areMessages, optionsFor, requestOf } from "../chats/routes/request.ts"
 import {
   cutAt,
-  errorTextOf,
   responseOf,
   responseOfMistake,
   responseOfRun,
   responseOfView,
   withAnswerId,
 } from "../chats/routes/responses.ts"
-import { follow, pollSecondsMax, resume } from "../chats/routes/resume.ts"
+import { follow, resume } from "../chats/routes/resume.ts"
+import { handle, type HandleOptions } from "../chats/routes/serve.ts"
+import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
 import { Run, type RunOptions, runsOf, settleRuns } from "../chats/run/run.ts"
-import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "../chats/attempts/runner.ts"
 import type { Steering } from "../chats/run/steering.ts"
-import { partOf } from "../chats/browser/uploads.ts"
+import { Chat } from "../chats/store/chat.ts"
+import {
+  addMessages,
+  type Branch,
+  deleteMessages,
+  describe,
+  listBranches,
+  openBranch,
+  type PageOptions,
+  readPage,
+} from "../chats/store/history.ts"
+import { type ListChatsOptions, Listing } from "../chats/store/listing.ts"
+import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
+import type { Mainstem } from "../mainstem.ts"
+import { within } from "../streams.ts"
+import { answerTimes, times } from "../times.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "../chats/browser/chat-list.ts"
-export type { ChatListOptions, ChatListPage, ChatListState, ChatState, ListedChat } from "../chats/browser/chat-list.ts"
+export type { ChatListOptions, ChatListState } from "../chats/browser/chat-list.ts"
 export type { ListChatsOptions } from "../chats/store/listing.ts"
-export type { Metadata } from "../chats/log/metadata.ts"
 export type { Prepared, PrepareOptions } from "../chats/attempts/prepare.ts"
 export type { InterruptedCall } from "../chats/format/progress.ts"
 export type { AttemptInfo, RunsOptions } from "../chats/attempts/runner.ts"
-export type { Versions } from "../chats/log/versions.ts"
+export type { ChatListPage, ChatState, ListedChat, Metadata, Versions } from "../chats/format/views.ts"
 export { directFetch } from "../chats/routes/responses.ts"
 export type { ChatBody, HandleOptions, ModelRun, Outcome }
 export type {
@@ -330,11 +333,6 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
   } satisfies Partial<Chats>
 }
 
-// A page can only tighten the option context.
-function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
-  return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
-}
-
 function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
   const filesOfChat = (id: string) => {
     needHistory(options)
@@ -395,10 +393,6 @@ function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, 
   }
 }
 
-function needHistory({ history }: ChatsOptions): void {
-  if (!history) throw new InvalidRequestError("The chats have no history. Set the option history.")
-}
-
 function conflictOf({ refusal }: Run): string | undefined {
   return refusal === "blocked" ? blockedText : errorTextOf(refusal)
 }
@@ -443,75 +437,4 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
     await within(times.patienceMs, stopped)
   } else await chat.stop(answer)
   return new Response(null, { status: 204 })
-}
-
-function checkOptions(options: ChatsOptions): void {
-  const {
-    history,
-    context = "page",
-    overlap = "replace",
-    contextTurns = 1,
-    pageTools = [],
-    silenceSeconds = 0,
-  } = options
-  if (!(silenceSeconds >= 0))
-    throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
-  checkFileOptions(options)
-  if (!areTexts(pageTools))
-    throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
-  if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
-    throw new InvalidRequestError(
-      'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", and contextTurns at least 1.',
-    )
-  }
-  if (!history && (context !== "page" || overlap !== "replace")) {
-    throw new InvalidRequestError("The options context and overlap need a history. Set the option history.")
-  }
-}
-
-function checkPollSeconds({ pollSeconds = pollSecondsMax }: ChatsOptions): void {
-  if (typeof pollSeconds === "number" && pollSeconds > 0 && pollSeconds <= pollSecondsMax) return
-  throw new InvalidRequestError(
-    `The option pollSeconds is invalid. Pass a number above 0, and at most ${pollSecondsMax}.`,
-  )
-}
-
-function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
-  if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
-  const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
-  if (!areMessages(messages) || !messages.length) {
-    throw new InvalidRequestError(
-      "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
-    )
-  }
-  const { id, role } = messages.at(-1)!
-  if (history && role !== "user" && role !== "assistant") {
-    throw new InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
-  }
-  if (history && id.length > idLengthMax) {
-    throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
-  }
-  if ((mainstem?.answerId ?? undefined) !== undefined && !isAnswerId(mainstem?.answerId)) {
-    throw new InvalidRequestError(
-      "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.",
-    )
-  }
-  if (context === "store") checkQuestion(messages.at(-1)!)
-  return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
-}
-
-function areMessages(messages: unknown): messages is UIMessage[] {
-  const isMessage = (message: Partial<UIMessage> | null) =>
-    typeof message?.id === "string" &&
-    Array.isArray(message.parts) &&
-    message.parts.every((part) => typeof part?.type === "string")
-  return Array.isArray(messages) && messages.every(isMessage)
-}
-
-function isAnswerId(value: unknown): boolean {
-  return typeof value === "string" && /^[\w-]{16,64}$/.test(value)
-}
-
-function areTexts(values: unknown): values is string[] {
-  return Array.isArray(values) && values.every((value) => typeof value === "string")
 }

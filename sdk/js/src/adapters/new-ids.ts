@@ -1,8 +1,8 @@
 // The interfaces of resumable-stream, assistant-ui and Mastra do not say whether an ID is new, so a model must wait
 // until the nodes have found out. An ID that this process has just created needs no such check.
 import { ConflictError, ignore, NotFoundError } from "../errors.ts"
-import type { CreateOptions, Mainstem } from "../mainstem.ts"
-import type { Writer } from "../writer.ts"
+import type { Mainstem } from "../mainstem.ts"
+import type { CreateOptions, Writer } from "../writer.ts"
 import { recheck, stopOrPrevent } from "./shared.ts"
 
 // An ID that has left this set still works, but its model waits.

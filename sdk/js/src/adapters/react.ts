@@ -5,7 +5,8 @@ import { ChatHandle } from "../chats/browser/chat-handle.ts"
 import { ChatList, type ChatListOptions, type ChatListState } from "../chats/browser/chat-list.ts"
 import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "../chats/browser/interface.ts"
 
-export type { ChatListOptions, ChatListState, ChatState, ListedChat } from "../chats/browser/chat-list.ts"
+export type { ChatListOptions, ChatListState } from "../chats/browser/chat-list.ts"
+export type { ChatState, ListedChat } from "../chats/format/views.ts"
 export type {
   AskOptions,
   FailedAction,

@@ -8,11 +8,11 @@ import {
   PermissionError,
   UnavailableError,
 } from "../errors.ts"
-import type { CreateOptions, Mainstem } from "../mainstem.ts"
+import type { Mainstem } from "../mainstem.ts"
 import type { Reader, StreamMetadata } from "../reader.ts"
 import { sleep } from "../streams.ts"
 import { answerTimes, backoffMs } from "../times.ts"
-import type { LeaseOptions, Writer } from "../writer.ts"
+import type { CreateOptions, LeaseOptions, Writer } from "../writer.ts"
 
 export interface StorageOptions {
   /** The beginning of the names of the streams, such as path`users/${user}/chats/`. Each adapter has a default. */

@@ -1,13 +1,13 @@
 // A list of JSON values in one stream. docs/session-format.md is its specification. The stream is a log like that of a
 // chat, which splits large entries and stores each change once or not at all.
 import { toBase64 } from "../../base64.ts"
+import { type Entry, isDamage, Log } from "../../chats/log/log.ts"
 import { GoneError, InvalidRequestError, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"
 import type { Labels } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { canonicalName } from "../../names.ts"
 import { noop, sleep } from "../../streams.ts"
 import { answerTimes, backoffMs } from "../../times.ts"
-import { type Entry, isDamage, Log } from "../../chats/log/log.ts"
 import { checkKey, folderOf, segmentOf } from "./names.ts"
 
 export interface SessionOptions {

@@ -1,6 +1,8 @@
 // What a run that can continue has beyond another one: the record from which a server continues it, its lease stream,
 // and its hand-over. One object is one attempt. It ends with the run, or it is released, and then changes nothing more.
 import type { UIMessageChunk } from "ai"
+import type { Delivery } from "../../adapters/delivery.ts"
+import { lacksRoom, report, ttlOf } from "../../adapters/shared.ts"
 import {
   AuthenticationError,
   ClosedError,
@@ -9,41 +11,16 @@ import {
   UnavailableError,
   WrongUrlError,
 } from "../../errors.ts"
-import type { CreateOptions } from "../../mainstem.ts"
 import { noop } from "../../streams.ts"
-import { leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
-import type { Delivery } from "../../adapters/delivery.ts"
-import { lacksRoom, report, ttlOf } from "../../adapters/shared.ts"
-import type { Chat, Overlap } from "../store/chat.ts"
-import { format, will } from "../format/events.ts"
-import type { LeaseId, Leases } from "./leases.ts"
-import { type ChatRequest, hasApproval } from "../log/placement.ts"
+import { type CreateOptions, leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
+import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
-import { Steps } from "./steps.ts"
+import { format, type Job, will } from "../format/records.ts"
+import { hasApproval } from "../format/request.ts"
 import type { Turn } from "../run/turn.ts"
-
-/** The field `job` of the first record. docs/chat-format.md describes it. */
-export interface Job {
-  incarnation: string
-  deadline: number
-  history: boolean
-  format: string
-  key: string
-  data?: unknown
-  body?: Record<string, unknown> | undefined
-  continues?: string | undefined
-  files?: true | undefined
-  waits?:
-    | {
-        overlap: Overlap
-        context: "page" | "store"
-        request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & {
-          message_id?: string | undefined
-          context?: "store" | undefined
-        }
-      }
-    | undefined
-}
+import type { Chat } from "../store/chat.ts"
+import type { LeaseId, Leases } from "./leases.ts"
+import { Steps } from "./steps.ts"
 
 /** What an attempt has after a takeover. */
 export interface Taken {

@@ -1,10 +1,9 @@
 // `run.prepare`: the options with which `streamText` keeps the order of steps.ts.
 import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import type { ToolPart } from "../format/messages.ts"
 import type { Call } from "../format/progress.ts"
+import { nameOf, type ToolPart } from "../format/results.ts"
 import { Repetition } from "./repetition.ts"
-import { nameOf } from "../format/results.ts"
 import type { Steps } from "./steps.ts"
 
 export interface PrepareOptions<T extends ToolSet> {

@@ -1,21 +1,23 @@
 // The object behind `createRuns`. It follows the folder of the leases, and continues the runs of other servers. At
 // SIGTERM, the application calls `handOver`, which leaves the own runs to them.
+import { inBackground, report } from "../../adapters/shared.ts"
 import { AuthenticationError, InvalidRequestError, PermissionError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { escapeName } from "../../names.ts"
 import { childOf, noop, sleep, within } from "../../streams.ts"
 import { backoffMs, times, writeTimes } from "../../times.ts"
 import { WebhookError } from "../../webhooks.ts"
-import { inBackground, report } from "../../adapters/shared.ts"
-import { Attempt, type Job } from "./attempt.ts"
-import { Chat, type ChatsOptions, handleSilenceSeconds } from "../store/chat.ts"
-import { type LeaseId, Leases } from "./leases.ts"
-import type { Generate } from "../run/model-call.ts"
-import type { ChatRequest } from "../log/placement.ts"
+import { type ChatsOptions, handleSilenceSeconds } from "../format/options.ts"
 import type { InterruptedCall } from "../format/progress.ts"
+import type { Job } from "../format/records.ts"
+import type { ChatRequest } from "../format/request.ts"
 import { cutAt } from "../routes/responses.ts"
+import type { Generate } from "../run/model-call.ts"
 import { Run } from "../run/run.ts"
-import { type Takeover, takeOver } from "./takeover.ts"
+import { Chat } from "../store/chat.ts"
+import { Attempt } from "./attempt.ts"
+import { type LeaseId, Leases } from "./leases.ts"
+import { takeOver, type Takeover } from "./takeover.ts"
 
 export interface RunsOptions {
   /**

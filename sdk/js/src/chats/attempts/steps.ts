@@ -2,12 +2,12 @@
 // begins only when the store has the result. A generator waits by itself, because its next event is pulled only then. A
 // framework runs ahead of its events, so prepare.ts lets its tools wait here.
 import type { UIMessage, UIMessageChunk } from "ai"
+import type { Delivery } from "../../adapters/delivery.ts"
+import { hasEffect } from "../../adapters/effects.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import { noop, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
-import type { Delivery } from "../../adapters/delivery.ts"
-import { hasEffect } from "../../adapters/effects.ts"
 import { replay } from "../format/messages.ts"
 import { type Call, endedCallOf, type InterruptedCall, type Kept } from "../format/progress.ts"
 import { nameOf, toolsOf } from "../format/results.ts"

@@ -1,7 +1,9 @@
-// What a user can do to a chat: how each action looks before its confirmation, and how the stored chat confirms it.
+// What a user can do to a chat: how each action looks before its confirmation, how the stored chat confirms it, and how
+// it outlasts a reload.
 import type { UIMessage } from "ai"
-import type { ToolResult } from "../log/log.ts"
+import type { ToolResult } from "../format/entries.ts"
 import { isOpen, type ToolPart, toolsOf, withResults } from "../format/results.ts"
+import type { SharedChatOptions } from "./interface.ts"
 import { hasQuestion, isEqual, type Stored } from "./snapshot.ts"
 
 /** An action as JSON. A file of its message has the URL of a blob until its upload. */
@@ -100,4 +102,74 @@ function missingResults({ messageId, results }: Extract<Change, { type: "results
     return call.state === state && isEqual(call.output, output) && call.errorText === errorText
   }
   return results.filter((result) => !calls.some((call) => has(call, result)))
+}
+
+type KeyValues = Pick<Storage, "getItem" | "setItem" | "removeItem">
+
+export interface SavedAction {
+  id: string
+  change: Change
+  /** The ID of the run that the request starts. A repetition with the same ID starts no second one. */
+  answerId: string
+  /** The fields that the application adds to the request. */
+  body?: object | undefined
+  /** The last messages that the user has seen. The server refuses an edit that would hide others. */
+  seen: string[]
+  /** The stored chat had messages. If it has none now, the request would bring a deleted chat back. */
+  hadMessages?: boolean
+  /** When the repetitions end, as in `Date.now`. */
+  end: number
+  /** The user has stopped its answer. */
+  isStopped?: boolean
+  errorText?: string | undefined
+}
+
+/** The copy of the outbox that outlasts a reload. */
+export class SavedActions {
+  readonly #key: string
+  readonly #storage: KeyValues | undefined
+
+  constructor(url: string, { user, storage }: Pick<SharedChatOptions, "user" | "storage">) {
+    this.#key = `mainstem-outbox:${JSON.stringify([user, url])}`
+    this.#storage = storageOf(storage)
+  }
+
+  read(): SavedAction[] {
+    return this.#use((storage) => parse(storage.getItem(this.#key))) ?? []
+  }
+
+  /** Adds or replaces an action, or without one removes it. */
+  write(id: string, action?: SavedAction): void {
+    const actions = new Map(this.read().map((saved) => [saved.id, saved]))
+    if (action) actions.set(id, action)
+    else actions.delete(id)
+    this.#use((storage) =>
+      actions.size ? storage.setItem(this.#key, JSON.stringify([...actions.values()])) : storage.removeItem(this.#key),
+    )
+  }
+
+  // A browser can have no room in the storage. The actions then last only as long as their page.
+  #use<T>(work: (storage: KeyValues) => T): T | undefined {
+    try {
+      return this.#storage && work(this.#storage)
+    } catch {
+      return undefined
+    }
+  }
+}
+
+/** Returns the storage that the option selects, unless the browser refuses it. */
+export function storageOf(option: SharedChatOptions["storage"]): KeyValues | undefined {
+  try {
+    // On a server, the storage would be that of all users.
+    return (option ?? (typeof document !== "undefined" && sessionStorage)) || undefined
+  } catch {
+    return undefined
+  }
+}
+
+function parse(text: string | null): SavedAction[] {
+  return (JSON.parse(text ?? "[]") as (SavedAction | null)[]).filter(
+    (saved): saved is SavedAction => !!saved?.change?.type,
+  )
 }

@@ -1,21 +1,13 @@
 // The requests of a page to its application. docs/chat-routes.md has the routes.
-import type { UIMessageChunk } from "ai"
-import { toBase64Url } from "../../base64.ts"
+import type { FileUIPart, UIMessageChunk } from "ai"
+import { toBase64, toBase64Url } from "../../base64.ts"
+import { InvalidRequestError } from "../../errors.ts"
 import { uploadMs } from "../../retries.ts"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { backoffMs, times } from "../../times.ts"
+import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
 import { isAttempt } from "../format/records.ts"
 import type { SharedChatOptions } from "./interface.ts"
-
-/** The response to a question has the ID of its answer in this header. */
-export const answerHeader = "Mainstem-Answer"
-
-/** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
-export const movedChunk = {
-  type: "error",
-  errorText: "The answer continues on another server. Reload the page.",
-  mainstem: "moved",
-}
 
 /** Sends a request to one route, with the headers and credentials of the page. */
 export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
@@ -105,6 +97,36 @@ export async function repeat<T>(
       signal?.throwIfAborted()
     }
   }
+}
+
+/**
+ * Stores a file, or the data URL of a part, and returns the part that refers to it. Other parts stay as they are. A
+ * repetition stores nothing again. A backend without the route for files gets a data URL.
+ */
+export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: AbortSignal): Promise<FileUIPart> {
+  const part = "url" in file ? file : partOf(file)
+  const body = "url" in file ? bytesOf(file.url) : file
+  if (!body) return part
+  try {
+    const response = await send(
+      { [fileParameter]: "" },
+      { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal },
+    )
+    return { ...part, url: ((await response.json()) as { url: string }).url }
+  } catch (error) {
+    if (![404, 405, 501].includes((error as { status?: number }).status ?? 0)) throw error
+    if ("url" in file) return file
+    return { ...part, url: `data:${part.mediaType};base64,${toBase64(new Uint8Array(await file.arrayBuffer()))}` }
+  }
+}
+
+/** Loads a file with the headers of the page, which an element such as `img` cannot send. */
+export async function downloadFile(url: string, send: Send, signal?: AbortSignal): Promise<Blob> {
+  const hash = hashOf(url)
+  if (!hash) throw new InvalidRequestError("The URL is not that of a file of the chat. Use it as it is.")
+  const blob = await (await send({ [fileParameter]: hash }, { signal })).blob()
+  // The URL of a blob has the origin of the page, and none of the headers that keep the scripts of an SVG from running.
+  return blob.type.includes("svg") ? blob.slice(0, blob.size, "application/octet-stream") : blob
 }
 
 /** Waits before the next attempt. */

@@ -2,8 +2,8 @@
 // a chat and returns finds the uploads and the repetitions that have gone on meanwhile.
 import type { UIMessage } from "ai"
 import type { LoadReader } from "./follower.ts"
-import { OpenChat } from "./open-chat.ts"
 import type { SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
+import { OpenChat } from "./open-chat.ts"
 import { owners, setUser } from "./tab.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>

@@ -1,32 +1,8 @@
 // The list of chats in a page. This file needs no framework.
+import type { ListedChat } from "../format/views.ts"
 import { change, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
 import { abandon, setUser } from "./tab.ts"
-
-/** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
-export type ChatState = "idle" | "running" | "needs-approval" | "failed"
-
-export interface ListedChat {
-  id: string
-  /** The beginning of the first question, until the chat is renamed. It is empty if no question has a text. */
-  title: string
-  /** The time of the last message, by the clock of its server, in the format of `Date.toISOString`. */
-  time: string
-  state: ChatState
-  /** The state is `"needs-approval"` because the answer waits for the result of a tool of the page. */
-  needsResult?: true
-  /** The number of the running attempt, if it is above 1. */
-  attempt?: number
-  /** What `setMetadata` has stored with the chat. */
-  metadata?: Record<string, unknown>
-}
-
-export interface ChatListPage {
-  /** The chat with the last change first. */
-  chats: ListedChat[]
-  /** The option `before` for the next page, or `undefined` if there is none. */
-  before: string | undefined
-}
 
 export interface ChatListOptions {
   /** The route that calls `serveList`. Default: `/api/chat`. */

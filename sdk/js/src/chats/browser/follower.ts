@@ -3,8 +3,8 @@
 import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { Copies, isAttempt } from "../format/records.ts"
+import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { type Need, Poller } from "./polling.ts"
 import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./snapshot.ts"
 

@@ -8,19 +8,18 @@
 // reach it through chat-handle.ts, and differ only in how they load the AI SDK.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import { isAsk } from "./actions.ts"
-import { newId, routeOf, type Send, urlOf } from "./backend.ts"
 import { referToFiles, showFiles } from "../format/file-parts.ts"
-import { Follower, type LoadReader } from "./follower.ts"
-import { type Action, Outbox } from "./outbox.ts"
-import { asJson, PageTools } from "./tools.ts"
-import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
-import { isHidden, type Need } from "./polling.ts"
 import { isOpen, nameOf, type ToolPart, toolsOf } from "../format/results.ts"
-import { storageOf } from "./saved-actions.ts"
-import { isEqual, merged, nothingStored, type Stored } from "./snapshot.ts"
+import { merged } from "../format/views.ts"
+import { isAsk, storageOf } from "./actions.ts"
+import { downloadFile, newId, routeOf, type Send, urlOf } from "./backend.ts"
+import { Follower, type LoadReader } from "./follower.ts"
+import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
+import { type Action, Outbox } from "./outbox.ts"
+import { isHidden, type Need } from "./polling.ts"
+import { isEqual, nothingStored, type Stored } from "./snapshot.ts"
 import { hasOtherUser, type Owner, owners } from "./tab.ts"
-import { downloadFile } from "./uploads.ts"
+import { asJson, PageTools } from "./tools.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
 

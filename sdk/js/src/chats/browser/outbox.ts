@@ -3,24 +3,35 @@
 import type { FileUIPart, UIMessage } from "ai"
 import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, onlyResponses, withChange } from "./actions.ts"
+import type { ToolResult } from "../format/entries.ts"
+import { partOf } from "../format/file-parts.ts"
+import { answerHeader } from "../format/request.ts"
+import { withResults } from "../format/results.ts"
 import {
-  answerHeader,
+  type Ask,
+  type Change,
+  fateOf,
+  hasRegenerated,
+  isAsk,
+  isStored,
+  onlyResponses,
+  type SavedAction,
+  SavedActions,
+  withChange,
+} from "./actions.ts"
+import {
   change as sendChange,
   newId,
   repeat,
   routeOf,
   type Send,
   type StatusError,
+  uploadFile,
   urlOf,
 } from "./backend.ts"
 import type { Follower, LiveAnswer } from "./follower.ts"
-import type { ToolResult } from "../log/log.ts"
 import type { SharedChatOptions } from "./interface.ts"
-import { withResults } from "../format/results.ts"
-import { type SavedAction, SavedActions } from "./saved-actions.ts"
 import { type Stored, withMessage } from "./snapshot.ts"
-import { partOf, uploadFile } from "./uploads.ts"
 
 export type ActionState =
   /** Results wait for the end of their answer and the responses to its other calls, metadata for the first message. */

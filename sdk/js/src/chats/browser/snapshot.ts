@@ -1,5 +1,6 @@
 // What a page has of the stored chat, and how a response of the server changes it.
 import type { UIMessage } from "ai"
+import { merged } from "../format/views.ts"
 import type { SharedChatState } from "./interface.ts"
 
 /** The maps by the ID of a message. */
@@ -94,12 +95,6 @@ export function withMessage(messages: UIMessage[], message: UIMessage | undefine
 export function hasQuestion({ messages, waiting }: Stored, id: string): boolean {
   const hasTaken = ({ parts }: UIMessage) => parts.some((part) => part.type === "steering-message" && part.id === id)
   return [...messages, ...waiting].some((message) => message.id === id || hasTaken(message))
-}
-
-/** Merges values into a map. `null` removes a key. */
-export function merged<T>(map: Record<string, T>, values: Record<string, T | null> | undefined): Record<string, T> {
-  if (!values) return map
-  return Object.fromEntries(Object.entries({ ...map, ...values }).filter(([, value]) => value !== null)) as typeof map
 }
 
 export function isEqual(a: unknown, b: unknown): boolean {

@@ -3,11 +3,11 @@
 import type { UIMessage } from "ai"
 import { sleep } from "../../streams.ts"
 import { answerTimes } from "../../times.ts"
+import type { ToolResult } from "../format/entries.ts"
+import { type ToolPart, toolsOf } from "../format/results.ts"
 import { needsResponse } from "./actions.ts"
 import { change, type Send, type StatusError } from "./backend.ts"
-import type { ToolResult } from "../log/log.ts"
 import type { PageTool } from "./interface.ts"
-import { type ToolPart, toolsOf } from "../format/results.ts"
 
 /** The calls of one step. */
 interface Work {

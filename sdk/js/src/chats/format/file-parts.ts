@@ -69,6 +69,12 @@ export function bytesOf(url: string): Uint8Array<ArrayBuffer> | undefined {
   return start ? fromBase64(url.slice(start.length)) : undefined
 }
 
+/** Returns the part for a file, without its URL. */
+export function partOf(file: Blob): FileUIPart {
+  const filename = (file as Partial<File>).name
+  return { type: "file", mediaType: file.type || "application/octet-stream", ...(filename && { filename }), url: "" }
+}
+
 function withUrl(part: FileUIPart, url: string): FileUIPart {
   return part.url === url ? part : { ...part, url }
 }

@@ -1,11 +1,9 @@
 // Turns the events of each format into chunks of the AI SDK. The Python package does the same, so that a model gets the
 // same history from both.
 import type { UIMessageChunk } from "ai"
-import { GuessedText, isFields, Piece, pieceOf } from "./compat/guessed-text.ts"
+import { GuessedText, Piece, pieceOf } from "./compat/guessed-text.ts"
+import { type Fields, isFields, typeOf } from "./fields.ts"
 
-export { isFields }
-
-type Fields = Record<string, unknown>
 type TextKind = "text" | "reasoning"
 type EarlierCall = { toolCallId: string; approval?: { approved?: boolean } }
 
@@ -39,11 +37,6 @@ export function chunksOfEvents(events: unknown[], format: string, earlierCalls: 
   // An interrupted text remains open, as in the format ai-sdk.
   if (typeOf(events.at(-1)) !== "abort") translator.endText()
   return translator.chunks
-}
-
-/** Returns the type of an event. That of a string is empty. */
-export function typeOf(event: unknown): string {
-  return isFields(event) && typeof event.type === "string" ? event.type : ""
 }
 
 export function isAgUi(event: unknown): boolean {

@@ -1,10 +1,10 @@
 // Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need about
 // as much room as the message. _chats/format/kept_events.py keeps the same events.
-import { Copies } from "./records.ts"
-import { beginsEvent, hasJsonLines, isAgUi, isFields, pieceOfLine, typeOf, valuesOfBody } from "./formats.ts"
 import { GuessedText, Piece } from "./compat/guessed-text.ts"
+import { type Fields, isFields, typeOf } from "./fields.ts"
+import { beginsEvent, hasJsonLines, isAgUi, pieceOfLine, valuesOfBody } from "./formats.ts"
+import { Copies } from "./records.ts"
 
-type Fields = Record<string, unknown>
 export type RunEvent = string | Fields
 
 // The field with the text of each type of delta.

@@ -1,11 +1,9 @@
 // Builds messages from entries with the code of the AI SDK, so that they equal those of the page.
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { valuesOf } from "../../streams.ts"
+import type { Step } from "./entries.ts"
 import { chunksOfEvents, formats } from "./formats.ts"
-import type { Step } from "../log/log.ts"
 import { isOpen, type ToolPart, toolsOf, withResults } from "./results.ts"
-
-export { resultsOf, type ToolPart, toolsOf, withResults } from "./results.ts"
 
 type Part = UIMessage["parts"][number]
 

@@ -1,10 +1,9 @@
 // What the next attempt of a run keeps. sdk/attempt-cases.json has these rules as data.
 import type { UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
-import { type AttemptCause, Copies, isAttempt } from "./records.ts"
-import { controlOf } from "./events.ts"
-import { typeOf } from "./formats.ts"
+import { typeOf } from "./fields.ts"
 import { KeptEvents } from "./kept-events.ts"
+import { type AttemptCause, controlOf, Copies, isAttempt } from "./records.ts"
 
 /** A call whose server has stopped before its result was stored. It may or may not have taken effect. */
 export interface InterruptedCall {

@@ -1,5 +1,31 @@
-// An attempt discards the events before it, and repeats those that it keeps. A crash or a stop can cut this copy, so a
-// reader holds it back until it is whole. Pages and servers use this file.
+// The records in the stream of a run: its events, and those of Mainstem between them. Browsers and servers use this file.
+import type { UIMessageChunk } from "ai"
+import { incompleteText } from "../../adapters/shared.ts"
+import type { Overlap } from "./options.ts"
+import type { ChatRequest } from "./request.ts"
+
+/** The field `job` of the first record. docs/chat-format.md describes it. */
+export interface Job {
+  incarnation: string
+  deadline: number
+  history: boolean
+  format: string
+  key: string
+  data?: unknown
+  body?: Record<string, unknown> | undefined
+  continues?: string | undefined
+  files?: true | undefined
+  waits?:
+    | {
+        overlap: Overlap
+        context: "page" | "store"
+        request: Pick<ChatRequest, "messages" | "trigger" | "seen"> & {
+          message_id?: string | undefined
+          context?: "store" | undefined
+        }
+      }
+    | undefined
+}
 
 export type AttemptCause = "lost" | "handover" | "retry"
 
@@ -12,10 +38,30 @@ export interface AttemptRecord {
   kept?: number
 }
 
+export const format = "ai-sdk"
+export const abortChunk: UIMessageChunk = { type: "abort" }
+export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
+
+/** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
+export const movedChunk = {
+  type: "error",
+  errorText: "The answer continues on another server. Reload the page.",
+  mainstem: "moved",
+}
+
+/** Returns the kind of a record that is no event. */
+export function controlOf(record: unknown): string | undefined {
+  return (record as { mainstem?: string } | null)?.mainstem
+}
+
 export function isAttempt(record: unknown): record is AttemptRecord {
   return (record as AttemptRecord | null)?.mainstem === "attempt"
 }
 
+/**
+ * An attempt discards the events before it, and repeats those that it keeps. A crash or a stop can cut this copy, so a
+ * reader holds it back until it is whole.
+ */
 export class Copies {
   #held: [AttemptRecord, ...unknown[]] | undefined
 

@@ -1,6 +1,6 @@
 // The results and approvals that a page adds to the tool calls of an answer. Pages and servers use these functions.
 import type { UIMessage } from "ai"
-import type { ToolResult } from "../log/log.ts"
+import type { ToolResult } from "./entries.ts"
 
 type Part = UIMessage["parts"][number]
 export type ToolPart = Extract<Part, { toolCallId: string }>

@@ -2,11 +2,10 @@
 // of the last step.
 import type { UIMessageChunk } from "ai"
 import { noop } from "../../streams.ts"
-import { Copies, isAttempt } from "./records.ts"
-import { controlOf } from "./events.ts"
 import { KeptEvents } from "./kept-events.ts"
 import { replay, withoutCalls } from "./messages.ts"
 import { callIdOf, endsOfOpenText } from "./progress.ts"
+import { controlOf, Copies, isAttempt } from "./records.ts"
 
 /** The last chunk for a `useChat` that cannot follow an attempt. */
 export const restartChunk: UIMessageChunk = {

@@ -3,9 +3,11 @@
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { noop } from "../../streams.ts"
-import { chunksOfEvents, isFields, typeOf } from "../format/formats.ts"
-import type { Step, ToolResult } from "./log.ts"
-import { build, toolsOf } from "../format/messages.ts"
+import type { Step, ToolResult } from "../format/entries.ts"
+import { isFields, typeOf } from "../format/fields.ts"
+import { chunksOfEvents } from "../format/formats.ts"
+import { build } from "../format/messages.ts"
+import { toolsOf } from "../format/results.ts"
 import type { Node } from "./tree.ts"
 
 const answerPart = /^(tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message)$/s

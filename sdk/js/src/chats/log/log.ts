@@ -13,34 +13,7 @@ import {
 import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
-
-export type Outcome = "finished" | "stopped" | "failed" | "lost"
-
-/** What a page has added to a tool call. */
-export interface ToolResult {
-  toolCallId: string
-  state: string
-  output?: unknown
-  errorText?: string | undefined
-  approval?: { approved: boolean; reason?: string | undefined } | undefined
-}
-
-/** An entry of a branch, without its parent. The entries of earlier releases have no `time`. */
-export type Step =
-  | { type: "message"; message: UIMessage; replaces?: true; revised?: true | undefined; time?: string | undefined }
-  | { type: "results"; results: ToolResult[] }
-  | {
-      type: "run"
-      id: string
-      format: string
-      continues?: string | undefined
-      /** Its answer is a version of a message, also if it stays empty. */
-      isVersion?: true | undefined
-      time?: string | undefined
-      /** The first entry of the messages that its model has got from the store, if there are older ones. */
-      window?: number | undefined
-    }
-  | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[]; attempts?: number }
+import type { Step } from "../format/entries.ts"
 
 /** The whole metadata of a message. `at` is the length of the log before its last change. */
 export interface MetadataRow {

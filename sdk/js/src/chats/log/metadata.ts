@@ -1,10 +1,8 @@
 // The small values that an application stores with a chat and with its messages.
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
-import { isFields } from "../format/formats.ts"
+import { isFields } from "../format/fields.ts"
+import { merged, type Metadata } from "../format/views.ts"
 import { idLengthMax, type Log, type MetadataRow } from "./log.ts"
-import { merged } from "../browser/snapshot.ts"
-
-export type Metadata = Record<string, unknown>
 
 // The list has the metadata of a chat from the labels of its log, which have 1 KiB together.
 const chatBytesMax = 256

@@ -1,28 +1,15 @@
 // Decides where the messages of a request belong. docs/chat-format.md has the rules.
 import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
-import type { ChatsOptions } from "../store/chat.ts"
-import { typeOf } from "../format/formats.ts"
-import type { Log, Step } from "./log.ts"
-import { build, resultsOf, type ToolPart, toolsOf } from "../format/messages.ts"
+import type { Step } from "../format/entries.ts"
+import { typeOf } from "../format/fields.ts"
+import { build } from "../format/messages.ts"
+import type { ChatsOptions } from "../format/options.ts"
+import { type ChatRequest, isQuestion } from "../format/request.ts"
+import { resultsOf, toolsOf } from "../format/results.ts"
 import { permittedResults } from "./browser-input.ts"
+import type { Log } from "./log.ts"
 import { deletedIds, isSame, lastNodes, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
-
-/** The body that `useChat` sends. */
-export interface ChatRequest<M extends UIMessage = UIMessage> {
-  id: string
-  messages: M[]
-  trigger?: string | undefined
-  messageId?: string | undefined
-  /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
-  seen?: string[] | undefined
-  /**
-   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the ID
-   * of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a stop
-   * can name the run before the response.
-   */
-  mainstem?: { answerId?: string | undefined } | undefined
-}
 
 /**
  * "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
@@ -41,7 +28,6 @@ interface Match {
 
 // A request with only a new question has nothing to search for. These messages show whether it is a repetition.
 const recentMessages = 16
-const resultStates = ["output-available", "output-error", "output-denied"]
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
 export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
@@ -91,20 +77,6 @@ export async function findRun(log: Log, { messages }: ChatRequest, id: string): 
     if (index >= 0) return steps.slice(index, index + 2)
   }
   return log.state.run?.id === id ? [] : undefined
-}
-
-/** Reports whether a request can only add a question, or repeat one that has done so. */
-export function isQuestion({ messages, trigger, messageId }: ChatRequest): boolean {
-  return messages.at(-1)?.role !== "assistant" && trigger !== "regenerate-message" && !messageId
-}
-
-/** Reports whether the answer to a request carries out an approval. */
-export function hasApproval({ messages }: ChatRequest): boolean {
-  const last = messages.at(-1)
-  // The AI SDK runs each approved call that has no result, whatever its state is.
-  const isDecided = ({ state, approval }: ToolPart) =>
-    state === "approval-responded" || (!!approval?.approved && !resultStates.includes(state))
-  return last?.role === "assistant" && toolsOf(last).some(isDecided)
 }
 
 function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {

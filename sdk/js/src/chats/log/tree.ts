@@ -1,7 +1,8 @@
 // The branches of a log. Each entry names its parent, so a reader follows one branch backwards and skips the others.
 import type { UIMessage } from "ai"
 import { ConflictError, GoneError, ignore } from "../../errors.ts"
-import type { Log, Outcome, State, Step } from "./log.ts"
+import type { Outcome, Step } from "../format/entries.ts"
+import type { Log, State } from "./log.ts"
 
 /** The consecutive entries of a branch that make one message. */
 export interface Node {

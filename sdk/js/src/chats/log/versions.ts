@@ -2,15 +2,9 @@
 // step that follows this parent, or a `branch` entry that opens it.
 import { GoneError, ignore } from "../../errors.ts"
 import { beginsMessage } from "../format/events.ts"
+import type { Versions } from "../format/views.ts"
 import type { Log } from "./log.ts"
 import { deletedIds, type Node, otherLeaves } from "./tree.ts"
-
-export interface Versions {
-  /** The position of the shown version in `branches`. */
-  index: number
-  /** An ID for `openBranch` for each version, oldest first. These IDs stay valid while the chat goes on. */
-  branches: string[]
-}
 
 // A search follows the `branch` entries through this number of sections of the log. Each can cost a read.
 const sectionsMax = 32

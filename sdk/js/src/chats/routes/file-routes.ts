@@ -1,10 +1,10 @@
 // The responses that store and serve the files of a chat.
 import type { UIMessage } from "ai"
+import { blockedText, lacksRoom, report } from "../../adapters/shared.ts"
 import { isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
-import { blockedText, lacksRoom, report } from "../../adapters/shared.ts"
-import type { Chat } from "../store/chat.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
+import type { Chat } from "../store/chat.ts"
 import { binaryType, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
 
 /** Gets an upload before it is stored, and can return the response that refuses it. */

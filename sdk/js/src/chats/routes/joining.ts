@@ -2,10 +2,12 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
-import { Copies, isAttempt } from "../format/records.ts"
-import { abortChunk, controlOf, Events, will } from "../format/events.ts"
-import { chunksOfEvents, typeOf } from "../format/formats.ts"
-import { replay, type ToolPart, toolsOf, withoutCalls } from "../format/messages.ts"
+import { Events } from "../format/events.ts"
+import { typeOf } from "../format/fields.ts"
+import { chunksOfEvents } from "../format/formats.ts"
+import { replay, withoutCalls } from "../format/messages.ts"
+import { abortChunk, controlOf, Copies, isAttempt, will } from "../format/records.ts"
+import { type ToolPart, toolsOf } from "../format/results.ts"
 import { restartChunk, Rewinder } from "../format/rewinder.ts"
 
 /** Returns `earlier` and the events of a run from its start. A run in another format follows whole at its end. */

@@ -1,12 +1,11 @@
 // The changes that a page makes with a PATCH.
 import { ConflictError, InvalidRequestError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
+import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
-import { openBranch } from "../store/history.ts"
-import { checkMetadata, parseObject, setMetadata } from "../log/metadata.ts"
+import { describe, openBranch } from "../store/history.ts"
 import { responseOfView } from "./responses.ts"
-import { checkTitle } from "../log/summary.ts"
 
 export const missingText = "The chat does not exist."
 
@@ -38,18 +37,6 @@ export async function patchListed(chat: Chat, request: Request): Promise<Respons
     ...((title !== undefined || metadata === undefined) && { title }),
   }
   return responseOfChange(await describe(chat, changes))
-}
-
-/** Stores the title and the metadata that `changes` has as keys. It returns `false` if the chat has no messages. */
-export async function describe(chat: Chat, changes: { title?: unknown; metadata?: unknown; messageId?: unknown }) {
-  const text = "title" in changes ? checkTitle(changes.title) : undefined
-  const metadata = "metadata" in changes ? checkMetadata(changes.metadata, changes.messageId) : undefined
-  return chat.change(async (log) => {
-    if (log.state.head === undefined) return false
-    if (text) log.state.title = { text }
-    if (metadata) await setMetadata(log, metadata)
-    return true
-  })
 }
 
 function responseOfChange(exists: boolean): Response {

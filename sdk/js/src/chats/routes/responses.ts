@@ -1,14 +1,14 @@
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
+import { readForUser } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
 import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { incompleteText, readForUser } from "../../adapters/shared.ts"
-import { answerHeader, movedChunk } from "../browser/backend.ts"
-import type { ChatsOptions } from "../store/chat.ts"
 import { showFiles } from "../format/file-parts.ts"
+import type { ChatsOptions } from "../format/options.ts"
+import { movedChunk } from "../format/records.ts"
+import { answerHeader } from "../format/request.ts"
 import { forAsker, joinRun, withOutcome } from "./joining.ts"
-import type { Refusal } from "../run/turn.ts"
 
 const directType = "application/vnd.mainstem.answer+json"
 
@@ -18,14 +18,6 @@ interface Direct {
   earlier?: UIMessageChunk[] | undefined
   /** The page that has asked has a part of the message. */
   continues?: true | undefined
-}
-
-/** Returns the error for a page whose request the log has refused for its content. */
-export function errorTextOf(refusal: Refusal | undefined): string | undefined {
-  if (refusal === "stale") return "The chat has changed on another page. Reload this one."
-  if (refusal === "lost") return incompleteText
-  if (refusal !== "unpermitted") return undefined
-  return "The browser may not supply the result of this tool. If the tool runs there, name it in the option pageTools."
 }
 
 /**

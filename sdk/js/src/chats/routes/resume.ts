@@ -1,27 +1,24 @@
 // The responses for pages that have not asked.
 import type { UIMessageChunk } from "ai"
+import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { StreamMetadata } from "../../reader.ts"
-import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
-import type { Job } from "../attempts/attempt.ts"
+import { controlOf, isAttempt, type Job } from "../format/records.ts"
+import type { HistoryPage } from "../format/views.ts"
+import { settleRuns } from "../run/run.ts"
 import { offsetOf, readChanges } from "../store/changes.ts"
-import type { Chat, ChatsOptions } from "../store/chat.ts"
-import { isAttempt } from "../format/records.ts"
-import { controlOf } from "../format/events.ts"
+import type { Chat } from "../store/chat.ts"
+import { continuedBy, readPage } from "../store/history.ts"
+import { waitMsOf } from "../store/listing.ts"
 import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
-import { continuedBy, type HistoryPage, readPage } from "../store/history.ts"
 import { chunksOf, withOutcome } from "./joining.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
-import { settleRuns } from "../run/run.ts"
 
 /** The response to a request with `after`. Its last message can be the one that the running answer continues. */
 export interface View extends HistoryPage {
   /** The next value of `after`. */
   position: string
 }
-
-/** Proxies and serverless platforms commonly end a silent request after 30 s. */
-export const pollSecondsMax = 25
 
 export async function resume(chat: Chat, ended: boolean, request?: Request): Promise<Response> {
   await settleRuns(chat)
@@ -44,14 +41,6 @@ export async function follow(chat: Chat, request: Request): Promise<Response> {
   if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after ?? "", waitMs > 0))
   const { page, offset: position = "none" } = await readPage(chat, {})
   return responseOfView(position === after ? undefined : ({ ...withFileUrls(page, request), position } satisfies View))
-}
-
-/** Returns for how long a request with `after` waits for a change. */
-export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax }: ChatsOptions): number {
-  const wait = query.get("wait")
-  if (wait !== null && !/^\d{1,9}$/.test(wait))
-    throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
-  return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
 }
 
 async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {

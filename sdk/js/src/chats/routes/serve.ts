@@ -1,15 +1,12 @@
 // One handler for all routes of chats. docs/chat-routes.md describes them.
 import type { UIMessage } from "ai"
+import { forUser, lacksRoom } from "../../adapters/shared.ts"
 import { ConflictError, InvalidRequestError, MainstemError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
-import { forUser, lacksRoom } from "../../adapters/shared.ts"
-import type { Overlap } from "../store/chat.ts"
+import { isFields } from "../format/fields.ts"
+import type { Overlap } from "../format/options.ts"
+import type { ChatBody } from "../format/request.ts"
 import { asksForFile, type CheckFile } from "./file-routes.ts"
-import { isFields } from "../format/formats.ts"
-import type { ChatRequest } from "../log/placement.ts"
-
-/** The body of a question, with the fields that the application has added on the page. */
-export type ChatBody<M extends UIMessage = UIMessage> = ChatRequest<M> & Record<string, unknown>
 
 export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**

@@ -8,9 +8,9 @@ import {
   type UserModelMessage,
 } from "ai"
 import { answerTimes } from "../../times.ts"
-import type { Chat } from "../store/chat.ts"
 import { filesOf } from "../format/file-parts.ts"
 import { messagesOf } from "../log/tree.ts"
+import type { Chat } from "../store/chat.ts"
 
 /** The result of `experimental_createSteering` of the AI SDK. */
 export interface Steering {

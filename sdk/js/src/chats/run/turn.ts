@@ -1,17 +1,19 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
 import type { UIMessageChunk } from "ai"
+import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { answerTimes } from "../../times.ts"
-import { report } from "../../adapters/shared.ts"
 import type { Attempt, Taken } from "../attempts/attempt.ts"
-import type { Chat, Overlap } from "../store/chat.ts"
-import { Context, openingOf } from "../store/context.ts"
-import { abortChunk, addEnd, Events, format, will } from "../format/events.ts"
+import type { Outcome, Step } from "../format/entries.ts"
+import { Events } from "../format/events.ts"
 import { chunksOfEvents } from "../format/formats.ts"
-import { addMessages } from "../store/history.ts"
-import type { Log, Outcome, Step } from "../log/log.ts"
 import { build } from "../format/messages.ts"
-import { type ChatRequest, findRun, hasApproval, isQuestion, place } from "../log/placement.ts"
+import type { Overlap } from "../format/options.ts"
+import { abortChunk, format, will } from "../format/records.ts"
+import type { Refusal } from "../format/refusals.ts"
+import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
+import type { Log } from "../log/log.ts"
+import { findRun, place } from "../log/placement.ts"
 import {
   addWaiting,
   dropWaiting,
@@ -23,14 +25,10 @@ import {
   takeWaiting,
   waitingEntries,
 } from "../log/tree.ts"
-
-/**
- * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
- * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat. "repeated": a request with
- * the same `answerId` was first, and the stream of the run has its answer. "lost": the server of the request has died
- * before the log had it.
- */
-export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" | "repeated" | "lost"
+import type { Chat } from "../store/chat.ts"
+import { Context, openingOf } from "../store/context.ts"
+import { addMessages } from "../store/history.ts"
+import { addEnd } from "../store/run-streams.ts"
 
 type Entrance = "running" | "waiting" | Refusal
 

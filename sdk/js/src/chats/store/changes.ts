@@ -1,13 +1,14 @@
 // What a page that follows a chat has not got yet. The server keeps nothing about a page: its position names a state
 // entry of the log, and the server compares the branch of that state with the current one.
 import type { UIMessage } from "ai"
-import type { Chat } from "./chat.ts"
-import { type HistoryPage, lastPage, lastTurns, pageEntries, pageTurns, type Shown, withEnd } from "./history.ts"
-import type { Log, State } from "../log/log.ts"
 import { settleTools } from "../format/messages.ts"
+import type { HistoryPage, Versions } from "../format/views.ts"
+import type { Log, State } from "../log/log.ts"
 import { metadataRows } from "../log/metadata.ts"
 import { deletedIds, nodesFrom } from "../log/tree.ts"
-import { type Versions, versionsOf } from "../log/versions.ts"
+import { versionsOf } from "../log/versions.ts"
+import type { Chat } from "./chat.ts"
+import { lastPage, lastTurns, pageEntries, pageTurns, type Shown, withEnd } from "./history.ts"
 
 /** The difference from an earlier position. docs/chat-routes.md says how a page applies it. */
 export interface Changes extends Omit<HistoryPage, "before" | "outcomes" | "versions"> {

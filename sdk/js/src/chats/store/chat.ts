@@ -1,58 +1,15 @@
+import { inBackground, report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
 import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, UnavailableError } from "../../errors.ts"
 import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { childOf, sleep } from "../../streams.ts"
 import { answerTimes, backoffMs, times } from "../../times.ts"
-import {
-  type AnswerOptions,
-  type BackgroundOptions,
-  type DeliveryOptions,
-  inBackground,
-  report,
-  ttlOf,
-  unlessRefused,
-} from "../../adapters/shared.ts"
-import { type FileOptions, Files } from "./files.ts"
+import type { ChatsOptions } from "../format/options.ts"
 import { isDamage, Log } from "../log/log.ts"
-import { addOldFormat, type OldStream } from "./compat/old-format.ts"
-import { RunStreams } from "./run-streams.ts"
 import { addTitle, keepTime, labelsOf } from "../log/summary.ts"
-
-/** What a question does if an answer is running. */
-export type Overlap = "replace" | "wait" | "steer"
-
-export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
-  /** Responds only with the name of the stream. The page reads it from the nodes, with `directFetch`. */
-  direct?: boolean
-  /** Stores the questions and the answers. Without its own `ttlSeconds`, the history has no TTL. */
-  history?: boolean | { ttlSeconds?: number }
-  /**
-   * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and no
-   * model starts without the nodes. Default: `"page"`.
-   */
-  context?: "page" | "store"
-  /**
-   * The most questions, each with its answer, that a model gets from the store. Beyond them, it loses a third at once,
-   * so that the beginning of its prompt stays the same for the next turns. Default: 50.
-   */
-  contextTurns?: number
-  /**
-   * The names of all tools that run on the page. With `context: "store"`, a page can supply only their results.
-   * Default: the tools that a finished answer could have run, and has left without a result.
-   */
-  pageTools?: readonly string[]
-  /** A question stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`. */
-  overlap?: Overlap
-  /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
-  keepAliveSeconds?: number
-  /**
-   * An answer fails if `generate` yields no chunk for this time, also during a tool. Default: 600 with `handle`, and
-   * otherwise 0, which sets no limit.
-   */
-  silenceSeconds?: number | undefined
-  /** For how long the request of a page waits for a change. Lower it if your host ends functions earlier. Default and maximum: 25. */
-  pollSeconds?: number
-}
+import { addOldFormat, type OldStream } from "./compat/old-format.ts"
+import { Files } from "./files.ts"
+import { RunStreams } from "./run-streams.ts"
 
 interface LoadOptions {
   /** The number of the last entries that the first request reads. */
@@ -62,9 +19,6 @@ interface LoadOptions {
   /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
   expectsOld?: boolean
 }
-
-/** The default of `silenceSeconds` with `handle`. It is longer than the timeouts of common providers and tools. */
-export const handleSilenceSeconds = 600
 
 // The last turn and the state fit into this number of entries.
 const tailEntries = 16

@@ -2,10 +2,10 @@
 // ends it, and its renewals neither grow the log nor wake other pages. Its content type names the page, so one PUT
 // creates it, renews it or is refused. To read the holder from the stream would renew the claim of a page that is gone.
 import { ConflictError, InvalidRequestError } from "../../errors.ts"
-import type { Chat } from "./chat.ts"
-import type { Log } from "../log/log.ts"
 import { callsAwaitingPage } from "../log/browser-input.ts"
+import type { Log } from "../log/log.ts"
 import { deletedIds, lastNodes } from "../log/tree.ts"
+import type { Chat } from "./chat.ts"
 
 const claimSeconds = 15
 

@@ -2,13 +2,13 @@
 // window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
 // limit, and then drops a third at once. With the context of the page, only `loadOlder` adds messages.
 import type { UIMessage } from "ai"
-import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { report } from "../../adapters/shared.ts"
+import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import { build, settleEarlierTools } from "../format/messages.ts"
+import type { Log, State } from "../log/log.ts"
+import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
 import type { Chat } from "./chat.ts"
 import { messagesPerTurnMax } from "./history.ts"
-import type { Log, State } from "../log/log.ts"
-import { build, settleEarlierTools } from "../format/messages.ts"
-import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
 
 const defaultTurns = 50
 // The search for the first question ends after this number of entries.

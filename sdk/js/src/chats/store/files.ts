@@ -4,6 +4,7 @@
 // nodes then replace its TTL with a long one. So an upload without a question expires, and no key needs the scope
 // `delete` for this.
 import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
+import { report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
 import { toBase64 } from "../../base64.ts"
 import type { Part, RequestOptions } from "../../connection.ts"
 import { errorOf, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "../../errors.ts"
@@ -12,16 +13,17 @@ import type { Mainstem } from "../../mainstem.ts"
 import { noRules, type StreamEntry } from "../../reader.ts"
 import { within } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
-import type { Chat } from "./chat.ts"
 import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "../format/file-parts.ts"
+import type { ChatsOptions } from "../format/options.ts"
 import type { Entry } from "../log/log.ts"
 
-export interface FileOptions {
-  /** The size of the largest file. A higher value also needs `limits.max_body_bytes` on the nodes. Default: 10 MiB. */
-  maxFileBytes?: number
-  /** The size of all files that one model gets. In place of older ones, it gets a note. Default: 32 MiB. */
-  maxContextFileBytes?: number
+/** The chat that has the files. */
+interface Owner {
+  readonly mainstem: Mainstem
+  readonly options: ChatsOptions
+  readonly folder: string
+  readonly logName: string
+  readonly ttlSeconds: number | undefined
 }
 
 /** What a model can still take. */
@@ -65,9 +67,9 @@ const rememberedChatsMax = 10_000
 const renewals = new WeakMap<Mainstem, Map<string, number>>()
 
 export class Files {
-  readonly #chat: Chat
+  readonly #chat: Owner
 
-  constructor(chat: Chat) {
+  constructor(chat: Owner) {
     this.#chat = chat
   }
 
@@ -284,13 +286,6 @@ export class Files {
     })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${name}`)
     return response
-  }
-}
-
-export function checkFileOptions(options: FileOptions): void {
-  for (const name of ["maxFileBytes", "maxContextFileBytes"] as const) {
-    if (!((options[name] ?? 1) >= 1))
-      throw new InvalidRequestError(`The option ${name} is invalid. Pass a number of bytes.`)
   }
 }
 

@@ -1,12 +1,12 @@
 // What an application reads from a log, and the changes that it makes without a model.
 import type { UIMessage } from "ai"
-import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { report } from "../../adapters/shared.ts"
-import type { Chat } from "./chat.ts"
-import type { Log } from "../log/log.ts"
+import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { build, settleEarlierTools, settleTools } from "../format/messages.ts"
-import { type Metadata, metadataRows } from "../log/metadata.ts"
-import { oldCursorOf } from "./compat/old-format.ts"
+import type { HistoryPage } from "../format/views.ts"
+import type { Log } from "../log/log.ts"
+import { checkMetadata, metadataRows, setMetadata } from "../log/metadata.ts"
+import { checkTitle } from "../log/summary.ts"
 import {
   addDeleted,
   addWaiting,
@@ -19,31 +19,9 @@ import {
   otherLeaves,
   waitingEntries,
 } from "../log/tree.ts"
-import { branchOf, type Versions, versionsOf } from "../log/versions.ts"
-
-export interface HistoryPage<M extends UIMessage = UIMessage> {
-  /** The messages for `useChat`, oldest first. They omit a running answer. */
-  messages: M[]
-  /** The option `before` for the older page, or `undefined` if there is none. */
-  before: string | undefined
-  /** An answer to the last message is running. Pass this value as `resume` to `useChat`. */
-  isAnswering: boolean
-  /** The ID of the running answer, for `stop`. */
-  answerId?: string
-  /** The messages that follow when the running answer has ended. */
-  waiting?: M[]
-  /** The answers that have not finished, by the ID of their message, or of their question if they have none. */
-  outcomes?: Record<string, "stopped" | "failed" | "lost">
-  /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
-  times?: Record<string, string>
-  /** The answers that have taken several attempts, with their number, by the ID of their message. */
-  attempts?: Record<string, number>
-  /** The versions of each message that has several, by its ID. An edit or a regeneration adds one. */
-  versions?: Record<string, Versions>
-  /** What `setMetadata` has stored with the chat, and with each message by its ID. */
-  metadata?: Metadata
-  messageMetadata?: Record<string, Metadata>
-}
+import { branchOf, versionsOf } from "../log/versions.ts"
+import type { Chat } from "./chat.ts"
+import { oldCursorOf } from "./compat/old-format.ts"
 
 export interface PageOptions {
   before?: string | null | undefined
@@ -252,6 +230,18 @@ export async function deleteMessages(log: Log, ids: string[]): Promise<void> {
   await addDeleted(log, [...new Set(ids.filter((id) => !deleted.has(id)))])
   dropWaiting(log, ids)
   if (ids.some((id) => id === log.state.title?.message)) log.state.title = undefined
+}
+
+/** Stores the title and the metadata that `changes` has as keys. It returns `false` if the chat has no messages. */
+export async function describe(chat: Chat, changes: { title?: unknown; metadata?: unknown; messageId?: unknown }) {
+  const text = "title" in changes ? checkTitle(changes.title) : undefined
+  const metadata = "metadata" in changes ? checkMetadata(changes.metadata, changes.messageId) : undefined
+  return chat.change(async (log) => {
+    if (log.state.head === undefined) return false
+    if (text) log.state.title = { text }
+    if (metadata) await setMetadata(log, metadata)
+    return true
+  })
 }
 
 async function entryOf(log: Log, text: string): Promise<number | undefined> {

@@ -1,16 +1,16 @@
 // The list of chats is the listing of their folders, with the labels of log/summary.ts. A chat whose labels are missing or
 // out of date is read instead, which also corrects them.
+import { report } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
 import { childOf, sleep } from "../../streams.ts"
-import { report } from "../../adapters/shared.ts"
-import type { ChatListPage, ListedChat } from "../browser/chat-list.ts"
-import { Chat, type ChatsOptions } from "./chat.ts"
-import { fileLabel } from "./files.ts"
+import { type ChatsOptions, pollSecondsMax } from "../format/options.ts"
+import type { ChatListPage, ListedChat } from "../format/views.ts"
 import { isDamage } from "../log/log.ts"
-import { waitMsOf } from "../routes/resume.ts"
 import { labelsOf, summaryOf, timeOf } from "../log/summary.ts"
+import { Chat } from "./chat.ts"
+import { fileLabel } from "./files.ts"
 
 export interface ListChatsOptions {
   before?: string | null | undefined
@@ -131,6 +131,14 @@ export class Listing {
       return { title: "", state: "failed" }
     }
   }
+}
+
+/** Returns for how long a request with `after` waits for a change. */
+export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax }: ChatsOptions): number {
+  const wait = query.get("wait")
+  if (wait !== null && !/^\d{1,9}$/.test(wait))
+    throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+  return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
 }
 
 function rowsOf(streams: StreamEntry[], prefix: string): Row[] {

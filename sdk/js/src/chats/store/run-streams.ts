@@ -1,21 +1,25 @@
 // The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The request
 // that closes it states the outcome in a label, and the first close decides.
+import { lacksRoom, unlessRefused } from "../../adapters/shared.ts"
 import {
   ClosedError,
   ConflictError,
   errorOf,
+  GoneError,
   ignore,
   ignoreExisting,
   NotFoundError,
   UnavailableError,
 } from "../../errors.ts"
-import type { CreateOptions, Mainstem } from "../../mainstem.ts"
+import type { Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { noRules, type StreamMetadata } from "../../reader.ts"
-import type { LeaseOptions, Writer } from "../../writer.ts"
-import { lacksRoom, unlessRefused } from "../../adapters/shared.ts"
-import { abortChunk, addEnd, Events, will } from "../format/events.ts"
-import type { Log, Outcome } from "../log/log.ts"
+import type { CreateOptions, LeaseOptions, Writer } from "../../writer.ts"
+import type { Outcome } from "../format/entries.ts"
+import { beginsMessage, Events } from "../format/events.ts"
+import { abortChunk, will } from "../format/records.ts"
+import type { Log } from "../log/log.ts"
+import { dropWaiting } from "../log/tree.ts"
 
 // A stop that precedes its stream must outlive the repetitions of the request that creates this stream.
 const earlyStopSeconds = 300
@@ -184,6 +188,21 @@ export class RunStreams {
     if (!info.closed) return { events, outcome: undefined }
     return { events, outcome: isWhole ? outcomeOf(info, events) : "lost" }
   }
+}
+
+/** Adds the end of the run whose start is the head. */
+export async function addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
+  // If a retention has removed the start, the end only shows that no run is going on.
+  const stored = await log.expect(log.state.head!, "run").catch(ignore(GoneError))
+  const start: { id: string; continues?: string | undefined } = stored ?? log.state.run!
+  const steered = events.ofType("steering-message").flatMap(({ id }) => (typeof id === "string" ? [id] : []))
+  const messageId = start.continues ?? events.messageId ?? start.id
+  // A page offers the other versions at a message. Without one, the user could not return to them.
+  const opening = stored?.isVersion && !beginsMessage(events.list) ? [{ type: "start", messageId }] : []
+  const details = { ...(steered.length && { steered }), ...(events.attempts > 1 && { attempts: events.attempts }) }
+  log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...details })
+  dropWaiting(log, steered)
+  if (log.state.run?.id === start.id) log.state.run.entry = undefined
 }
 
 function outcomeOf({ labels: { outcome }, closeReason }: StreamMetadata, events: Events): Outcome {

@@ -1,14 +1,14 @@
 // Copies what a follower has into the messages of `useChat`, for `SharedChatTransport`.
 import type { ChatOnToolCallCallback, UIMessage } from "ai"
 import { noop } from "../../../streams.ts"
-import { change, newId, type Send } from "../backend.ts"
 import { showFiles } from "../../format/file-parts.ts"
-import { Follower, type LoadReader } from "../follower.ts"
-import type { HistoryPage } from "../../store/history.ts"
-import { PageTools } from "../tools.ts"
-import { isHidden } from "../polling.ts"
 import { nameOf, resultsOf, type ToolPart, withResults } from "../../format/results.ts"
+import type { HistoryPage } from "../../format/views.ts"
+import { change, newId, type Send } from "../backend.ts"
+import { Follower, type LoadReader } from "../follower.ts"
+import { isHidden } from "../polling.ts"
 import { hasQuestion, type Stored } from "../snapshot.ts"
+import { PageTools } from "../tools.ts"
 
 export interface SharedState<M extends UIMessage = UIMessage> {
   /** An answer is running, for this page or for another one. */

@@ -11,10 +11,11 @@ import {
 import { InvalidRequestError } from "../../../errors.ts"
 import { readableOf, valuesOf } from "../../../streams.ts"
 import { times } from "../../../times.ts"
-import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "../backend.ts"
-import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
+import { answerHeader } from "../../format/request.ts"
 import { toolsOf } from "../../format/results.ts"
 import { restartChunk, Rewinder } from "../../format/rewinder.ts"
+import { checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "../backend.ts"
+import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
 
 export type { FollowOptions, SharedState }
 

@@ -1,6 +1,5 @@
 // Finds the text of an answer in events whose format nobody has declared. _chats/format/compat/guessed_text.py does the same.
-
-type Fields = Record<string, unknown>
+import { type Fields, isFields } from "../fields.ts"
 
 // The fields in which the events of common models have their text.
 const textPaths = [["text"], ["delta"], ["delta", "text"], ["choices", "0", "delta", "content"]]
@@ -85,10 +84,6 @@ export function pieceOf(value: unknown, data: string, name = ""): Piece | undefi
   const isLast = words.some((word) => endWord.test(word)) || endFields.some((field) => fields[field] === true)
   if (isLast && filler.test(data)) return undefined
   return Object.assign(new Piece(text), { kind: [path, ...words].join(), isLast })
-}
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value)
 }
 
 function fieldOf(fields: Fields): [number, unknown] {

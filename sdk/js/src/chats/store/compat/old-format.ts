@@ -4,13 +4,13 @@
 // The stream `answers` lists the IDs of the runs, whose streams have today's names and events. The stream `messages` of
 // 0ad1fcd has the history.
 import type { UIMessage } from "ai"
+import { unlessRefused } from "../../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError, NotFoundError } from "../../../errors.ts"
 import type { Mainstem } from "../../../mainstem.ts"
-import { unlessRefused } from "../../../adapters/shared.ts"
-import { format } from "../../format/events.ts"
+import { format } from "../../format/records.ts"
 import type { Log } from "../../log/log.ts"
-import type { RunStreams } from "../run-streams.ts"
 import { isSame, lastNodes, moveHead, type Node, nodesFrom } from "../../log/tree.ts"
+import type { RunStreams } from "../run-streams.ts"
 
 export type OldStream = "messages" | "answers"
 

@@ -1,0 +1,41 @@
+// The request with which a tab starts a run, and what it asks for.
+import type { UIMessage } from "ai"
+import { type ToolPart, toolsOf } from "./results.ts"
+
+/** The body that `useChat` sends. */
+export interface ChatRequest<M extends UIMessage = UIMessage> {
+  id: string
+  messages: M[]
+  trigger?: string | undefined
+  messageId?: string | undefined
+  /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
+  seen?: string[] | undefined
+  /**
+   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the ID
+   * of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a stop
+   * can name the run before the response.
+   */
+  mainstem?: { answerId?: string | undefined } | undefined
+}
+
+/** The body of a question, with the fields that the application has added on the page. */
+export type ChatBody<M extends UIMessage = UIMessage> = ChatRequest<M> & Record<string, unknown>
+
+/** The response to a question has the ID of its answer in this header. */
+export const answerHeader = "Mainstem-Answer"
+
+const resultStates = ["output-available", "output-error", "output-denied"]
+
+/** Reports whether a request can only add a question, or repeat one that has done so. */
+export function isQuestion({ messages, trigger, messageId }: ChatRequest): boolean {
+  return messages.at(-1)?.role !== "assistant" && trigger !== "regenerate-message" && !messageId
+}
+
+/** Reports whether the answer to a request carries out an approval. */
+export function hasApproval({ messages }: ChatRequest): boolean {
+  const last = messages.at(-1)
+  // The AI SDK runs each approved call that has no result, whatever its state is.
+  const isDecided = ({ state, approval }: ToolPart) =>
+    state === "approval-responded" || (!!approval?.approved && !resultStates.includes(state))
+  return last?.role === "assistant" && toolsOf(last).some(isDecided)
+}

@@ -1,0 +1,50 @@
+// Checks the body of a request that starts a run.
+import type { UIMessage } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import { areTexts, isFields } from "../format/fields.ts"
+import { referToFiles } from "../format/file-parts.ts"
+import type { ChatsOptions } from "../format/options.ts"
+import type { ChatRequest } from "../format/request.ts"
+import { checkQuestion } from "../log/browser-input.ts"
+import { idLengthMax } from "../log/log.ts"
+
+// A page can only tighten the option context.
+export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
+  return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
+}
+
+export function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
+  if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
+  const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
+  if (!areMessages(messages) || !messages.length) {
+    throw new InvalidRequestError(
+      "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
+    )
+  }
+  const { id, role } = messages.at(-1)!
+  if (history && role !== "user" && role !== "assistant") {
+    throw new InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
+  }
+  if (history && id.length > idLengthMax) {
+    throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
+  }
+  if ((mainstem?.answerId ?? undefined) !== undefined && !isAnswerId(mainstem?.answerId)) {
+    throw new InvalidRequestError(
+      "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.",
+    )
+  }
+  if (context === "store") checkQuestion(messages.at(-1)!)
+  return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
+}
+
+export function areMessages(messages: unknown): messages is UIMessage[] {
+  const isMessage = (message: Partial<UIMessage> | null) =>
+    typeof message?.id === "string" &&
+    Array.isArray(message.parts) &&
+    message.parts.every((part) => typeof part?.type === "string")
+  return Array.isArray(messages) && messages.every(isMessage)
+}
+
+function isAnswerId(value: unknown): boolean {
+  return typeof value === "string" && /^[\w-]{16,64}$/.test(value)
+}
