@@ -213,8 +213,8 @@ func (a *admission) joinThrough(ctx context.Context, m gossip.Node) error {
 	defer cancel()
 	id := a.identity.get()
 	request := joinRequest{
-		NodeID: a.cfg.NodeID, DirectoryID: id.DirectoryID, PeerAddr: a.cfg.AdvertisePeer, ClusterID: id.ClusterID, Level: *a.cfg.Level,
-		readReplica: a.cfg.ReadReplica,
+		NodeID: a.cfg.NodeID, DirectoryID: id.DirectoryID, PeerAddr: a.cfg.AdvertisePeer, ClusterID: id.ClusterID,
+		Level: min(byte(a.cfg.MaxLevel), *a.cfg.Level), Supported: *a.cfg.Level, readReplica: a.cfg.ReadReplica,
 	}
 	response, err := peer.CallJSON[joinResponse](request, func(body []byte) ([]byte, error) {
 		return a.peers.CallAdmission(callCtx, peer.Target{ID: m.NodeID, Addr: m.PeerAddr}, request.method(), body)

@@ -103,6 +103,7 @@ type Config struct {
 	AdvertiseHTTP string // HOST:PORT or URL of the client port, for status
 	Version       string // of this program, for status
 	Level         *byte  // feature level of this node; nil for stream.FeatureLevel
+	MaxLevel      int    // above which this node does not let the feature level of the cluster rise; 0: Level
 
 	Join            []string // gossip addresses of other nodes; the address of this node is ignored
 	BootstrapExpect int      // 1; number of new nodes that create a cluster together
@@ -127,6 +128,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("node ID %q must have 1 to %d bytes", c.NodeID, nodeIDBytesMax)
 	case c.BootstrapExpect < 0:
 		return fmt.Errorf("bootstrap expect %d must not be negative", c.BootstrapExpect)
+	case c.MaxLevel != 0 && CheckMaxLevel(c.MaxLevel) != nil:
+		return fmt.Errorf("maximum feature level: %w", CheckMaxLevel(c.MaxLevel))
 	case len(c.Version) > versionBytesMax:
 		return fmt.Errorf("version %q must have at most %d bytes", c.Version, versionBytesMax)
 	case len(c.AdvertiseHTTP) > addressBytesMax || len(c.AdvertisePeer) > addressBytesMax:
@@ -141,6 +144,7 @@ func (c Config) Validate() error {
 func (c Config) withDefaults() Config {
 	c.Config = c.Config.WithDefaults()
 	c.Level = cmp.Or(c.Level, new(byte(stream.FeatureLevel)))
+	c.MaxLevel = cmp.Or(c.MaxLevel, int(*c.Level))
 	c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 1)
 	if c.ReadReplica {
 		c.BootstrapExpect = 0 // No bootstrap of any version includes a node with this value.

@@ -17,6 +17,7 @@
 //	memberchanges.go   adds, promotes and removes members
 //	reporter.go        exchanges reports; reporttable.go keeps them
 //	featurelevel.go    the level that all members support
+//	heldlevel.go       the setting that keeps this level from rising
 //	diskspace.go       stops new data while a disk is full
 //	drain.go           prepares the stop of this node
 //	status.go          the state of the cluster, as this node sees it

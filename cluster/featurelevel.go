@@ -14,17 +14,26 @@ import (
 	"mainstem/stream"
 )
 
-// LevelError means that a member runs a version that does not support a command: an upgrade is
-// incomplete. The command was not proposed.
+// LevelError means that a member runs a version that does not support a command, or holds a lower level: an
+// upgrade is incomplete. The command was not proposed.
 type LevelError struct {
 	Needs  byte     // feature level of the command
 	Has    byte     // feature level that all members support
 	Behind []string // members with a lower level than Needs, and members without a report
+	Held   []string // members of Behind that hold their level
 }
 
 func (e *LevelError) Error() string {
-	return fmt.Sprintf("the command needs feature level %d, and the members support level %d; nothing was written; "+
-		"upgrade, start or remove %s", e.Needs, e.Has, strings.Join(e.Behind, ", "))
+	var remedies []string
+	isHeld := func(id string) bool { return slices.Contains(e.Held, id) }
+	if old := slices.DeleteFunc(slices.Clone(e.Behind), isHeld); len(old) > 0 {
+		remedies = append(remedies, "upgrade, start or remove "+strings.Join(old, ", "))
+	}
+	if len(e.Held) > 0 {
+		remedies = append(remedies, "restart "+strings.Join(e.Held, ", ")+" without "+maxLevelKey)
+	}
+	return fmt.Sprintf("the command needs feature level %d, and the members support level %d; nothing was written; %s",
+		e.Needs, e.Has, strings.Join(remedies, "; "))
 }
 
 // Unwrap returns stream.ErrUpgradeUnfinished.
@@ -39,7 +48,9 @@ func (e *LevelError) Remove(envelope []byte) (rest []byte, positions []int) {
 // level must not be in the log: the members that do not support it would stop at each start.
 type featureLevels struct {
 	nodeID  string
-	own     byte
+	version string
+	own     byte // of this version
+	limit   byte // Config.MaxLevel
 	local   Local
 	log     *slog.Logger
 	group   *consensus.Group
@@ -80,7 +91,8 @@ func (f *featureLevels) check(needs byte) error {
 		return nil
 	}
 	if has := f.update(); needs > has {
-		return &LevelError{Needs: needs, Has: has, Behind: f.behind(needs)}
+		behind := f.behind(needs)
+		return &LevelError{Needs: needs, Has: has, Behind: behind, Held: f.holding(behind)}
 	}
 	return nil
 }
@@ -91,10 +103,12 @@ func (f *featureLevels) reserve(q joinRequest) (done func(), _ error) {
 	f.updating.Lock()
 	defer f.updating.Unlock()
 	f.updateLocked()
-	if agreed := f.agreedLevel(); q.Level < agreed {
+	agreed, supported := f.agreedLevel(), max(q.Level, q.Supported)
+	if supported < agreed {
 		return nil, peer.Refuse("node %q supports feature level %d, and the log of this cluster may contain commands of level %d; "+
-			"start it with the version of the members", q.NodeID, q.Level, agreed)
+			"start it with the version of the members%s", q.NodeID, supported, agreed, inParentheses(f.version))
 	}
+	q.Level = max(q.Level, agreed) // The node cannot hold a level that the cluster has left.
 	n := &newcomer{joinRequest: q, isPending: true}
 	f.newcomers[q.NodeID] = n
 	return func() {
@@ -102,6 +116,20 @@ func (f *featureLevels) reserve(q joinRequest) (done func(), _ error) {
 		defer f.updating.Unlock()
 		n.isPending = false
 	}, nil
+}
+
+func inParentheses(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (" + text + ")"
+}
+
+// followDatabase raises the level to that of the database, which rises while a node applies its log after a start.
+func (f *featureLevels) followDatabase() {
+	if uint32(f.local.UsedLevel()) > f.current.Load() {
+		f.update()
+	}
 }
 
 // update determines the lowest level of all members.
@@ -113,7 +141,7 @@ func (f *featureLevels) update() byte {
 
 func (f *featureLevels) updateLocked() byte {
 	members := f.counted()
-	lowest, complete := f.own, len(members) > 0
+	lowest, complete := f.offered(), len(members) > 0
 	for _, m := range members {
 		level, reported := f.levelOf(m.ID)
 		lowest, complete = min(lowest, level), complete && reported
@@ -141,7 +169,7 @@ func (f *featureLevels) updateLocked() byte {
 // levelOf returns the level of a member. reported is false if it has not sent a report.
 func (f *featureLevels) levelOf(id string) (level byte, reported bool) {
 	if id == f.nodeID {
-		return f.own, true
+		return f.offered(), true
 	}
 	if r, ok := f.reports.get(id); ok {
 		return r.Level, true

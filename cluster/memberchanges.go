@@ -20,7 +20,8 @@ type joinRequest struct {
 	NodeID      string `json:"node_id"`
 	DirectoryID string `json:"directory_id"`
 	PeerAddr    string `json:"peer_addr"`
-	Level       byte   `json:"level"`                // highest feature level that the node supports
+	Level       byte   `json:"level"`                // Config.MaxLevel of the node
+	Supported   byte   `json:"supported,omitempty"`  // feature level of its version; 0 up to 0.3.0
 	ClusterID   string `json:"cluster_id,omitempty"` // of which the node was a member before
 	Forwarded   bool   `json:"forwarded,omitempty"`  // by a member to the leader
 

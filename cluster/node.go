@@ -103,7 +103,8 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	exchange := tasks.NewTrigger()
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
-	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports,
+	n.levels = &featureLevels{nodeID: cfg.NodeID, version: cfg.Version, own: *cfg.Level, limit: byte(cfg.MaxLevel),
+		log: cfg.Log, group: n.group, reports: n.reports,
 		local: cfg.Local, stable: stores.Stable, started: time.Now(), newcomers: map[string]*newcomer{}}
 	n.levels.loadAgreed()
 	n.catchUp = &catchUp{cfg: cfg, machine: n.machine, group: n.group, reports: n.reports, exchange: exchange}
@@ -132,6 +133,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		return err
 	}
 	watchConditions(cfg.Conditions, n.lastStatus, cfg.Now, n.measuredOffsets)
+	n.levels.watchHold(cfg.Conditions, n.lastStatus)
 	n.reports.strain.watch(cfg.Conditions)
 	cfg.Conditions.Watch(conditions.VotersDisconnected, func() []conditions.Fault { return cutLinks(n.lastStatus(), n.reports.allRecent()) })
 	return n.start(hasState)

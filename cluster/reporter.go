@@ -62,6 +62,7 @@ func (r *reporter) run(ctx context.Context) {
 		members := r.group.Members()
 		r.reports.keep(members)
 		r.space.update()
+		r.levels.followDatabase()
 		r.levels.storeAgreed()
 		r.access.update()
 		for _, m := range members {
@@ -224,7 +225,8 @@ func (r *reporter) ownReport() report {
 	}
 	return report{
 		Stalled: r.reports.commits.stalled(raft.LastIndex, raft.Stalled), Awaited: raft.Awaited, NoCommit: noCommit, SyncTime: r.group.SyncTime(),
-		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
+		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version,
+		Level: r.levels.offered(), HoldsLevel: r.levels.holds(), Agreed: r.levels.agreedLevel(),
 		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
 		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: raft.LastIndex, HasReaders: r.cfg.Local.HasReaders(),
 		Closing: r.group.Closing(), Draining: r.departure.begun(),

@@ -21,7 +21,7 @@ type report struct {
 	NodeID      string    `json:"node_id"`
 	DirectoryID string    `json:"directory_id"`
 	Version     string    `json:"version,omitempty"`
-	Level       byte      `json:"level"`  // highest feature level that it supports
+	Level       byte      `json:"level"`  // featureLevels.offered
 	Agreed      byte      `json:"agreed"` // highest feature level that all members supported at one time
 	HTTPAddr    string    `json:"http_addr,omitempty"`
 	GossipAddr  string    `json:"gossip_addr,omitempty"`
@@ -47,6 +47,7 @@ type report struct {
 	Started  time.Time     `json:"started,omitzero"`    // tells the processes of a member apart; zero in 0.2.0
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
+	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
 	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
 	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns

@@ -46,7 +46,7 @@ type Member struct {
 	PeerAddr  string `json:"peer_addr"`
 	HTTPAddr  string `json:"http_addr"`
 	Version   string `json:"version"`
-	Level     byte   `json:"level"` // highest feature level that it supports; 0 if unknown
+	Level     byte   `json:"level"` // highest feature level that it supports, or the one that it holds; 0 if unknown
 	Voter     bool   `json:"voter"`
 	Leader    bool   `json:"leader"`
 	Reachable bool   `json:"reachable"` // from this node
@@ -58,6 +58,9 @@ type Member struct {
 	// Stalled says why a reachable member stores no new entries, for example "receives a snapshot". A voter then does not
 	// count for the failure tolerance.
 	Stalled string `json:"stalled,omitempty"`
+
+	// HoldsLevel is true if Config.MaxLevel keeps Level below the level of its version.
+	HoldsLevel bool `json:"holds_level,omitempty"`
 
 	// ReadReplica is true for a member that never becomes a voter.
 	ReadReplica bool `json:"read_replica,omitempty"`
@@ -158,8 +161,8 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	m := Member{NodeID: member.ID, PeerAddr: member.Address, Voter: member.Voter, ReadReplica: member.ReadReplica}
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
-		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
-		m.HasQuarantine = n.cfg.Local.HasQuarantine()
+		m.Level, m.Disk, m.Damage = n.levels.offered(), n.cfg.Local.Disk(), n.cfg.Health.Damage()
+		m.HasQuarantine, m.HoldsLevel = n.cfg.Local.HasQuarantine(), n.levels.holds()
 		m.LastBackup, m.reportsBackup = n.cfg.Local.LastBackupTime(), true
 		raft := n.group.Status()
 		m.Purged, m.LogEnd, m.Stalled = n.cfg.Local.Purged(), raft.LastIndex, n.reports.commits.stalled(raft.LastIndex, raft.Stalled)
@@ -170,7 +173,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
 		m.Purged, m.ReachesTier, m.LogEnd, m.Stalled = r.Purged, r.ReachesTier, r.LogEnd, r.Stalled
-		m.HasQuarantine = r.HasQuarantine
+		m.HasQuarantine, m.HoldsLevel = r.HasQuarantine, r.HoldsLevel
 		if m.reportsBackup = r.LastBackup != nil; m.reportsBackup {
 			m.LastBackup = *r.LastBackup
 		}

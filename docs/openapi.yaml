@@ -2753,6 +2753,7 @@ components:
         damage: {type: string}
         stalled: {type: string, description: Why a reachable member stores no new entries. A voter then does not count for the failure tolerance.}
         read_replica: {type: boolean}
+        holds_level: {type: boolean}
         unreachable_seconds: {type: integer, format: int64}
         unreachable_cause: {type: string, description: "Why the member is unreachable, as far as this node can tell."}
         unreachable_fix: {type: string}

@@ -2,10 +2,12 @@ package embed
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/cluster"
 	"mainstem/httpapi"
 )
 
@@ -16,6 +18,9 @@ type Config struct {
 	Dir string
 	// HTTP configures the handler: the path below which it serves streams, limits, timeouts and access control.
 	HTTP httpapi.Config
+	// MaxFeatureLevel keeps the data at the feature level of an older version, so that you can go back to it: 9 for 0.3.0.
+	// It has no effect on data that has a higher level. 0: the data gets the level of this version.
+	MaxFeatureLevel int
 	// Fatal is called when the disk or its data has failed, so that nothing can be written any more. It must not return.
 	// nil: panic.
 	Fatal func(error)
@@ -30,6 +35,9 @@ func (c Config) Validate() error {
 	if c.HTTP.Subscriptions != nil || c.HTTP.Webhooks != nil || c.HTTP.Damaged != nil {
 		return errors.New("embed: HTTP.Subscriptions, Webhooks and Damaged must be empty; " +
 			"only the command mainstem supports them")
+	}
+	if err := cluster.CheckMaxLevel(c.MaxFeatureLevel); c.MaxFeatureLevel != 0 && err != nil {
+		return fmt.Errorf("embed: MaxFeatureLevel: %w", err)
 	}
 	return c.HTTP.Validate()
 }

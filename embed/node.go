@@ -76,7 +76,7 @@ func (n *Node) open(cfg Config) error {
 	data, err := node.OpenStorage(node.Config{
 		ID: nodeID, Dir: dir,
 		Database: storage.Config{CacheBytes: cacheBytes, MemTableBytes: memTableBytes},
-		Cluster: cluster.Config{Config: consensus.Config{
+		Cluster: cluster.Config{MaxLevel: cfg.MaxFeatureLevel, Config: consensus.Config{
 			HeartbeatTimeout: electionTimeout, ElectionTimeout: electionTimeout, LeaderLeaseTimeout: electionTimeout,
 		}},
 		HTTP:        cfg.HTTP,

@@ -166,11 +166,17 @@ func (n *Node) upgradeBacklog(ctx context.Context) (vitals.Backlog, error) {
 	return vitals.Backlog{}, nil
 }
 
-// oldMembers returns the members that hold back the feature level. A read replica that is away stops counting.
+// oldMembers returns the members that hold back the feature level. A read replica that is away stops counting. No
+// upgrade is due above a level that a member holds.
 func oldMembers(members []cluster.Member) (ids []string) {
 	var newest byte
 	for _, m := range members {
 		newest = max(newest, m.Level)
+	}
+	for _, m := range members {
+		if m.HoldsLevel {
+			newest = min(newest, m.Level)
+		}
 	}
 	for _, m := range members {
 		if m.Level != 0 && m.Level < newest && (m.Reachable || !m.ReadReplica) {

@@ -96,3 +96,12 @@ func TestAnUpgradeWaitsForTheMembersThatCount(t *testing.T) {
 		t.Fatalf("got %q", got)
 	}
 }
+
+func TestNoUpgradeIsDueAboveAHeldLevel(t *testing.T) {
+	got := oldMembers([]cluster.Member{
+		{NodeID: "new", Level: 10}, {NodeID: "held", Level: 9, HoldsLevel: true}, {NodeID: "previous", Level: 9}, {NodeID: "older", Level: 8},
+	})
+	if strings.Join(got, ",") != "older" {
+		t.Fatalf("got %q", got)
+	}
+}

@@ -14,6 +14,9 @@ const (
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
 	FeatureLevel = 10
+	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
+	// with that level must be able to use everything that this version stores.
+	OldestHeldFeatureLevel = 9
 
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so

@@ -353,8 +353,8 @@ var (
 		What:   "the database of this node is damaged and cannot be read until it has been replaced",
 		Remedy: "writes are still possible; use another node for reads"})
 	UpgradeUnfinished = availability.add(Kind{Status: 503, Reason: "UPGRADE_UNFINISHED", Cause: "OLD_NODE",
-		What:   "a node of the cluster has an older version that does not support this request",
-		Remedy: unwritten + "try again after the upgrade of all nodes; " + wire.StatusPath + " shows the feature level of each node"})
+		What:   "a node of the cluster has an older version that does not support this request, or cluster.max_feature_level holds it back",
+		Remedy: unwritten + "try again when all nodes are upgraded and none has this setting; " + wire.StatusPath + " shows the feature level of each node"})
 	AwaitsNumbers = availability.add(Kind{Status: 503, Reason: "UPGRADE_UNFINISHED", Cause: "NUMBERS",
 		What:   "the messages of this stream have no indexes yet; the cluster counts the messages after all nodes were upgraded",
 		Remedy: "try again later, or read from an offset or a time"})

@@ -52,6 +52,20 @@ var ClientsRefused = declare(Kind{Name: "clients_refused", Check: "access settin
 	Fix: "give the node the auth settings and key files of the others", Runbook: "Membership",
 	Ends: "when all members have access control, or none", IsLoggedByPart: true})
 
+// The conditions of cluster.max_feature_level.
+var (
+	LevelHeld = declare(Kind{Name: "feature_level_held", Check: "feature level", Severity: Advice,
+		Summary: "the feature level is held",
+		Risk:    "the cluster does not use the new features of its version; in return, it can go back to the previous one",
+		Fix:     "to make the upgrade final, restart each node without cluster.max_feature_level: docs/upgrading.md",
+		Runbook: "FeatureLevel", Ends: "when no member holds the level", CauseIsMessage: true})
+	LevelNotHeld = declare(Kind{Name: "feature_level_not_held", Check: "feature level", Severity: Warning,
+		Summary: "the upgrade is already final",
+		Risk:    "the node works as usual, but the previous version cannot use its data",
+		Fix:     "restart the node without cluster.max_feature_level; to go back, restore a backup from before the upgrade",
+		Runbook: "FeatureLevel", Ends: "with this restart"})
+)
+
 // The conditions of time.
 var (
 	ClockSkew = declare(Kind{Name: "clock_skew", Check: "clocks", Severity: Advice,

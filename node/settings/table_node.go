@@ -147,6 +147,12 @@ func clusterSettings(c *Config) []setting {
 			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +
 				"one. To replace the secret, write one token per line: nodes use the first and accept all. The node " +
 				"reads the file again when it changes."},
+		{key: maxLevelKey, flag: "max-feature-level", example: "9",
+			value: maxLevel(&c.Cluster.MaxLevel),
+			usage: "Feature level above which the cluster does not rise, so that you can " +
+				"[try a release](upgrading.md#try-a-release) and go back. 9 is the level of 0.3.0. That version does not " +
+				"start with this key, its flag or its variable. It ignores the variable `" + maxLevelVariable + "`, which " +
+				"has the same effect. Default: the level rises as soon as all members support a higher one."},
 		{key: "cluster.submit_timeout", flag: "submit-timeout", def: "10s",
 			value: duration(&c.Cluster.SubmitTimeout),
 			usage: "Maximum time for which a write waits for a leader. Then the client gets status 503."},

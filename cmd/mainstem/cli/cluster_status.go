@@ -10,6 +10,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/conditions"
 )
 
 func printStatus(out io.Writer, s cluster.Status) error {
@@ -24,6 +25,11 @@ func printStatus(out io.Writer, s cluster.Status) error {
 	fmt.Fprintf(w, "term\t%d\n", s.Term)
 	fmt.Fprintf(w, "commit index\t%d\n", s.CommitIndex)
 	fmt.Fprintf(w, "failure tolerance\t%d\n", s.FailureTolerance)
+	for _, c := range s.Conditions {
+		if conditions.KindOf(c) == conditions.LevelHeld { // It is no problem, so the summary omits it.
+			fmt.Fprintf(w, "upgrade\tnot final, because %s\n", c.Message)
+		}
+	}
 	if len(s.OutOfSpace) > 0 {
 		fmt.Fprintf(w, "appends\trejected, because the disk of %s is full\n", strings.Join(s.OutOfSpace, ", "))
 	}

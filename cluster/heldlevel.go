@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mainstem/internal/conditions"
+	"mainstem/stream"
+)
+
+// A node holds a feature level by reporting it as its own. Members of all versions then treat it like a node of the
+// older version, so one such node is enough, and the log needs no command.
+
+// maxLevelKey is the setting of Config.MaxLevel.
+const maxLevelKey = "cluster.max_feature_level"
+
+// CheckMaxLevel returns an error if this version cannot hold a level. A level that is too high is a mistake, and would
+// make the upgrade final.
+func CheckMaxLevel(level int) error {
+	const remedy = "use the level of the version to which you may go back, which docs/releases.md lists"
+	switch {
+	case level > stream.FeatureLevel:
+		return fmt.Errorf("%d is above the feature level of this version, which is %d; %s", level, stream.FeatureLevel, remedy)
+	case level < stream.OldestHeldFeatureLevel:
+		return fmt.Errorf("%d is below the lowest feature level that this version can hold, which is %d; %s",
+			level, stream.OldestHeldFeatureLevel, remedy)
+	}
+	return nil
+}
+
+// offered returns the level that this node reports. A limit cannot lower the level of the cluster.
+func (f *featureLevels) offered() byte { return min(f.own, max(f.limit, f.agreedLevel())) }
+
+// holds reports whether this node offers a lower level than its version supports.
+func (f *featureLevels) holds() bool { return f.offered() < f.own }
+
+// holding returns those of the members that hold their level.
+func (f *featureLevels) holding(ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		if id == f.nodeID {
+			return !f.holds()
+		}
+		r, _ := f.reports.get(id)
+		return !r.HoldsLevel
+	})
+}
+
+// watchHold adds the conditions of a held level. A node whose limit comes too late keeps running: a refusal to start
+// would stop all nodes that share the setting, and would not bring back the older version.
+func (f *featureLevels) watchHold(list *conditions.List, status func() Status) {
+	list.Watch(conditions.LevelHeld, func() []conditions.Fault { return heldLevelFaults(status().Members) })
+	list.WatchError(conditions.LevelNotHeld, func() error {
+		if offered := f.offered(); offered > f.limit {
+			return fmt.Errorf("%s is %d, but the cluster already uses level %d", maxLevelKey, f.limit, offered)
+		}
+		return nil
+	})
+}
+
+// heldLevelFaults returns one fault if a member holds a level. It also names the members that would let the level rise.
+func heldLevelFaults(members []Member) []conditions.Fault {
+	holders := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.HoldsLevel })
+	if len(holders) == 0 {
+		return nil
+	}
+	level := slices.MinFunc(holders, func(a, b Member) int { return int(a.Level) - int(b.Level) }).Level
+	var with, without []string
+	for _, m := range members {
+		if m.Level > level {
+			without = append(without, m.NodeID)
+		} else if m.HoldsLevel {
+			with = append(with, m.NodeID)
+		}
+	}
+	cause := fmt.Sprintf("%s holds feature level %d on %s", maxLevelKey, level, strings.Join(with, ", "))
+	if len(without) > 0 {
+		cause += ", but not on " + strings.Join(without, ", ")
+	}
+	return []conditions.Fault{{Cause: cause, IsOfCluster: true}}
+}
