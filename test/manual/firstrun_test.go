@@ -51,7 +51,7 @@ func runTour(t *testing.T, shell string) {
 	harness.Need(t, shell)
 	server := httptest.NewServer(http.FileServer(http.Dir(newRelease(t, harness.Binary(t)))))
 	defer server.Close()
-	out, err := exec.Command("./tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
+	out, err := exec.Command("../tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -87,7 +87,7 @@ type terminal struct {
 func startTerminal(t *testing.T, command string, env ...string) terminal {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "output")
-	p, err := harness.StartProcess(log, env, "bash", "-ec", "cd ..\n"+command)
+	p, err := harness.StartProcess(log, env, "bash", "-ec", "cd ../..\n"+command)
 	if err != nil {
 		t.Fatal(err)
 	}
