@@ -10,7 +10,9 @@ from types import CodeType
 from typing import Any
 
 from mainstem import _times
-from mainstem._chats import chat, run, shutdown
+from mainstem._chats.routes import shutdown
+from mainstem._chats.run import run
+from mainstem._chats.store import chat
 from mainstem.asgi import Resumable
 
 LONG_SECONDS = 100

@@ -1,15 +1,15 @@
 """The client of Mainstem for asyncio. `mainstem.blocking` has the same client for code without an event loop."""
 
 from ._chat_client import Chats
-from ._chats.files import StoredFile
-from ._chats.history import Branch, History
-from ._chats.listing import ChatEntry, ChatList
-from ._chats.model import ModelRun
+from ._chats.attempts.runner import AttemptStart, Runs
+from ._chats.routes.responses import AnswerResponse
+from ._chats.run.model_call import ModelRun
+from ._chats.store.files import StoredFile
+from ._chats.store.history import Branch, History
+from ._chats.store.listing import ChatEntry, ChatList
 from ._client import Deletion, Mainstem
-from ._jobs import AttemptStart, Runs
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
-from ._responses import AnswerResponse
 from ._tokens import Scope, create_token
 from ._webhooks import Wake, WakeStream
 from ._writer import Writer

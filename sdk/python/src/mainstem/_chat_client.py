@@ -9,25 +9,38 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Literal, overload
 
-from . import _frameworks, _jobs, _times
-from ._chats import history, metadata, serving, summary
-from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body, refusal_of_files, stored_format
-from ._chats.chat import Chat, Options, Overlap
-from ._chats.declared import DeclaredFormat, check_format
-from ._chats.files import FILE_BYTES_MAX, StoredFile, media_type_of
-from ._chats.history import Branch, History
-from ._chats.listing import ChatList, Lister
-from ._chats.model import Model, check_model
-from ._chats.placement import ChatRequest, message_of
-from ._chats.run import LocalRuns, Run
-from ._chats.turn import Turn
-from ._chats.wire import Reply, Request, header, text_reply
+from . import _times
+from ._chats.attempts.runner import Runs
+from ._chats.attempts.start import Plan, checked_data
+from ._chats.format.declared import DeclaredFormat, check_format
+from ._chats.jobs import event_source
+from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
+from ._chats.jobs.reservation import Reservation, reserve
+from ._chats.log import metadata, summary
+from ._chats.log.placement import ChatRequest, message_of
+from ._chats.routes import frameworks, serve
+from ._chats.routes.answering import (
+    Answering,
+    Asked,
+    asked_of,
+    failure_of_refusal,
+    is_body,
+    refusal_of_files,
+    stored_format,
+)
+from ._chats.routes.responses import AnswerResponse, response_of, until_disconnect
+from ._chats.routes.wire import Reply, Request, header, text_reply
+from ._chats.run.model_call import Model, check_model
+from ._chats.run.run import LocalRuns, Run
+from ._chats.run.turn import Turn
+from ._chats.store import history
+from ._chats.store.chat import Chat, Options, Overlap
+from ._chats.store.files import FILE_BYTES_MAX, StoredFile, media_type_of
+from ._chats.store.history import Branch, History
+from ._chats.store.listing import ChatList, Lister
 from ._client import Mainstem
 from ._connection import impatiently
-from ._jobs import AttemptOutcome, JobOutcome, Reservation, Runs
-from ._jobs.start import Plan, checked_data
 from ._messages import listed
-from ._responses import AnswerResponse, response_of, until_disconnect
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
 
@@ -125,20 +138,20 @@ class Chats:
             data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No page can set it.
                 Put no secret into it: a token that can read the streams of the chat can read it.
         """
-        framework = _frameworks.calling_framework()
-        await _frameworks.prepare(framework)
+        framework = frameworks.calling_framework()
+        await frameworks.prepare(framework)
         call = await self._ask(chat, question, model, job, format, overlap, data)
         if isinstance(call, Answering):
             assert model
             driving = call.drive_alone(model._model if isinstance(model, Runs) else model)
-            work = keep(_frameworks.start_model(framework, driving))
-            return _frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
+            work = keep(frameworks.start_model(framework, driving))
+            return frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
             assert job
             # A server can cancel a route whose client has left. The answer must still get its job.
             await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, chat))))
             call = await impatiently(call.reply())
-        return _frameworks.response_for(framework, response_of(call))
+        return frameworks.response_for(framework, response_of(call))
 
     async def serve(self, chat: str, request: object) -> Any:
         """Responds to each method at `API/ID/stream`: the history, the running answer, the stop and the files.
@@ -259,7 +272,7 @@ class Chats:
         if not asked.body:
             one.options = replace(one.options, history=question is not None, context="page")
         await impatiently(one.files.check(last for last in asked.request.messages[-1:] if last["role"] == "user"))
-        reservation = await impatiently(_jobs.reserve(asked.chat_for(one) if asked.body else one, asked, plan))
+        reservation = await impatiently(reserve(asked.chat_for(one) if asked.body else one, asked, plan))
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
         if asked.body and (failure := failure_of_refusal(reservation)):
@@ -287,7 +300,7 @@ class Chats:
 
         `source` can also be the values themselves. The result then has the words of version 0.2.0.
         """
-        job = _jobs.Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
+        job = Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
             if attempt := await job.begin():
                 await attempt.drive(job.model)
@@ -310,7 +323,7 @@ class Chats:
         """
         if request is not None:
             return await self._respond(request, lambda plain: self._events(chat, answer_id, plain))
-        return response_of(await impatiently(_jobs.response(self._chat(chat), answer_id, last_event_id)))
+        return response_of(await impatiently(event_source.response(self._chat(chat), answer_id, last_event_id)))
 
     @property
     def _runs(self) -> LocalRuns:
@@ -350,7 +363,7 @@ class Chats:
             return refusal
         chat = asked.chat_for(chat)
         if job:
-            return await impatiently(_jobs.reserve(chat, asked, Plan(format, self._deadline_seconds, data)))
+            return await impatiently(reserve(chat, asked, Plan(format, self._deadline_seconds, data)))
         if runs:
             return runs._answer(chat, asked, format, data)
         turn = Turn(chat, asked.request, stored_format(format))
@@ -359,9 +372,9 @@ class Chats:
         return call
 
     async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
-        framework = _frameworks.framework_of(request)
-        await _frameworks.prepare(framework)
-        plain, reply = _frameworks.request_of(request), Reply(499)
+        framework = frameworks.framework_of(request)
+        await frameworks.prepare(framework)
+        plain, reply = frameworks.request_of(request), Reply(499)
 
         async def work() -> None:
             nonlocal reply
@@ -370,19 +383,21 @@ class Chats:
         # Unlike Django, Starlette lets a route go on after its page has left, so a poll would keep its read.
         is_watched = framework == "starlette" and plain.method == "GET"
         await (until_disconnect(work(), request.receive) if is_watched else work())
-        return _frameworks.response_for(framework, response_of(reply))
+        return frameworks.response_for(framework, response_of(reply))
 
     async def _serve(self, chat: str, request: Request) -> Reply:
-        return await impatiently(serving.serve(self._chat(chat), request, self._runs))
+        return await impatiently(serve.serve(self._chat(chat), request, self._runs))
 
     async def _serve_list(self, prefix: str, request: Request) -> Reply:
         # Without the slash, a DELETE would reach the folder of another user.
         if not (isinstance(prefix, str) and prefix.endswith("/")):
             raise InvalidRequestError('prefix is no folder. End it with a slash, as in "chats/".')
-        return await impatiently(serving.serve_list(self._mainstem, self._options, prefix, request, self._runs))
+        return await impatiently(serve.serve_list(self._mainstem, self._options, prefix, request, self._runs))
 
     async def _events(self, chat: str, answer_id: str, request: Request) -> Reply:
-        return await impatiently(_jobs.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id")))
+        return await impatiently(
+            event_source.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id"))
+        )
 
 
 async def _send_job(reservation: Reservation, job: SendJob, chat: str) -> None:

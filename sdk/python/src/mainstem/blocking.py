@@ -16,15 +16,19 @@ from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
-from . import _chat_client, _client, _frameworks, _jobs, _responses, _times, _writer
-from ._chats import shutdown
-from ._chats.answering import Answering
-from ._chats.chat import Overlap
-from ._chats.declared import DeclaredFormat
-from ._chats.files import FILE_BYTES_MAX
-from ._chats.listing import ChatList
-from ._chats.model import Model, ModelCall
-from ._chats.wire import Reply, Request
+from . import _chat_client, _client, _times, _writer
+from ._chats.attempts import runner
+from ._chats.format.declared import DeclaredFormat
+from ._chats.jobs import event_source
+from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
+from ._chats.jobs.reservation import Reservation
+from ._chats.routes import frameworks, responses, shutdown
+from ._chats.routes.answering import Answering
+from ._chats.routes.wire import Reply, Request
+from ._chats.run.model_call import Model, ModelCall
+from ._chats.store.chat import Overlap
+from ._chats.store.files import FILE_BYTES_MAX
+from ._chats.store.listing import ChatList
 from ._connection import impatiently
 from ._credentials import Token
 from ._labels import Labels, label_headers
@@ -313,7 +317,7 @@ def _call_chats(
 class AnswerResponse:
     """A WSGI application. For a framework, pass it as the body, with `status` and `headers`."""
 
-    def __init__(self, client: Mainstem, response: _responses.AnswerResponse) -> None:
+    def __init__(self, client: Mainstem, response: responses.AnswerResponse) -> None:
         self.status = response.status
         self.headers = response.headers
         self._whole = response._whole
@@ -414,13 +418,13 @@ class Chats:
 
         The result is a response of Django, Flask or Starlette, or else a WSGI application.
         """
-        framework, thread = _frameworks.calling_framework(), self._mainstem._thread
+        framework, thread = frameworks.calling_framework(), self._mainstem._thread
         source = model._runs if isinstance(model, Runs) else model
         call = thread.run(self._chats._ask(chat, question, source, job, format, overlap, data))
         if isinstance(call, Answering):
-            function = source._model if isinstance(source, _jobs.Runs) else source
-            self._start(call, function, thread, _frameworks.model_context(framework))
-        elif isinstance(call, _jobs.Reservation) and call.needs_job:
+            function = source._model if isinstance(source, runner.Runs) else source
+            self._start(call, function, thread, frameworks.model_context(framework))
+        elif isinstance(call, Reservation) and call.needs_job:
             assert job
             try:
                 job(chat, call.turn.id)
@@ -428,7 +432,7 @@ class Chats:
                 thread.run(impatiently(call.give_up()))
                 raise
         reply = call if isinstance(call, Reply) else thread.run(impatiently(call.reply()))
-        return _frameworks.response_for(framework, self._response_of(reply))
+        return frameworks.response_for(framework, self._response_of(reply))
 
     def serve(self, chat: str, request: object) -> Any:
         """Responds to each method at `API/ID/stream`. `request` is that of Django, Flask or Starlette."""
@@ -454,17 +458,15 @@ class Chats:
     @overload
     def write(
         self, chat: str, answer_id: str, source: Model, *, is_last: bool = False, continues: bool = False
-    ) -> _jobs.AttemptOutcome: ...
+    ) -> AttemptOutcome: ...
 
     @overload
-    def write(
-        self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False
-    ) -> _jobs.JobOutcome: ...
+    def write(self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False) -> JobOutcome: ...
 
     def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False) -> str:
         """Like `mainstem.Chats.write`. The model runs in the calling thread, and an async one in that of the client."""
         thread = self._mainstem._thread
-        job = _jobs.Job(self._chats._chat(chat), answer_id, source, is_last=is_last, continues=continues)
+        job = Job(self._chats._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
             if attempt := thread.run(job.begin()):
                 attempt.drive_blocking(job.model, thread)
@@ -483,7 +485,7 @@ class Chats:
         """Returns the answer of a job for `EventSource`, like `mainstem.Chats.response`."""
         if request is not None:
             return self._respond(request, lambda plain: self._chats._events(chat, answer_id, plain))
-        work = _jobs.response(self._chats._chat(chat), answer_id, last_event_id)
+        work = event_source.response(self._chats._chat(chat), answer_id, last_event_id)
         return self._response_of(self._mainstem._thread.run(impatiently(work)))
 
     history = _call_chats(_chat_client.Chats.history)
@@ -500,14 +502,14 @@ class Chats:
     reserve = _call_chats(_chat_client.Chats.reserve)
 
     def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
-        framework = _frameworks.framework_of(request)
-        _frameworks.release_databases(framework)
+        framework = frameworks.framework_of(request)
+        frameworks.release_databases(framework)
         shutdown.watch()
-        reply = self._mainstem._thread.run(route(_frameworks.request_of(request)))
-        return _frameworks.response_for(framework, self._response_of(reply))
+        reply = self._mainstem._thread.run(route(frameworks.request_of(request)))
+        return frameworks.response_for(framework, self._response_of(reply))
 
     def _response_of(self, reply: Reply) -> AnswerResponse:
-        return AnswerResponse(self._mainstem, _responses.response_of(reply))
+        return AnswerResponse(self._mainstem, responses.response_of(reply))
 
     def _start(self, call: ModelCall, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
         def drive() -> None:
@@ -542,12 +544,12 @@ class Runs:
         grace_seconds: float = 20,
         max_attempts: int = 10,
         deadline_seconds: int = 600,
-        on_attempt: Callable[[_jobs.AttemptStart], object] | None = None,
+        on_attempt: Callable[[runner.AttemptStart], object] | None = None,
     ) -> None:
         if not isinstance(chats, Chats):
             raise InvalidRequestError("chats is not the blocking class. Pass mainstem.blocking.Chats(mainstem).")
         self._chats = chats
-        self._runs = _jobs.Runs(
+        self._runs = runner.Runs(
             chats._chats,
             model,
             folder=folder,
@@ -585,7 +587,7 @@ class Runs:
 
     def _start_model(self, call: ModelCall) -> None:
         thread = next(one for one in self._chats._mainstem._threads.copy().values() if one._is_current())
-        context = _frameworks.model_context(_frameworks.framework_of_process())
+        context = frameworks.model_context(frameworks.framework_of_process())
         thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context))
 
 

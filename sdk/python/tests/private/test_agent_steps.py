@@ -6,7 +6,7 @@ import pytest
 from test_agent_attempts import Deploy, deploy
 from test_agents import FRAMEWORKS, open_page
 
-from mainstem._jobs.run import JobRun
+from mainstem._chats.attempts.run import JobRun
 
 __all__ = ["deploy", "open_page"]
 

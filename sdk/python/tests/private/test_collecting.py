@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from mainstem import ClosedError, Writer, _sharing
-from mainstem._chats.recording import Recording
+from mainstem._chats.run.recording import Recording
 
 import times
 from support import LEASE, Connect, Proxy, collect, until

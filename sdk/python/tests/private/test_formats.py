@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from mainstem import InvalidRequestError, parts
-from mainstem._chats.declared import encoder_of
-from mainstem._chats.messages import build
-from mainstem._chats.prompts import prompt_of
-from mainstem._chats.runs import COMPLETE, Events, response_record
+from mainstem._chats.format.declared import encoder_of
+from mainstem._chats.format.messages import build
+from mainstem._chats.format.prompts import prompt_of
+from mainstem._chats.store.run_streams import COMPLETE, Events, response_record
 
 from cluster import ROOT
 

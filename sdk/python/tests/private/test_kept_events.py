@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from mainstem._chats.kept_events import KeptEvents
-from mainstem._chats.messages import build
+from mainstem._chats.format.kept_events import KeptEvents
+from mainstem._chats.format.messages import build
 
 from cluster import ROOT
 

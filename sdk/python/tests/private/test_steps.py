@@ -18,9 +18,9 @@ from mainstem import (
     Chats,
     Mainstem,
 )
-from mainstem._chats.chat import Chat, Options
-from mainstem._chats.placement import ChatRequest
-from mainstem._chats.turn import Turn
+from mainstem._chats.log.placement import ChatRequest
+from mainstem._chats.run.turn import Turn
+from mainstem._chats.store.chat import Chat, Options
 from mainstem.asgi import _readers
 
 from support import Connect
@@ -122,8 +122,8 @@ async def test_shutdown_reaches_the_handler_of_any_server(
 ) -> None:
     site, signals = Site(connect()), []
     # Only the shutdown can end this wait.
-    monkeypatch.setattr("mainstem._chats.serving._page", lambda *_: asyncio.Event().wait())
-    monkeypatch.setattr("mainstem._chats.serving._list", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr("mainstem._chats.routes.serve._page", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr("mainstem._chats.routes.serve._list", lambda *_: asyncio.Event().wait())
     previous = signal.signal(signal.SIGTERM, of_server := lambda number, _: signals.append(number))
     try:
         poll = site.serve(f"GET {path}?after=1")
@@ -165,7 +165,7 @@ async def test_model_can_load_older_messages(
 
 
 async def test_a_reader_can_record_the_last_failure(chats: Chats, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._jobs.Job.record_end", lambda _: asyncio.sleep(0))
+    monkeypatch.setattr("mainstem._chats.jobs.job.Job.record_end", lambda _: asyncio.sleep(0))
     id = await chats.reserve(name, "q")
     with pytest.raises(RuntimeError):
         await chats.write(name, id, Source("a", error=RuntimeError()), is_last=True)

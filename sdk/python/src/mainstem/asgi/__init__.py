@@ -8,7 +8,7 @@ _waiting                        keeps the connection of a waiting question alive
 _readers                        notices that nobody reads a run
 _http                           the messages of ASGI
 
-../_chats/serving.py responds to all requests that ask no question.
+../_chats/routes/serve.py responds to all requests that ask no question.
 """
 
 from ._answer import RunningAnswer, answer_of

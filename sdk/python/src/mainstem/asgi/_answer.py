@@ -19,15 +19,15 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from .. import _connection, _times
-from .._chats import events
-from .._chats.answering import interruption_of, reply_to_refusal
-from .._chats.events import EventId, Interruption
-from .._chats.log import Json
-from .._chats.place import Place, id_of_run
-from .._chats.question import Question
-from .._chats.run import LocalRuns, Run, State, patience_of
-from .._chats.turn import Turn
-from .._chats.wire import BrokenResponseError, Headers, KeepAlive, header
+from .._chats.log.log import Json
+from .._chats.routes import sse
+from .._chats.routes.answering import interruption_of, reply_to_refusal
+from .._chats.routes.place import Place, id_of_run
+from .._chats.routes.request import Question
+from .._chats.routes.sse import EventId, Interruption
+from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
+from .._chats.run.run import LocalRuns, Run, State, patience_of
+from .._chats.run.turn import Turn
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _readers
@@ -223,7 +223,7 @@ class Answer:
         # The question is stopped, or another answer has taken it. useChat throws at a response without a body, and
         # also reads a route that lacks the header of the AI SDK.
         if "ai-sdk" in (self._question.format, self.turn.format):
-            content_type, *others = events.AI_SDK_HEADERS
+            content_type, *others = sse.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
 
@@ -336,7 +336,7 @@ class Answer:
         async with self._sending_lock:
             self._waiting.headers_of_route = headers
             if not turn.is_logged:
-                format = events.format_of(headers)
+                format = sse.format_of(headers)
                 turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
             await (self.pass_check() if turn.needs_log else self.run.enter())
             if self._response is _Response.AWAITED:

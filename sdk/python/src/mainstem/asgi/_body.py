@@ -3,14 +3,14 @@
 import uuid
 from dataclasses import dataclass
 
-from .._chats import events
-from .._chats.delivery import Delivery
-from .._chats.events import EventId, EventSplitter, Interruption
-from .._chats.formats import data_of, json_or_text, type_of
-from .._chats.log import Json
-from .._chats.run import Run
-from .._chats.runs import control_of
-from .._chats.wire import Headers, header
+from .._chats.format.formats import data_of, json_or_text, type_of
+from .._chats.log.log import Json
+from .._chats.routes import sse
+from .._chats.routes.delivery import Delivery
+from .._chats.routes.sse import EventId, EventSplitter, Interruption
+from .._chats.routes.wire import Headers, header
+from .._chats.run.run import Run
+from .._chats.store.run_streams import control_of
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._http import Scope
@@ -33,16 +33,14 @@ class EarlierBodies:
 class Body(Delivery):
     def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers, earlier: EarlierBodies) -> None:
         stored = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
-        label = events.format_of(headers)
+        label = sse.format_of(headers)
         # A keep-alive before the first bytes would become a part of plain text.
-        is_expected = events.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
+        is_expected = sse.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
         is_plain = label == "sse" and earlier.had_plain_text and not (earlier.headers_of_events or is_expected)
-        super().__init__(
-            run, start, "raw" if is_plain else label, stored, is_for_sdk=events.is_from_sdk(scope["headers"])
-        )
+        super().__init__(run, start, "raw" if is_plain else label, stored, is_for_sdk=sse.is_from_sdk(scope["headers"]))
         self._earlier = earlier
         if label == "ai-sdk":
-            earlier.headers_of_events = events.AI_SDK_HEADERS
+            earlier.headers_of_events = sse.AI_SDK_HEADERS
         self._message_id = run.turn.request.continues
         self._splitter = EventSplitter()
         # The first bytes of the body, until they show whether it has events.
@@ -60,7 +58,7 @@ class Body(Delivery):
         self._has_begun = True
         if self._beginning is not None:
             part = self._beginning + part
-            has_events = events.begins_event(part)
+            has_events = sse.begins_event(part)
             self._beginning = part if has_events is None else None
             if has_events is None:
                 return
@@ -98,7 +96,7 @@ class Body(Delivery):
         chunk = _object_of(event)
         if not chunk:
             is_done = event.replace(b" ", b"") == b"data:[DONE]"
-            self.outbox.add(events.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
+            self.outbox.add(sse.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
             return
         # A page that resumes replaces the message with the same ID. Without one, it would show the answer twice.
         if self._turn.request.messages and chunk["type"] == "start":
@@ -107,14 +105,14 @@ class Body(Delivery):
             self._message_id = self._message_id or chunk.get("messageId") or new_id
             if chunk.get("messageId") != self._message_id:
                 chunk["messageId"] = self._message_id
-                event = events.text_of("ai-sdk", chunk)
+                event = sse.text_of("ai-sdk", chunk)
         elif self._turn.request.messages and not self.count:
             self._add_chunk(b'data: {"type":"start"}')
         self._run.add(chunk)
         self._send_event(event)
 
     def _add_event(self, event: bytes) -> None:
-        if not self.count and self.format == "sse" and events.begins_ag_ui(event):
+        if not self.count and self.format == "sse" and sse.begins_ag_ui(event):
             self._set_format("ag-ui")
         is_plain = self.format == "ag-ui" and b"\n" not in event and len(event) <= _PART_LENGTH
         record = _object_of(event) if is_plain else None

@@ -6,11 +6,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import aclosing, asynccontextmanager, suppress
 
 from .. import _times
-from .._chats.wire import BrokenResponseError, KeepAlive, Reply, text_reply
-from .._chats.wire import Message as Message
-from .._chats.wire import Receive as Receive
-from .._chats.wire import Scope as Scope
-from .._chats.wire import Send as Send
+from .._chats.routes.wire import BrokenResponseError, KeepAlive, Reply, text_reply
+from .._chats.routes.wire import Message as Message
+from .._chats.routes.wire import Receive as Receive
+from .._chats.routes.wire import Scope as Scope
+from .._chats.routes.wire import Send as Send
 
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 

@@ -14,22 +14,22 @@ from urllib.parse import parse_qsl
 from uuid import UUID
 
 from .. import _times
-from .._chats import serving
-from .._chats.answering import refusal_of_files
-from .._chats.chat import Chat, Options, Overlap
-from .._chats.events import ANSWER_ID, EventId, is_ag_ui
-from .._chats.file_parts import FILE_PARAMETER
-from .._chats.files import FILE_BYTES_MAX
-from .._chats.log import Json
-from .._chats.page_input import check_question
-from .._chats.place import Place, has_event, split_id
-from .._chats.question import Question, question_of
-from .._chats.run import LocalRuns
-from .._chats.wire import Reply, Request, header, text_reply
+from .._chats.format.file_parts import FILE_PARAMETER
+from .._chats.log.browser_input import check_question
+from .._chats.log.log import Json
+from .._chats.routes import serve
+from .._chats.routes.answering import refusal_of_files
+from .._chats.routes.place import Place, has_event, split_id
+from .._chats.routes.request import Question, question_of
+from .._chats.routes.responses import until_disconnect
+from .._chats.routes.sse import ANSWER_ID, EventId, is_ag_ui
+from .._chats.routes.wire import Reply, Request, header, text_reply
+from .._chats.run.run import LocalRuns
+from .._chats.store.chat import Chat, Options, Overlap
+from .._chats.store.files import FILE_BYTES_MAX
 from .._client import Mainstem
 from .._connection import impatiently
 from .._names import escape_name, path
-from .._responses import until_disconnect
 from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
@@ -157,7 +157,7 @@ class Resumable:
         # With Last-Event-ID, a client can repeat its question to get the rest of the answer.
         method = "GET" if last and not answer_id and scope["method"] != "DELETE" else scope["method"]
         if answer_id and last_text and not (last and has_event(answer_id, last)):
-            return await reply(send, 400, serving.FOREIGN_EVENT)
+            return await reply(send, 400, serve.FOREIGN_EVENT)
         answer_id = last.answer if last else answer_id or header(scope["headers"], b"answer-id")
         if answer_id and not re.fullmatch(ANSWER_ID, answer_id):
             return await reply(send, 400, _INVALID_ID)
@@ -246,7 +246,7 @@ class Resumable:
         return None if owner is None or isinstance(owner, bool) or owner == "" else Owner(owner)
 
     async def _serve_list(self, folder: str, owner: Owner, request: Request, send: Send) -> None:
-        response = await serving.serve_list(self._mainstem, self._options, folder, request, self._runs)
+        response = await serve.serve_list(self._mainstem, self._options, folder, request, self._runs)
         if request.method == "GET":
             response.headers += owner.headers
         await send_reply(send, response)
@@ -255,11 +255,11 @@ class Resumable:
         place = await self._place_for(owner, route, answer_id, request)
         if isinstance(place, Reply):
             return await send_reply(send, place)
-        is_page = serving.asks_for_page(place.chat, request)
+        is_page = serve.asks_for_page(place.chat, request)
         is_reader = request.method in ("GET", "POST") and not is_page and FILE_PARAMETER not in request.query
         showing = asyncio.create_task(show_reader(place)) if is_reader and place.unread_seconds else None
         try:
-            response = await serving.serve(
+            response = await serve.serve(
                 place.chat, request, self._runs, answer_id=answer_id, replay_ended=self._replay_ended
             )
             if is_page:
@@ -284,7 +284,7 @@ class Resumable:
         if last or request.method not in ("GET", "DELETE") or (self._options.history and "after" in request.query):
             return place
         # With the cookie, a page can resume an answer whose headers it never got.
-        return Reply(204, [*owner.headers, *serving.stopped_header(False) * is_stop])
+        return Reply(204, [*owner.headers, *serve.stopped_header(False) * is_stop])
 
     async def _exists(self, chat: Chat) -> bool:
         info = self._mainstem.info
@@ -295,7 +295,7 @@ async def _with_errors(work: Awaitable[None], request: Request, send: Send) -> N
     try:
         await work
     except MainstemError as error:
-        await send_reply(send, serving.reply_to_failure(error, request))
+        await send_reply(send, serve.reply_to_failure(error, request))
 
 
 # The body of a reconnection has been read before.

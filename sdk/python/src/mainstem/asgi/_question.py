@@ -6,9 +6,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from .._chats.log import Json
-from .._chats.question import BODY_BYTES_MAX
-from .._chats.wire import header
+from .._chats.log.log import Json
+from .._chats.routes.request import BODY_BYTES_MAX
+from .._chats.routes.wire import header
 from .._messages import encode
 from ._http import Message, Receive, Scope
 

@@ -4,7 +4,7 @@ import asyncio
 import math
 from contextlib import suppress
 
-from .._chats.place import Place
+from .._chats.routes.place import Place
 from .._connection import impatience
 
 # In each `unread_seconds`, a reader appends this many signs to the stream CHAT.read, and the worker looks as often.

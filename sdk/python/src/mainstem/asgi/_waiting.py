@@ -4,11 +4,11 @@ import asyncio
 from contextlib import suppress
 
 from .. import _times
-from .._chats import events
-from .._chats.delivery import error_event
-from .._chats.replay import Replay
-from .._chats.run import Run, State
-from .._chats.wire import NO_STORE, Headers, KeepAlive
+from .._chats.routes import sse
+from .._chats.routes.delivery import error_event
+from .._chats.routes.replay import Replay
+from .._chats.routes.wire import NO_STORE, Headers, KeepAlive
+from .._chats.run.run import Run, State
 from .._connection import impatience
 from ..errors import MainstemError
 from ._body import EarlierBodies
@@ -47,7 +47,7 @@ class Waiting:
             async with self._lock:
                 self.close()
             if self._sent is not None:
-                is_answer = message["status"] < 300 and events.format_of(list(message.get("headers", ()))) != "raw"
+                is_answer = message["status"] < 300 and sse.format_of(list(message.get("headers", ()))) != "raw"
                 self._refusal = None if is_answer else (message["status"], bytearray())
                 return
         if not self._refusal or self._sent is None:
@@ -56,7 +56,7 @@ class Waiting:
         status, body = self._refusal
         body += message.get("body", b"")[: _REFUSAL_BYTES_MAX - len(body)]
         if not message.get("more_body"):
-            format = "ag-ui" if self._run.turn.format == "ag-ui" else events.format_of(self._sent)
+            format = "ag-ui" if self._run.turn.format == "ag-ui" else sse.format_of(self._sent)
             text = f"The server has responded with {status}. {body.decode(errors='replace')}".strip()
             event = b"" if status == 204 else error_event(format, text) + b"\n\n"
             await self._send({"type": "http.response.body", "body": event})
@@ -80,15 +80,13 @@ class Waiting:
         # Until the question is accepted, its route can still refuse it with a status.
         if self._run.state is not State.WAITING or not self._run.is_accepted:
             return None
-        if own is not None and events.format_of(own) != "sse":
-            return own if events.format_of(own) == "ai-sdk" else None
+        if own is not None and sse.format_of(own) != "sse":
+            return own if sse.format_of(own) == "ai-sdk" else None
         headers = self._earlier.headers_of_events
         # The running answer shows whether its route labels plain text as an event stream.
         with suppress(MainstemError):
             id = (await turn.chat.state()).run.get("id")
-            replay = (
-                id and await Replay(turn.chat.mainstem, turn.chat.runs.name_of(id), events.EventId("", id, 0)).open()
-            )
+            replay = id and await Replay(turn.chat.mainstem, turn.chat.runs.name_of(id), sse.EventId("", id, 0)).open()
             if replay and replay.has_begun:
                 headers = replay.headers if replay.has_events() else None
         return headers and (own or [*headers, NO_STORE, (b"x-accel-buffering", b"no")])

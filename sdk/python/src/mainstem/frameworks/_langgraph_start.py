@@ -19,9 +19,9 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command, StateSnapshot
 
 from .. import ModelRun, parts
-from .._chats.log import Json
-from .._chats.prompts import result_of
-from .._jobs.steps import INTERRUPTED_TEXT
+from .._chats.attempts.steps import INTERRUPTED_TEXT
+from .._chats.format.prompts import result_of
+from .._chats.log.log import Json
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, is_of_answer, stored, without
 from ._langgraph_answer import INTERRUPT_TOOL, POSTPONED_TEXT, Answer, call_of, messages_in, node_of, responses_of

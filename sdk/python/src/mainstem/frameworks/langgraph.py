@@ -18,7 +18,7 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from .. import ModelRun, parts
-from .._jobs.steps import INTERRUPTED_TEXT
+from .._chats.attempts.steps import INTERRUPTED_TEXT
 from ..errors import InvalidRequestError
 from ._attempts import repeated_ids
 from ._langgraph_answer import Answer, call_of, details_of, responses_of, waiting_ids

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from .._chats.log import Log
+from .._chats.log.log import Log
 from .._client import Mainstem
 from ..errors import InvalidRequestError
 from ._items import Items, add, check_options, copy_of, last_entries

@@ -1,0 +1,99 @@
+"""The first attempt of `Runs`. The user who has asked gets its events directly, as from any other route."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from functools import partial
+
+from ... import _times
+from ..._connection import impatiently
+from ...errors import MainstemError
+from ..format.records import ATTEMPT_LABEL, PLACEHOLDER
+from ..log.log import Json
+from ..routes.answering import Answering, Asked
+from ..routes.delivery import Delivery
+from ..routes.sse import text_of
+from ..routes.wire import BrokenResponseError
+from ..store.chat import Chat, logger
+from ..store.run_streams import control_of
+from .run import JobRun
+from .start import Plan, StartingTurn
+from .steps import StepwiseCall
+
+_MOVED = {"type": "error", "errorText": "The answer continues on another server. Reload the page.", "mainstem": "moved"}
+
+
+class _MovedError(Exception):
+    """The client must take the rest of the answer from its stream."""
+
+
+class _Delivery(Delivery):
+    _run: JobRun
+
+    def add_event(self, record: Json) -> None:
+        if control_of(record):
+            self._run.add(record)
+            self.add_placeholder()
+        else:
+            super().add_event(record)
+
+    def add_placeholder(self) -> None:
+        if self.format == "ai-sdk":
+            self.outbox.add(text_of("ai-sdk", PLACEHOLDER) + b"\n\n", self.count)
+
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
+        while chunk := await self.outbox.take():
+            yield chunk
+        if self.outbox.has_overflowed or not await self._has_true_end():
+            raise _MovedError
+        async with aclosing(super().chunks()) as rest:
+            async for chunk in rest:
+                yield chunk
+
+    async def _has_true_end(self) -> bool:
+        run = self._run
+        if run.refusal:
+            return True
+        # A server without a lifespan ends with its last response, so this also waits for a hand-over.
+        await asyncio.wait([run.task], timeout=_times.END_SECONDS)
+        if not run.outcome:
+            return False
+        if not (run.writer and run.writer.error):
+            return True
+        # A server that was frozen can also find its stream closed by a later attempt.
+        with suppress(MainstemError):
+            info = await impatiently(run.turn.chat.mainstem.info(run.writer.name))
+            return not info or (info.labels.get("outcome") == run.outcome and ATTEMPT_LABEL not in info.labels)
+        return False
+
+
+class FirstAttempt(StepwiseCall, Answering):
+    _delivery: _Delivery
+    _delivery_type = _Delivery
+    continues = True
+
+    def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
+        assert plan.format
+        turn = StartingTurn(chat, asked, plan)
+        super().__init__(turn, asked, plan.format, partial(JobRun, turn, has_client=True))
+        self.data = plan.data
+        self._init_steps([])
+        self._delivery.add_placeholder()
+        self._can_resume = "mainstem" in asked.body or "seen" in asked.body
+
+    def _on_stop(self) -> None:
+        if self.run.refusal == "unavailable":
+            logger.error("The answer %s cannot begin. %s", self.run.turn.chat.name, self.run.cause)
+        super()._on_stop()
+
+    async def _chunks(self) -> AsyncGenerator[bytes, None]:
+        try:
+            async with aclosing(super()._chunks()) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+        except _MovedError:
+            # `SharedChatTransport` resumes a response that lacks [DONE]. A plain `useChat` would take it for whole.
+            if self._delivery.format != "ai-sdk":
+                raise BrokenResponseError from None
+            if not self._can_resume:
+                yield text_of("ai-sdk", _MOVED) + b"\n\n"

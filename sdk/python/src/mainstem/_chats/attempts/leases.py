@@ -1,0 +1,111 @@
+"""Each attempt of `Runs` holds a stream with a short lease. A closed one is a run that needs a server."""
+
+import re
+import secrets
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, replace
+
+from ... import _times
+from ..._client import Mainstem
+from ..._connection import JSON, NO_RULES, Request
+from ..._messages import array_of, encode
+from ..._reader import batches
+from ..._writer import Lease, Writer
+from ...errors import MainstemError, NotFoundError
+from ...errors import PermissionError as DeniedError
+from ..format.progress import Cause
+from ..store.run_streams import is_run_id
+
+
+@dataclass(frozen=True)
+class Ticket:
+    """The name and the content of a lease stream."""
+
+    key: str
+    number: int
+    chat: str
+    answer_id: str
+
+    @property
+    def next(self) -> "Ticket":
+        return replace(self, number=self.number + 1)
+
+
+class LeaseFolder:
+    def __init__(self, mainstem: Mainstem, prefix: str, lease_seconds: int) -> None:
+        self.prefix = prefix
+        self._mainstem = mainstem
+        self._lease_seconds = lease_seconds
+
+    async def hold(self, ticket: Ticket, deadline_seconds: int) -> Writer | None:
+        """Creates a lease stream, and renews it. Returns None if another server has created it."""
+        name, local, own = self._name_of(ticket), self._mainstem._local, secrets.token_hex(8)
+        lease = Lease(self._lease_seconds, [], is_quiet=True)
+        settings = {
+            **JSON,
+            **NO_RULES,
+            **lease.headers(),
+            "Stream-TTL": str(deadline_seconds + _times.LEASE_SPARE_SECONDS),
+        }
+        body = array_of([encode({"chat": ticket.chat, "answerId": ticket.answer_id})])
+        headers, path = {**settings, "If-None-Match": "*", "Stream-Labels": f"request={own}"}, local.connection.path_of
+        try:
+            put = await local.connection.stream(Request("PUT", path(name), headers, body))
+        except MainstemError as error:
+            if error.status != 412:
+                raise
+            # The label tells a repetition after a lost response from another server.
+            info = await self._mainstem.info(name)
+            if not info or info.closed or info.labels.get("request") != own:
+                return None
+            put = await local.connection.stream(Request("PUT", path(name), settings, body))
+        return Writer(local.sharing, name, lease, put)
+
+    async def read_closed(self, name: str) -> tuple[Ticket, Cause] | None:
+        """Returns None unless this folder has a closed lease stream with the last segment of this name."""
+        match = re.fullmatch(r"([\w-]+)\.([0-9]{1,9})", name.rpartition("/")[2], re.ASCII)
+        info = await self._mainstem.info(self.prefix + match[0]) if match else None
+        if not (match and info and info.closed):
+            return None
+        try:
+            async with aclosing(
+                batches(self._mainstem._connection, self.prefix + match[0], {}, False, NO_RULES)
+            ) as read:
+                first = next(iter((await anext(read)).messages), None)
+        except NotFoundError:
+            return None
+        if not (
+            isinstance(first, dict) and isinstance(first.get("chat"), str) and is_run_id(first.get("answerId", ""))
+        ):
+            return None
+        ticket = Ticket(match[1], int(match[2]), first["chat"], str(first["answerId"]))
+        return ticket, "handover" if info.close_reason == "request" else "lost"
+
+    async def delete(self, ticket: Ticket) -> None:
+        await self._mainstem.delete(self._name_of(ticket))
+
+    async def check_rights(self) -> None:
+        """Does once what a server does with a lease stream. A listing would only omit what it may not read."""
+        name, mainstem, scope = f"{self.prefix}check-{secrets.token_hex(8)}", self._mainstem, "create"
+        try:
+            await mainstem.create(name, ttl_seconds=60, headers=NO_RULES)
+            try:
+                scope = "append"
+                await mainstem.append(name, "check", create=False, headers={"Stream-Lease": "86400"})
+                scope = "read"
+                await mainstem.info(name)
+                if not [stream async for stream in mainstem.list(name)]:
+                    raise DeniedError("The list of streams omits the folder.")
+            except MainstemError:
+                with suppress(MainstemError):
+                    await mainstem.delete(name)
+                raise
+            scope = "delete"
+            await mainstem.delete(name)
+        except DeniedError as error:
+            remedy = f"Give the key the scopes read, append, create and delete for {self.prefix}**."
+            text = f"Runs cannot {scope} in its folder. {remedy} {error}"
+            raise DeniedError(text, status=error.status, reason=error.reason) from error
+
+    def _name_of(self, ticket: Ticket) -> str:
+        return f"{self.prefix}{ticket.key}.{ticket.number}"

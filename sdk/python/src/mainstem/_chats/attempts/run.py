@@ -1,0 +1,168 @@
+"""The part that one process takes in a run with attempts."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+from ... import _times
+from ..._connection import impatiently
+from ..._writer import Writer
+from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
+from ..run.recording import Recording
+from ..run.run import LocalRuns, Run, State
+from ..run.turn import Turn
+from ..store.chat import Chat, logger
+from ..store.run_streams import FAILURE, is_blocked, is_removed, lacks_room
+
+
+class JobTurn(Turn):
+    outlives_process = True
+    lease: Writer | None = None
+    """The lease stream of an attempt of `Runs`."""
+
+    @property
+    def needs_log(self) -> bool:
+        return True
+
+
+class JobRun(Run):
+    """Another attempt can have taken over at any time. So no model goes on without the stream, a stop takes its way
+    through the store, and the log gets no end that the stream lacks."""
+
+    turn: JobTurn
+
+    def __init__(self, turn: JobTurn, on_stop: Callable[[], object], *, has_client: bool = False) -> None:
+        """With `has_client`, the user gets the events directly, and the stream has no others."""
+        super().__init__(turn, LocalRuns(), on_stop)
+        self.failure = FAILURE
+        self.clean_ups: list[Callable[[], Awaitable[object]]] = []
+        """They are called if this attempt finishes the answer."""
+        self._recording = Recording(has_history=has_client, collects=has_client)
+
+    @property
+    def error(self) -> BaseException:
+        """`cause` for the caller, who gets it as an exception."""
+        return self.cause if isinstance(self.cause, BaseException) else UnavailableError(f"{self.cause} Try again.")
+
+    @property
+    def writer(self) -> Writer | None:
+        return self._recording.writer
+
+    def release(self) -> None:
+        """Ends the part of this process, and leaves the stream open for the next attempt."""
+        if self._move(State.ENDING):
+            self._on_stop()
+
+    async def flush(self) -> None:
+        """Returns when the stream has all events, or when the run is no longer active."""
+        await self._recording.drain(None)
+
+    async def room(self) -> None:
+        if self.is_full:
+            await self.flush()
+
+    def _fail(self, cause: object) -> None:
+        self.cause = self.cause or cause
+        self._notify()
+
+    # A stopped job must not keep its worker. The next reader of the log gives its question an empty answer.
+    async def _wait_for_turn(self) -> bool:
+        return self.is_active and await super()._wait_for_turn() and self.is_active
+
+    async def _create_stream(self) -> None:
+        await super()._create_stream()
+        if lease := self.turn.lease:
+            lease._on_abort = self._on_lease_end
+            if lease.error:
+                self._on_lease_end()
+
+    def _on_lease_end(self) -> None:
+        if self.is_active and self.turn.lease:
+            self._fail(self.turn.lease.error)
+            self.release()
+
+    def _on_abort(self, writer: Writer) -> None:
+        super()._on_abort(writer)
+        self.release()
+
+    async def _finish(self) -> None:
+        is_over = False
+        try:
+            has_closed = await self._end_stream()
+            if self.refusal == "unavailable":
+                await self._free_id()
+            if self.refusal in ("deleted", "blocked"):
+                await self.turn.undo()
+            error = self.writer.error if self.writer else None
+            is_over = has_closed or not self.writer or _has_ended(error)
+            if self.turn.lease and is_over:
+                await self._add_end(has_closed)
+        finally:
+            if self.turn.lease:
+                await self._end_lease(self.turn.lease, is_over)
+        for clean_up in self.clean_ups if has_closed and self.outcome == "finished" else ():
+            try:
+                await asyncio.wait_for(clean_up(), _times.FLUSH_SECONDS)
+            except Exception:
+                logger.exception("The finished answer %s cannot delete the state of its agent.", self.turn.chat.name)
+
+    # Reports whether this attempt has closed the stream.
+    async def _end_stream(self) -> bool:
+        if not (writer := self.writer):
+            return False
+        # An exception of the application, such as Ctrl-C, must not wait long for a store that is away.
+        seconds = None if self.outcome == "finished" else _times.FLUSH_SECONDS
+        try:
+            with suppress(MainstemError, asyncio.TimeoutError):
+                await asyncio.wait_for(self._recording.close(self.outcome) if self.outcome else writer.flush(), seconds)
+            # After a rejected message, the writer closes the stream itself.
+            if writer.error and writer._closing:
+                await asyncio.wait([writer._closing], timeout=_times.FLUSH_SECONDS)
+        finally:
+            writer._end_heartbeats()
+        return bool(writer._closing and writer._closing.done() and not writer.error)
+
+    async def _add_end(self, has_closed: bool) -> None:
+        turn, events = self.turn, self._recording.events
+        if has_closed and turn.is_logged and events and self.outcome:
+            await turn.end(events, self.outcome)
+        elif self.writer and self.refusal in (None, "late"):
+            await impatiently(record_end(turn.chat, turn.id))
+
+    async def _end_lease(self, lease: Writer, is_over: bool) -> None:
+        name = self.turn.chat.name
+        if self.cause and not self.refusal:
+            if isinstance(self.cause, InvalidRequestError):
+                logger.error("The answer %s has failed. %s", name, self.cause)
+            else:
+                logger.warning("This server leaves the answer %s. %s", name, self.cause)
+        lease._end_heartbeats()
+        # After a failure, the lease runs out.
+        with suppress(MainstemError, asyncio.TimeoutError):
+            is_lost = bool(self.cause or self.outcome)
+            await asyncio.wait_for(lease._delete() if is_over else lease.close(failed=is_lost), _times.FLUSH_SECONDS)
+
+
+async def record_end(chat: Chat, id: str) -> None:
+    """Adds an answer that has ended to the history. After a failure, the next reader does so."""
+    try:
+        await chat.change(chat.runs.end)
+    except MainstemError as error:
+        if lacks_room(error):
+            with suppress(MainstemError):
+                await chat.runs.keep(id, chat.log_name)
+        if not is_blocked(error):
+            logger.warning("The log %s lacks the end of an answer. %s", chat.log_name, error)
+
+
+def is_superfluous(error: BaseException) -> bool:
+    """Reports whether the error of a writer means that the answer no longer needs its attempt."""
+    if not isinstance(error, MainstemError):
+        return False
+    return isinstance(error, ClosedError) or is_removed(error) or error.reason == "PRODUCER_FENCED"
+
+
+def _has_ended(error: Exception | None) -> bool:
+    return isinstance(error, ClosedError | InvalidRequestError) or (
+        isinstance(error, MainstemError) and is_removed(error)
+    )

@@ -1,0 +1,100 @@
+"""The request that begins a run with attempts. It stores what the later ones need."""
+
+import secrets
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+
+from ..._connection import impatiently
+from ..._messages import decode, encode
+from ..._tasks import both
+from ..._writer import Writer
+from ...errors import InvalidRequestError, MainstemError
+from ..format.declared import DeclaredFormat
+from ..log.log import Json, present
+from ..routes.answering import EVENT_HEADERS, Asked, stored_format
+from ..run.turn import Turn
+from ..store.chat import Chat
+from ..store.run_streams import response_record
+from .leases import LeaseFolder, Ticket
+from .run import JobTurn, is_superfluous
+
+_DATA_BYTES_MAX = 16 * 1024
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The arguments of the application for all attempts."""
+
+    format: DeclaredFormat | None
+    deadline_seconds: int
+    data: object = None
+    leases: LeaseFolder | None = None
+    """Without them, a queue starts the attempts."""
+
+
+class StartingTurn(JobTurn):
+    def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
+        super().__init__(chat, asked.request, stored_format(plan.format) if plan.format else "sse")
+        request, options = asked.request, self.chat.options
+        self._plan = plan
+        self._job: Json = {"deadline": plan.deadline_seconds, "history": options.history}
+        body = {field: value for field, value in asked.body.items() if field not in ("messages", "message")}
+        key = secrets.token_hex(16) if plan.leases else None
+        self._job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
+        self._job |= present({"key": key, "data": plan.data})
+        if plan.format and request.answer_id:
+            self._job["files"] = True
+        if self._overlap != "replace" or request.has_approval:
+            settings = {"overlap": self._overlap, "context": options.context}
+            self._job["waits"] = {
+                "request": asdict(replace(request, messages=request.messages[-1:], answer_id=None)),
+                **settings,
+            }
+
+    async def create_stream(self) -> Writer | None:
+        writer = None
+
+        async def create() -> None:
+            nonlocal writer
+            writer = await Turn.create_stream(self)
+
+        try:
+            await both(create(), self._hold_lease())
+            if writer:
+                await self._describe(writer)
+        except BaseException as error:
+            if writer:
+                writer._end_heartbeats()
+                # A page repeats a request that has failed, with the same ID.
+                if isinstance(error, Exception):
+                    with suppress(MainstemError):
+                        await impatiently(self.chat.runs.release(self.id))
+            raise
+        return writer
+
+    async def _hold_lease(self) -> None:
+        if leases := self._plan.leases:
+            ticket = Ticket(self._job["key"], 1, self.chat.name, self.id)
+            self.lease = await leases.hold(ticket, self._plan.deadline_seconds)
+
+    # No attempt can follow before this message, so the deadline begins with it.
+    async def _describe(self, writer: Writer) -> None:
+        head = {"mainstem": "job"} if self.format == "ai-sdk" else response_record(self.format, EVENT_HEADERS)
+        job = {"incarnation": writer._binding.get("Stream-Incarnation", ""), **self._job}
+        writer._share_producer("attempt", 0)
+        writer._lease.seconds = self._plan.deadline_seconds
+        try:
+            await writer._add([encode({**head, "job": job})], writer._lease.headers())
+        except MainstemError as error:
+            # The run learns of a stop or a deletion from its writer.
+            if not is_superfluous(error):
+                raise
+
+
+def checked_data(data: object) -> object:
+    """Returns the argument `data` as each attempt gets it."""
+    text = encode(data)
+    if len(text) > _DATA_BYTES_MAX:
+        remedy = "Pass an ID, and load the rest in the model."
+        raise InvalidRequestError(f"data has {len(text)} bytes as JSON, and the limit is {_DATA_BYTES_MAX}. {remedy}")
+    return decode(text)

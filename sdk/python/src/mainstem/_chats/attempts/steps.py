@@ -1,0 +1,141 @@
+"""The order of storage in an attempt: a call before its tool, and a result before the next step.
+
+An attempt that has been replaced cannot store its next call, so it starts no further tool.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from ... import _times, parts
+from ...errors import ClosedError, InvalidRequestError
+from ..format.formats import has_effect, type_of
+from ..format.progress import ENDS, STARTS, Calls, is_result
+from ..format.records import SAVED
+from ..log.log import Json
+from ..run.model_call import ModelCall
+from ..run.run import State
+from .run import JobRun
+
+INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
+
+
+class StepwiseCall(ModelCall):
+    """The call of a model in any attempt. A job that starts again needs this order only for approved tools."""
+
+    run: JobRun
+
+    def _init_steps(self, kept: list[Json]) -> None:
+        self._has_start = any(event["type"] in STARTS for event in kept)
+        self._has_events = bool(kept)
+        self._has_end = False
+        # It is None until the run has its turn.
+        self._calls: Calls | None = None
+        self._is_ordered = False
+        self._is_leaving = False
+        # The interrupted calls that have neither their error nor a result in the stream.
+        self._unknown: list[str] = []
+
+    def hand_over(self) -> None:
+        """Ends this attempt as soon as no tool is running."""
+        self._is_leaving = True
+        self._leave_if_idle()
+
+    async def end_within(self, seconds: float) -> None:
+        """Limits `hand_over`. A request first enters the log, or it would be lost."""
+        run = self.run
+        await run._until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
+        if run.state is State.RUNNING:
+            await run._until(lambda: not run.is_active, seconds)
+        run.release()
+
+    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+        self.run.clean_ups.append(clean_up)
+
+    async def save(self) -> None:
+        if self.continues and self.run.is_active:
+            self._add(SAVED)
+            await self._store()
+
+    async def wait_for_call(self, id: str) -> None:
+        if not self.continues:
+            return
+        calls, run = self._calls, self.run
+        assert calls
+        if id in self._unknown:
+            self._unknown.remove(id)
+            calls.running[id] = None
+        if not await run._until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
+            remedy = "Yield each call of a tool, and let the tool wait with the same ID."
+            raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
+        await self._store()
+        if not run.is_active:
+            raise ClosedError("This attempt has ended, so it must start no tool.")
+
+    async def _open(self) -> None:
+        if not self.run.is_active:
+            return
+        decisions = parts.decisions_of(self.run.turn.stored_prompt)
+        self._calls = Calls(decision.call.id for decision in decisions if decision.is_approved)
+        self._is_ordered = self.continues or bool(self._calls.running)
+        self._unknown = [call.id for call in self.interrupted]
+        self._leave_if_idle()
+        await super()._open()
+        # Without this message, the next attempt takes the approved tools for not started.
+        if self._calls.running:
+            await self.save()
+
+    def _needs_store(self, records: list[Json]) -> bool:
+        return self._is_ordered and any(map(has_effect, records))
+
+    async def _store(self) -> None:
+        await self.run.flush()
+
+    def _add_all(self, records: list[Json]) -> None:
+        for record in records:
+            if self._has_start and type_of(record) in STARTS:
+                continue
+            super()._add_all(self._admit(record) if self._is_ordered else [record])
+        self._leave_if_idle()
+
+    # Returns what the stream gets for an event of the model.
+    def _admit(self, event: Json) -> list[Json]:
+        assert self._calls
+        kind, id = event["type"], event.get("toolCallId")
+        errors = []
+        if is_result(event) and any(call.id == id for call in self.interrupted):
+            self._unknown = [other for other in self._unknown if other != id]
+            self._on_repeated(event)
+        elif kind == "tool-approval-request" and id in self._unknown:
+            self._unknown.remove(id)
+        elif self._unknown and kind not in STARTS and id not in self._unknown:
+            errors = [self._error_of(other) for other in self._unknown]
+            self._unknown = []
+        self._has_end |= kind in ENDS
+        self._calls.add(event)
+        if id:
+            self.run._notify()
+        return [*errors, event]
+
+    def _on_repeated(self, result: Json) -> None:
+        """An interrupted call has got a result."""
+
+    def _leave_if_idle(self) -> None:
+        if self._is_leaving and self._calls and not (self._calls.running or self._has_end):
+            self.run.release()
+
+    def _error_of(self, id: str) -> Json:
+        if self._encoder.format != "ag-ui":
+            return {"type": "tool-output-error", "toolCallId": id, "errorText": INTERRUPTED_TEXT}
+        ids = {"messageId": secrets.token_hex(8), "toolCallId": id}
+        return {"type": "TOOL_CALL_RESULT", **ids, "content": INTERRUPTED_TEXT, "role": "tool"}
+
+    async def _pull(self, source: Any) -> None:
+        try:
+            await super()._pull(source)
+        except asyncio.CancelledError:
+            # The event loop ends, which is no fault of the model.
+            if self.run.turn.lease:
+                self.run.release()
+            raise

@@ -1,0 +1,179 @@
+"""What an attempt keeps of the earlier ones. sdk/attempt-cases.json has the rules as data."""
+
+import re
+from collections.abc import Collection, Iterable
+from typing import Any, Literal
+
+from ..log.log import Json, present
+from .formats import chunks_of_events, type_of
+from .kept_events import KeptEvents
+from .records import SAVED, Copies, is_attempt, number_of
+
+Cause = Literal["lost", "handover", "retry"]
+
+STARTS = ("start", "RUN_STARTED")
+ENDS = ("finish", "error", "abort", "RUN_FINISHED", "RUN_ERROR")
+CALLS = ("tool-input-available", "TOOL_CALL_END")
+RESULTS = ("tool-output-available", "tool-output-error", "tool-output-denied", "tool-input-error", "TOOL_CALL_RESULT")
+# An attempt keeps all events up to the last of these.
+_MARKS = (*STARTS, *ENDS, *CALLS, *RESULTS, "tool-approval-request", "tool-approval-response", "reset-step")
+_HALF_INPUTS = ("tool-input-start", "tool-input-delta", "TOOL_CALL_START", "TOOL_CALL_ARGS")
+_TEXT_BOUND = re.compile(r"(text-|reasoning-|(?:TEXT_MESSAGE|REASONING|THINKING)\w*_)(start|end|START|END)")
+
+
+class Calls:
+    """Follows the tool calls in the events of a run."""
+
+    def __init__(self, approved: Iterable[str] = ()) -> None:
+        self.running = dict.fromkeys(approved)
+        """The calls whose tools can be running, in their order."""
+        self.waiting: dict[str, str] = {}
+        """The calls that wait for the user, by the ID of their approval."""
+        self._of_step: list[str] = []
+
+    def add(self, event: Json) -> None:
+        kind, id = event["type"], str(event.get("toolCallId"))
+        if kind in CALLS:
+            self.running[id] = None
+            self._of_step.append(id)
+        elif is_result(event):
+            self._end([id])
+        elif kind == "tool-approval-request":
+            self.running.pop(id, None)
+            self.waiting[event["approvalId"]] = id
+        elif kind == "tool-approval-response":
+            if (call := self.waiting.pop(event["approvalId"], None)) and event.get("approved"):
+                self.running[call] = None
+        elif kind in ("start-step", "reset-step"):
+            self._end(self._of_step if kind == "reset-step" else [])
+            self._of_step = []
+
+    def _end(self, ids: list[str]) -> None:
+        self.running = {id: None for id in self.running if id not in ids}
+        self.waiting = {approval: id for approval, id in self.waiting.items() if id not in ids}
+
+
+class Progress:
+    """Takes all messages of the stream of a run."""
+
+    def __init__(self) -> None:
+        self.number = 0
+        """The number of the last attempt that has a message."""
+        self.has_started = False
+        """A model has been called. Before that, no approved tool can have run."""
+        self._copies = Copies()
+        self._kept = KeptEvents()
+        # The events after the last mark.
+        self._rest: list[Json] = []
+        self._has_stored_step = False
+        # Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
+        self._failures = 0, 0
+
+    def add(self, message: Any) -> None:
+        # A server repeats its attempt if it has got no response.
+        if is_attempt(message) and (number := number_of(message) or self.number + 1) > self.number:
+            self.number, self._failures = number, self._failures_after(message.get("cause"))
+            self._has_stored_step = False
+        records = self._copies.add(message)
+        if records and is_attempt(records[0]):
+            self._kept, self._rest = KeptEvents(), records[1:]
+            self._keep()
+        elif records:
+            self._add_event(message)
+
+    def spent_after(self, cause: Cause) -> int:
+        """Returns how many attempts count towards the limit, if the last one has ended for this cause."""
+        return max(self._failures_after(cause))
+
+    def finished_steps(self) -> list[Json]:
+        """Returns the events for an attempt that continues."""
+        # The kept form of an activity is no valid event.
+        events = [event for event in self._kept.events() if event["type"] != "ACTIVITY_SNAPSHOT"]
+        events = _without_half_inputs(events)
+        return events if has_end(events) else [*events, *_ends_of_open_texts(events)]
+
+    def earlier_results(self, approved: Collection[str]) -> list[Json]:
+        """Returns the events for an attempt that starts again: the results of the calls in the continued message."""
+        events, seen, results = self._kept.events(), set(), []
+        for event in events:
+            # Pydantic AI sends an approved call once more before it runs the tool.
+            if event["type"] == "tool-input-available" and event.get("toolCallId") in approved:
+                continue
+            if is_result(event) and event.get("toolCallId") not in seen and event["type"] != "tool-input-error":
+                results.append(event)
+            seen.add(event.get("toolCallId"))
+        return [*(event for event in events[:1] if event["type"] in STARTS), *results] if results else []
+
+    def _failures_after(self, cause: object) -> tuple[int, int]:
+        lost, fruitless = self._failures
+        return lost + (cause == "lost"), 0 if self._has_stored_step else fruitless + 1
+
+    def _add_event(self, record: Any) -> None:
+        kind = type_of(record)
+        if record != SAVED and (not kind or "mainstem" in record or record.get("preliminary")):
+            return
+        self.has_started = True
+        # The last finish-step of an answer must not count, or the model would be asked to continue a whole answer.
+        follows_step = bool(self._rest) and self._rest[-1]["type"] == "finish-step"
+        if follows_step or record == SAVED:
+            self._keep()
+        if kind:
+            self._rest.append(record)
+        if kind in _MARKS:
+            self._keep()
+        self._has_stored_step |= follows_step or record == SAVED or (kind in _MARKS and kind not in STARTS)
+
+    def _keep(self) -> None:
+        for event in self._rest:
+            self._kept.add(event)
+        self._rest = []
+
+
+def is_result(event: object) -> bool:
+    return isinstance(event, dict) and type_of(event) in RESULTS and not event.get("preliminary")
+
+
+def has_end(events: list[Json]) -> bool:
+    return any(event["type"] in ENDS for event in events)
+
+
+def is_complete(events: list[Json]) -> bool:
+    """Reports whether a run with these events needs no model."""
+    return has_end(events) or bool(_calls_of(events, []).waiting)
+
+
+def interrupted_ids(events: list[Json], approved: list[str]) -> list[str]:
+    """Returns the calls whose outcome is unknown. `approved` are those of the continued message."""
+    return [] if has_end(events) else [*_calls_of(events, approved).running]
+
+
+def _calls_of(events: list[Json], approved: list[str]) -> Calls:
+    calls = Calls(approved)
+    for chunk in chunks_of_events(events, "ag-ui", [{"toolCallId": id} for id in approved]):
+        calls.add(chunk)
+    return calls
+
+
+def _without_half_inputs(events: list[Json]) -> list[Json]:
+    whole, kept = set(), []
+    for event in reversed(events):
+        if event["type"] in (*CALLS, "tool-input-error"):
+            whole.add(event.get("toolCallId"))
+        if event["type"] not in _HALF_INPUTS or event.get("toolCallId") in whole:
+            kept.append(event)
+    return kept[::-1]
+
+
+def _ends_of_open_texts(events: list[Json]) -> list[Json]:
+    ends: dict[tuple[str, str], Json] = {}
+    for event in events:
+        if event["type"] in ("finish-step", "reset-step"):
+            ends.clear()
+        elif bound := _TEXT_BOUND.fullmatch(event["type"]):
+            field, end = ("messageId", "END") if bound[2].isupper() else ("id", "end")
+            key = bound[1], str(event.get(field))
+            ends[key] = present({"type": bound[1] + end, field: event.get(field)})
+            if bound[2] == end:
+                del ends[key]
+    # The reasoning of AG-UI encloses its messages.
+    return sorted(ends.values(), key=lambda end: end["type"] in ("REASONING_END", "THINKING_END"))

@@ -1,0 +1,1 @@
+"""A queue of the application starts the attempts of a run."""

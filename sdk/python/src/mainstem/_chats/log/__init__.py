@@ -1,0 +1,1 @@
+"""One log and its branches."""

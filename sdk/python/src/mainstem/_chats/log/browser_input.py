@@ -1,0 +1,77 @@
+"""What a page may add to a chat whose context comes from the store: questions, approvals, and results of its own tools.
+
+A page that supplies the context can tell the model anything, so these rules would not restrict it.
+"""
+
+from collections.abc import Collection
+
+from ...errors import InvalidRequestError
+from ..format.formats import type_of
+from ..format.messages import approved_of, build, tools_of
+from ..format.prompts import name_of
+from .log import Json
+from .tree import Node
+
+_ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")
+_TEXT_FIELDS = {"text": ("text",), "file": ("url", "mediaType")}
+# The AI SDK runs the tools of a step only after such an end.
+_TOOL_REASONS = ("stop", "tool-calls")
+
+
+def check_question(message: Json) -> None:
+    """Refuses a malformed part, and one that only a model makes. Pages would take it for the model's."""
+    for part in message["parts"] if message["role"] == "user" else ():
+        if part["type"].startswith("tool-") or part["type"] in _ANSWER_PARTS or "toolCallId" in part:
+            cause = "The user message has a part of an answer, such as a tool call."
+            raise InvalidRequestError(f"{cause} Send text, files and data.")
+        # The history would keep such a part, and each later model would fail on it.
+        for field in _TEXT_FIELDS.get(part["type"], ()):
+            if not isinstance(part.get(field, ""), str):
+                raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
+
+
+def permitted_results(node: Node, results: list[Json], page_tools: Collection[str] | None) -> list[Json]:
+    """Returns the approvals, and the results of the tools of the page."""
+    if not results:
+        return []
+    own = _calls_left_to_page(node) if page_tools is None else _calls_of(node, page_tools)
+    return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in own]
+
+
+def calls_awaiting_page(node: Node) -> dict[str, int]:
+    """Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID."""
+    own = _calls_left_to_page(node) if node.role == "assistant" else ()
+    calls = enumerate(tools_of(build(node.id, node.steps)[0]) if own else ())
+    open_states = "input-available", "approval-responded"
+    return {call["toolCallId"]: i for i, call in calls if call["toolCallId"] in own and call["state"] in open_states}
+
+
+def _calls_of(node: Node, tools: Collection[str]) -> set[str]:
+    return {call["toolCallId"] for call in tools_of(build(node.id, node.steps)[0]) if name_of(call) in tools}
+
+
+# The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
+# finished run could have run, and has not, is one of the page.
+def _calls_left_to_page(node: Node) -> set[str]:
+    # No run has seen the approvals after the last one.
+    last = max(i for i, step in enumerate(node.steps) if step["type"] != "results")
+    left_to_page = set()
+    for call in tools_of(build(node.id, node.steps[: last + 1])[0]):
+        state = call.get("state")
+        could_run = state == "input-available" or (state == "approval-responded" and approved_of(call))
+        if could_run and not call.get("providerExecuted") and not _is_withheld(node.steps[last], call["toolCallId"]):
+            left_to_page.add(call["toolCallId"])
+    return left_to_page
+
+
+# Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
+# sources state no reason for their end, and the tools of their pages must work.
+def _is_withheld(step: Json, id: str) -> bool:
+    for event in step.get("events", ()):
+        if type_of(event) == "finish" and event.get("finishReason") and event["finishReason"] not in _TOOL_REASONS:
+            return True
+        outcome = event.get("outcome") if type_of(event) == "RUN_FINISHED" else None
+        interrupts = outcome.get("interrupts") if isinstance(outcome, dict) else None
+        if isinstance(interrupts, list) and any(isinstance(i, dict) and i.get("toolCallId") == id for i in interrupts):
+            return True
+    return False

@@ -1,0 +1,358 @@
+"""Decides where the messages of a request belong. docs/chat-format.md has the rules."""
+
+import re
+import uuid
+from dataclasses import dataclass, field
+from typing import Literal
+
+from ...errors import InvalidRequestError
+from ..format.file_parts import refer_to_files
+from ..format.formats import type_of
+from ..format.messages import approved_of, build, results_of, tools_of
+from ..store.chat import Options
+from .browser_input import check_question, permitted_results
+from .interrupts import Resume, decisions_in, is_expired, open_interrupts, responds_to
+from .log import Json, Log
+from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
+
+# "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
+# repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
+Placement = Literal["placed", "late", "stale", "unpermitted"]
+
+# A request with only a new question has nothing to search for. These messages show whether it is a repetition.
+RECENT_MESSAGES = 16
+# Each append repeats the ID of the first question.
+_ID_LENGTH_MAX = 1024
+# Python copies and decodes with recursion, and could store a message that it cannot read.
+_DEPTH_MAX = 200
+_RESULT_STATES = ("output-available", "output-error", "output-denied")
+
+
+@dataclass
+class ChatRequest:
+    """The body that `useChat` sends. Without a history, it has no messages."""
+
+    messages: list[Json] = field(default_factory=list)
+    trigger: object = None
+    message_id: object = None
+    # The IDs of the last messages that the page has shown.
+    seen: list[object] | None = None
+    # The ID that the page has chosen for the run. A stop or a repetition of the request can then come first.
+    answer_id: str | None = None
+    # With "store", the model gets its messages from the store, whatever the option of the server is.
+    context: Literal["store"] | None = None
+    # The tool results with which a page of AG-UI continues, in place of messages.
+    results: list[Json] = field(default_factory=list)
+    # Its responses to interrupts, and whether a request without them must wait for them.
+    resume: Resume | None = None
+    heeds_interrupts: bool = False
+
+    def with_fields(self, body: Json) -> "ChatRequest":
+        """Takes the object `mainstem` from a body. Its presence selects the context of the store."""
+        if not isinstance(fields := body.get("mainstem"), dict):
+            return self
+        id = fields.get("answerId")
+        if id is not None and not (isinstance(id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", id)):
+            raise InvalidRequestError(
+                "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
+            )
+        check_question(self.messages[-1])
+        self.answer_id, self.context = id, "store"
+        return self
+
+    @property
+    def continues(self) -> str | None:
+        """The ID of the message that the run continues."""
+        if self.resume:
+            return self.resume.continues
+        return self.messages[-1]["id"] if self.messages and self.messages[-1]["role"] == "assistant" else None
+
+    @property
+    def is_question(self) -> bool:
+        """The request can only add a question, or repeat one that has done so."""
+        is_revision = self.trigger == "regenerate-message" or self.message_id
+        return not (self.continues or self.results or self.resume or is_revision)
+
+    @property
+    def has_approval(self) -> bool:
+        if self.resume:
+            return True
+        calls = tools_of(self.messages[-1]) if self.continues else []
+        # The AI SDK runs each approved call that has no result, whatever its state is.
+        open_calls = [call for call in calls if call.get("state") not in _RESULT_STATES]
+        return any(call.get("state") == "approval-responded" or approved_of(call) for call in open_calls)
+
+
+@dataclass
+class _Match:
+    """The newest stored message that the request has too."""
+
+    node: Node | None = None
+    # Its position in the request.
+    index: int = -1
+    # The messages of the current branch that follow it, newest first.
+    later: list[Node] = field(default_factory=list)
+
+
+def message_of(value: object) -> Json:
+    """Returns a UI message. A text is a question, a missing ID is random, and `content` becomes a text part."""
+    message = {"role": "user", "content": value} if isinstance(value, str) else value
+    if isinstance(message, dict) and "parts" not in message:
+        content = message.get("content") or []
+        parts = [{"type": "text", "text": content}] if isinstance(content, str) else content
+        message = {"id": message.get("id"), "role": message.get("role"), "parts": parts}
+    if isinstance(message, dict) and isinstance(parts := message["parts"], list):
+        id = message.get("id") or uuid.uuid4().hex
+        has_parts = all(type_of(part) and isinstance(part.get("toolCallId", ""), str) for part in parts)
+        if has_parts and isinstance(id, str) and message.get("role") in ("user", "assistant", "system"):
+            if len(id) > _ID_LENGTH_MAX or _is_too_deep(message):
+                limits = f"{_ID_LENGTH_MAX} characters in its ID, and {_DEPTH_MAX} levels of JSON"
+                raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
+            return refer_to_files({**message, "id": id})
+    raise InvalidRequestError("A message is invalid. Give it the role user or assistant, and parts or content.")
+
+
+def _is_too_deep(message: Json) -> bool:
+    level: list[Json | list[object]] = [message]
+    for _ in range(_DEPTH_MAX):
+        values = (value for one in level for value in (one.values() if isinstance(one, dict) else one))
+        # With one value for each ID, a message that contains itself cannot multiply.
+        level = [*{id(value): value for value in values if isinstance(value, dict | list)}.values()]
+        if not level:
+            return False
+    return True
+
+
+async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
+    """Adds the messages of a request to the log, whose last run must have its end."""
+    if request.resume:
+        return await _place_resume(log, request, request.resume, options)
+    if request.heeds_interrupts and await _ignores_interrupt(log, request):
+        return "stale"
+    if request.results:
+        return await _place_results(log, request.results, options)
+    last = request.messages[-1]
+    match = await _find_match(log, request)
+    node = match.node
+    if any(last["id"] in one.steered for one in [*match.later, node] if one):
+        return "late"
+    deleted = await deleted_ids(log)
+    hidden = [later for later in match.later if node and later.id not in deleted and _is_shown(later)]
+    has_seen_all = not hidden or (None if request.seen is None else hidden[0].id in request.seen)
+    is_stored = match.index == len(request.messages) - 1
+
+    if last["role"] == "assistant":
+        if hidden or last["id"] in deleted or not (is_stored or options.trusts_page):
+            return "stale"
+        if node and is_stored and (placement := _place_continuation(node, last, options)) != "placed":
+            return placement
+    elif node and is_stored:
+        return _place_again(log, request, node, hidden, has_seen_all)
+    # Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
+    # may hide them, so the question of such a page goes to the end of the chat.
+    if node and has_seen_all:
+        move_head(log, node.last)
+        _complete(log, node, request.messages[match.index], options)
+    if not is_stored:
+        _add_missing(log, match, request, options.trusts_page, follows_match=bool(node and has_seen_all))
+    return "placed"
+
+
+async def find_run(log: Log, request: ChatRequest, id: str) -> list[Json] | None:
+    """Returns the start and the end of a run that has answered the last message of a request, in any branch."""
+    nodes = await last_nodes(log, RECENT_MESSAGES)
+    if own := next((node for node in nodes if node.id == request.messages[-1]["id"]), None):
+        fork = -1 if own.parent is None else own.parent
+        async for leaf in other_leaves(log, fork):
+            async for node in nodes_from(log, leaf):
+                if node.last <= fork:
+                    break
+                nodes.append(node)
+    for node in nodes:
+        for i, step in enumerate(node.steps):
+            if step["type"] == "run" and step["id"] == id:
+                return node.steps[i : i + 2]
+    return [] if log.run.get("id") == id else None
+
+
+async def _place_results(log: Log, results: list[Json], options: Options) -> Placement:
+    for node in await last_nodes(log, 1):
+        stored, _ = build(node.id, node.steps)
+        new = results_of(stored, {"parts": results}) if stored else []
+        if not options.trusts_page and permitted_results(node, new, options.page_tools) != new:
+            return "unpermitted"
+        if new:
+            log.extend({"type": "results", "results": new})
+    return "placed"
+
+
+async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options: Options) -> Placement:
+    recent = await last_nodes(log, RECENT_MESSAGES)
+    question = resume.question
+    resume.known, resume.continues = resume.entries, None
+    # The log cannot tell a new chat from one that has expired or comes from another database.
+    if not recent:
+        if question and options.trusts_page:
+            log.extend({"type": "message", "message": question})
+        return "placed" if question and options.trusts_page else "stale"
+    is_deleted = recent[0].id in await deleted_ids(log)
+    answer = recent[0] if recent[0].role == "assistant" and not is_deleted else None
+    interrupts, entries = open_interrupts(answer), {entry["interruptId"]: entry for entry in resume.entries}
+    if not all(responds_to(interrupt, entries.get(id)) for id, interrupt in interrupts.items()):
+        return "stale"
+    resume.known = [entry for entry in resume.entries if entry["interruptId"] in interrupts]
+    decisions = decisions_in(resume.known, interrupts)
+    ids = {id for node in recent for id in (node.id, *node.steered)}
+    new_question = question if question and resume.ends_with_question and question["id"] not in ids else None
+    # The result of a call belongs to its answer, which a new question ends. A repeated resume has no known entry.
+    if any(map(approved_of, decisions)) if new_question else entries and not resume.known:
+        return "stale"
+    decided = [interrupt.get("toolCallId") for interrupt in interrupts.values()]
+    results = [result for result in request.results if result["toolCallId"] not in decided]
+    if (placement := await _place_results(log, results, options)) != "placed":
+        return placement
+    if decisions:
+        log.extend({"type": "results", "results": decisions})
+    if new_question:
+        if not options.trusts_page:
+            check_question(new_question)
+        log.extend({"type": "message", "message": new_question})
+    elif answer:
+        resume.continues = answer.id
+    return "placed"
+
+
+# An edit or a repetition of the last question leaves the interrupted answer in another branch.
+async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
+    recent = await last_nodes(log, RECENT_MESSAGES)
+    if not recent or all(map(is_expired, open_interrupts(recent[0]).values())):
+        return False
+    is_stored = any(node.id == message["id"] for node in recent for message in request.messages)
+    return not is_stored and recent[0].id not in await deleted_ids(log)
+
+
+def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node], has_seen: bool | None) -> Placement:
+    message = request.messages[-1]
+    is_edit = not node.is_same(message)
+    is_repetition = not is_edit and request.is_question
+    revised = node.steps[0].get("revised")
+    # An edit or a regeneration has overtaken the request that first asked the question.
+    if revised and request.is_question:
+        return "late"
+    # A later request of the page has brought the question and its answer first.
+    if is_repetition and any(one.steps[0]["type"] == "message" for one in hidden):
+        return "late"
+    if has_seen is None:
+        # Without an ID, a regeneration means the last answer that the page has.
+        has_seen = is_edit or bool(request.message_id) or all(one.role != "user" for one in hidden)
+    if not is_repetition and not has_seen:
+        return "stale"
+    move_head(log, node.parent if is_edit else node.last)
+    if is_edit:
+        log.extend({"type": "message", "message": message, "revised": revised})
+    return "placed"
+
+
+async def _find_match(log: Log, request: ChatRequest) -> _Match:
+    messages = request.messages
+    indexes = {message["id"]: i for i, message in enumerate(messages)}
+
+    def index_of(node: Node) -> int:
+        index = indexes.get(node.id, -1)
+        is_edit = index == len(messages) - 1 and node.role == messages[index]["role"] == "user"
+        return index if index >= 0 and (is_edit or node.is_same(messages[index])) else -1
+
+    match = _Match()
+    async for node in nodes_from(log, log.head):
+        if index_of(node) >= 0:
+            match.node, match.index = node, index_of(node)
+            break
+        match.later.append(node)
+        if len(match.later) >= RECENT_MESSAGES and len(messages) == 1 and request.is_question:
+            break
+    if match.index >= len(messages) - (2 if request.is_question else 1):
+        return match
+
+    # The page can show another branch.
+    fork = match.node.last if match.node else -1
+    async for leaf in other_leaves(log, fork):
+        async for node in nodes_from(log, leaf):
+            if node.last > fork and index_of(node) > match.index:
+                match.node, match.index = node, index_of(node)
+            if node.last <= fork or index_of(node) >= 0:
+                break
+    return match
+
+
+# Adds the messages that the page has and the log lacks.
+def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_page: bool, *, follows_match: bool) -> None:
+    messages = request.messages
+    # An answer needs its question before it. A greeting before the first question belongs to the application.
+    questions = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
+    first = match.index + 1 if follows_match else next(questions, -1)
+    steered = {id for node in [match.node, *match.later] if node for id in node.steered}
+    for message in messages[first if trusts_page else -1 :]:
+        if message["role"] != "system" and message["id"] not in steered:
+            is_revised = message is messages[-1] and message["role"] == "user" and not request.is_question
+            log.extend({"type": "message", "message": message, "revised": is_revised or None})
+
+
+# Adds the tool results of the page to an answer, or the tokens that the store has missed.
+def _complete(log: Log, node: Node, of_page: Json, options: Options) -> None:
+    if node.role != "assistant":
+        return
+    stored, _ = build(node.id, node.steps)
+    offered = results_of(stored, of_page) if stored else []
+    results = offered if options.trusts_page else permitted_results(node, offered, options.page_tools)
+    if options.trusts_page and _is_ahead(node, stored, of_page):
+        log.extend({"type": "message", "message": of_page, "replaces": True})
+    elif results:
+        log.extend({"type": "results", "results": results})
+
+
+def _place_continuation(node: Node, of_page: Json, options: Options) -> Placement:
+    stored, _ = build(node.id, node.steps)
+    if stored and _count_parts(stored) > _count_parts(of_page):
+        return "stale"
+    results = results_of(stored, of_page) if stored else []
+    if not options.trusts_page and permitted_results(node, results, options.page_tools) != results:
+        return "unpermitted"
+    calls = {call["toolCallId"]: call for call in tools_of(stored)}
+
+    def is_allowed(approval: Json) -> bool:
+        call = calls.get(approval["toolCallId"], {})
+        if call.get("state") == "approval-requested":
+            return any(result["toolCallId"] == approval["toolCallId"] for result in results)
+        if not stored or approved_of(call) is None:
+            return options.trusts_page and _is_ahead(node, stored, of_page)
+        # A run has ended without a result for this call, and the page has completed another one.
+        is_same = call.get("state") == "approval-responded" and approved_of(call) == approved_of(approval)
+        return is_same and bool(results)
+
+    approvals = (call for call in tools_of(of_page) if call.get("state") == "approval-responded")
+    return "placed" if all(map(is_allowed, approvals)) else "stale"
+
+
+# The user who asks gets tokens before the store does.
+def _is_ahead(node: Node, stored: Json | None, of_page: Json) -> bool:
+    is_cut = node.outcome in ("stopped", "lost")
+    if not is_cut or not stored:
+        return is_cut
+    leads = [page - log for page, log in zip(_measures(of_page), _measures(stored), strict=True)]
+    return min(leads) >= 0 and max(leads) > 0
+
+
+def _measures(message: Json) -> tuple[int, int, int]:
+    length = sum(len(part["text"]) for part in message["parts"] if isinstance(part.get("text"), str))
+    return _count_parts(message), length, sum(bool(call.get("approval")) for call in tools_of(message))
+
+
+def _count_parts(message: Json) -> int:
+    return sum(part["type"] != "step-start" and part.get("state") != "input-streaming" for part in message["parts"])
+
+
+# A run can end before its first event.
+def _is_shown(node: Node) -> bool:
+    firsts = [event for step in node.steps if step["type"] == "end" for event in step["events"][:1]]
+    has_events = any(type_of(event) not in ("abort", "error") for event in firsts)
+    return has_events or any(step["type"] == "message" for step in node.steps)

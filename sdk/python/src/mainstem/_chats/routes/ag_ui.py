@@ -1,0 +1,129 @@
+"""The requests and the messages of AG-UI."""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from ...errors import InvalidRequestError
+from ..format.formats import json_or_text
+from ..format.prompts import is_call, name_of, result_of, steps_of
+from ..log.interrupts import Resume
+from ..log.log import Json, present
+from ..log.placement import ChatRequest, message_of
+
+# The response to a request that the log refuses. A stream of AG-UI may begin with this event.
+REFUSED_RESUME = {
+    "type": "RUN_ERROR",
+    "message": "The request does not fit the open interrupts of the chat, or they have their responses already. "
+    "Reload the chat. Respond to each open interrupt in resume, and send an approval without a new user message.",
+    "code": "interrupts",
+}
+_MEDIA = ("image", "audio", "video", "document")
+_INSTRUCTIONS = ("system", "developer")
+
+
+def request_of(messages: list[Any], resume: object) -> ChatRequest:
+    """Returns what an input adds to its chat. The answers of its page have other IDs and parts than the stored ones."""
+    fields = [message for message in messages if isinstance(message, dict)]
+    role = messages[-1].get("role") if messages and isinstance(messages[-1], dict) else None
+    results = [_result_of(message) for message in fields if message.get("role") == "tool"]
+    # An earlier draft of the protocol had an object here, which only the agent can read.
+    entries = [*map(_entry_of, resume)] if isinstance(resume, list) else []
+    if entries or role in ("assistant", "reasoning", "activity"):
+        question = next((message_of(one) for one in reversed(fields) if one.get("role") == "user"), None)
+        if len({entry["interruptId"] for entry in entries}) < len(entries):
+            raise InvalidRequestError("resume has two entries for one interrupt. Send one for each.")
+        return ChatRequest(results=results, resume=Resume(entries, question, role == "user"))
+    return ChatRequest(results=results) if role == "tool" else ChatRequest([message_of(messages[-1])])
+
+
+def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Json]:
+    """Returns the messages of a prompt as those of AG-UI."""
+    converted: list[Json] = []
+    for message in messages:
+        if message["role"] == "assistant":
+            for i, step in enumerate(steps_of(message)):
+                converted += _of_step(step, f"{message['id']}-step-{i}" if i else message["id"])
+        else:
+            converted.append({"id": message["id"], "role": message["role"], "content": _content_of(message["parts"])})
+    return converted
+
+
+def with_history(of_page: list[Any], prompt: list[Json], *, trusts_page: bool) -> list[Any]:
+    """Returns the messages for an agent. Those of a page stay if they agree with the log, which lacks their IDs."""
+    stored, own = messages_of(prompt), [message for message in of_page if isinstance(message, dict)]
+    ids = [message.get("id") for message in own]
+    first = next((i for i, message in enumerate(stored) if message["role"] == "user"), None)
+    start = 0
+    if trusts_page and first is not None and stored[first]["id"] in ids:
+        start, stored = ids.index(stored[first]["id"]), stored[first:]
+    if _essence_of(own[start:]) == _essence_of(stored):
+        return of_page
+    return [*own[:start], *(one for one in own[start:] if one.get("role") in _INSTRUCTIONS), *stored]
+
+
+def _entry_of(value: object) -> Json:
+    if isinstance(value, dict) and isinstance(value.get("interruptId"), str):  # noqa: SIM102
+        if value.get("status") in ("resolved", "cancelled"):
+            return value
+    raise InvalidRequestError('An entry of resume is invalid. Give it an interruptId, and "resolved" or "cancelled".')
+
+
+def _result_of(message: Json) -> Json:
+    return {"toolCallId": str(message.get("toolCallId")), "state": "output-available", "output": message.get("content")}
+
+
+def _of_step(step: list[Json], id: str) -> Iterator[Json]:
+    for i, part in enumerate(part for part in step if part["type"] == "reasoning"):
+        secret = (part.get("providerMetadata") or {}).get("agUi", {}).get("encryptedValue")
+        reasoning = {"id": f"{id}-reasoning-{i}", "role": "reasoning", "content": part.get("text", "")}
+        yield present({**reasoning, "encryptedValue": secret})
+    text, calls = "".join(part.get("text", "") for part in step if part["type"] == "text"), [*filter(is_call, step)]
+    if text or calls:
+        functions = [{"id": call["toolCallId"], "type": "function", "function": _function_of(call)} for call in calls]
+        yield present({"id": id, "role": "assistant", "content": text or None, "toolCalls": functions or None})
+    for call in calls:
+        if (content := result_of(call)) is not None:
+            result = {"id": f"{id}-{call['toolCallId']}", "role": "tool", "toolCallId": call["toolCallId"]}
+            yield present({**result, "content": content, "error": call.get("errorText")})
+
+
+def _function_of(call: Json) -> Json:
+    input = call["input"] if isinstance(call.get("input"), dict | list) else {}
+    return {"name": name_of(call), "arguments": json.dumps(input, ensure_ascii=False)}
+
+
+def _content_of(parts: list[Json]) -> str | list[Json]:
+    content = []
+    for part in parts:
+        if part["type"] == "text":
+            content.append({"type": "text", "text": part.get("text", "")})
+        elif part["type"] in (*_MEDIA, "binary"):
+            content.append(part)
+        elif part["type"] == "file":
+            media_type, url = str(part.get("mediaType")), str(part.get("url"))
+            kind, (prefix, _, data) = media_type.partition("/")[0], url.partition(";base64,")
+            source = {"type": "data", "value": data} if prefix.startswith("data:") and data else {"value": url}
+            source = {"type": "url", **source, "mimeType": media_type}
+            content.append({"type": kind if kind in _MEDIA else "document", "source": source})
+    return content[0]["text"] if [part["type"] for part in content] == ["text"] else content
+
+
+# Returns the texts, calls and results of some messages, however they are divided.
+def _essence_of(messages: list[Json]) -> tuple[list[object], list[object], dict[str, object]]:
+    texts: list[Any] = []
+    calls: list[object] = []
+    results: dict[str, object] = {}
+    for message in messages:
+        role, content = message.get("role"), message.get("content")
+        if role == "user":
+            texts += [[content], ""]
+        elif role == "tool":
+            results[str(message.get("toolCallId"))] = content
+        elif role == "assistant":
+            texts[-1:] = ["".join(map(str, [*texts[-1:], content or ""]))]
+            for call in message["toolCalls"] if isinstance(message.get("toolCalls"), list) else ():
+                function = call["function"] if isinstance(call, dict) and isinstance(call.get("function"), dict) else {}
+                arguments = json_or_text(str(function.get("arguments") or "{}"))
+                calls.append((function and call.get("id"), function.get("name"), arguments))
+    return texts, calls, results

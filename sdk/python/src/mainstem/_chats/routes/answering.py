@@ -1,0 +1,226 @@
+"""`Chats.answer`: the run of a question whose route has made its checks, and the response with its events."""
+
+import asyncio
+import json
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from typing import Any
+
+from ... import _times
+from ..._connection import impatiently
+from ...errors import InvalidRequestError, MainstemError
+from ..format.declared import DeclaredFormat, encoder_of
+from ..format.file_parts import files_of
+from ..format.formats import type_of
+from ..format.records import PLACEHOLDER, is_attempt
+from ..log.browser_input import check_question
+from ..log.log import Json
+from ..log.placement import ChatRequest, message_of
+from ..run.model_call import ModelCall
+from ..run.run import Run, State
+from ..run.turn import Turn
+from ..store.chat import Chat, logger
+from ..store.run_streams import Format, control_of
+from . import ag_ui, resume, sse
+from .delivery import Delivery, error_event
+from .place import Place, id_in_events
+from .request import question_of
+from .serve import failure_of
+from .sse import EventId, Interruption
+from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
+
+EVENT_HEADERS = {"content-type": "text/event-stream"}
+_REFUSED_RESUME = sse.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
+
+
+@dataclass(frozen=True)
+class Asked:
+    """The argument `question` of `Chats`."""
+
+    request: ChatRequest
+    # The body of a page, or nothing for a text or a message.
+    body: Json
+    # The request has the earlier messages too.
+    has_context: bool = False
+
+    def chat_for(self, chat: Chat) -> Chat:
+        """Without `has_context`, the model gets its messages from the store, whatever the option is."""
+        return chat if self.has_context else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
+
+
+def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
+    """Raises an InvalidRequestError whose text suits the page."""
+    value = _plain(question)
+    if not is_body(value):
+        asked = Asked(ChatRequest([message_of(value)]), {})
+    else:
+        parsed = question_of(value, has_history=True)
+        if parsed.format != "sse" and (parsed.format == "ag-ui") != (format == "ag-ui"):
+            raise InvalidRequestError(f'The browser expects the events of {parsed.format}, but format is "{format}".')
+        asked = Asked(parsed.request, value, parsed.format == "ai-sdk" and bool(parsed.fields))
+    if format and asked.request.messages and not (asked.has_context and chat.options.trusts_page):
+        check_question(asked.request.messages[-1])
+    return asked
+
+
+async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
+    """Returns the response to a question that refers to a missing file, or to too many."""
+    questions = [message for message in request.messages[-1:] if message["role"] == "user"]
+    try:
+        if files_of(questions):
+            await impatiently(chat.files.check(questions))
+    except MainstemError as error:
+        if isinstance(error, InvalidRequestError) and not error.status:
+            return text_reply(400, str(error))
+        logger.error("The files of a user message for %s cannot be found. %s", chat.name, error)
+        return text_reply(*failure_of(error))
+    return None
+
+
+def is_body(question: object) -> bool:
+    """Reports whether a question is the body of a request, and not a text or a message."""
+    value = _plain(question)
+    if not isinstance(value, dict):
+        return False
+    # A page can add a field with the name `role` to its body.
+    has_messages = isinstance(value.get("messages"), list) or isinstance(value.get("message"), dict)
+    return "role" not in value or (has_messages and "parts" not in value)
+
+
+class Answering(ModelCall):
+    """The run does not depend on its request, so it goes on when the page leaves."""
+
+    _delivery_type = Delivery
+
+    def __init__(
+        self, turn: Turn, asked: Asked, format: DeclaredFormat, run_of: Callable[[Callable[[], object]], Run]
+    ) -> None:
+        """`run_of` gets the argument `on_stop` of the run."""
+        super().__init__(encoder_of(format, turn.message_id), asked.body, extracts_files=bool(asked.request.answer_id))
+        self.run = run_of(self._on_stop)
+        start = EventId(id_in_events(turn.chat), turn.id, 0)
+        self._delivery = self._delivery_type(self.run, start, turn.format, EVENT_HEADERS)
+        self.run.accept()
+
+    async def reply(self) -> Reply:
+        """Returns when the log has the question, even if it waits there, or has refused it."""
+        await self.run.placed()
+        if self.run.state is State.REFUSED and (refusal := await reply_to_refusal(self.run)):
+            # A repetition of the request must find its stream ended.
+            await asyncio.wait([self.run.task], timeout=_times.END_SECONDS)
+            return refusal
+        return Reply(200, headers_of(self.run.turn), self._chunks(), KeepAlive(None))
+
+    @property
+    def _is_full(self) -> bool:
+        return self.run.is_full or self._delivery.outbox.is_full
+
+    def _add(self, record: Any) -> None:
+        self._delivery.add_event(record)
+
+    async def _room(self) -> None:
+        await self._delivery.room()
+
+    def _complete(self) -> None:
+        self._delivery.end(None)
+        self.run.end("finished")
+
+    def _abandon(self) -> None:
+        self._delivery.end("incomplete")
+        self.run.end("failed")
+
+    def _on_stop(self) -> None:
+        self.ended.set()
+        run, delivery = self.run, self._delivery
+        interruption: Interruption | None = interruption_of(run)
+        # The question has waited, so the status has left.
+        if run.state is State.REFUSED and (failure := failure_of_refusal(run)):
+            event = _REFUSED_RESUME if _misses_interrupts(run) else error_event(delivery.format, failure[1]) + b"\n\n"
+            delivery.outbox.add(event, 0)
+            interruption = None
+        delivery.end(None if run.refusal == "late" and not delivery.count else interruption)
+
+    async def _chunks(self) -> AsyncGenerator[bytes, None]:
+        delivery, last = self._delivery, b""
+        try:
+            async with aclosing(delivery.chunks()) as chunks:
+                async for last in chunks:
+                    yield last
+            if delivery.format == "ai-sdk" and sse.DONE not in last.split(b"\n")[-5:]:
+                yield sse.with_id(sse.DONE, delivery.start.at(None))
+        finally:
+            self.run.has_lost_client |= self.run.is_active
+            delivery.outbox.close()
+
+
+def stored_format(format: DeclaredFormat) -> Format:
+    return "ag-ui" if format == "ag-ui" else "ai-sdk"
+
+
+def headers_of(turn: Turn) -> Headers:
+    """Returns the headers of the response to a question."""
+    own = sse.AI_SDK_HEADERS if turn.format == "ai-sdk" else [(b"content-type", b"text/event-stream")]
+    return [*own, (b"mainstem-answer", turn.id.encode()), (b"x-accel-buffering", b"no")]
+
+
+def interruption_of(run: Run) -> Interruption:
+    """Returns how the response of a run ends that has called `on_stop`."""
+    return "stale" if run.refusal == "stale" else "incomplete" if run.is_silent else "stopped"
+
+
+def failure_of_refusal(run: Run) -> tuple[int, str] | None:
+    """Returns the status and the text for a refusal that the user has to see."""
+    if run.refusal in ("stale", "unpermitted"):
+        return 409, sse.STALE_TEXT if run.refusal == "stale" else sse.UNPERMITTED_TEXT
+    return failure_of(run.cause) if run.refusal in ("blocked", "unavailable") else None
+
+
+async def reply_to_refusal(run: Run) -> Reply | None:
+    """Returns None unless the log has refused the request, and for a question that only needs no answer of its own."""
+    if run.refusal == "repeated" or (run.turn.preceded_by and not run.refusal):
+        return await reply_from_stream(run.turn)
+    if _misses_interrupts(run):
+        return text_reply(200, _REFUSED_RESUME.decode(), content_type=b"text/event-stream")
+    if run.refusal == "unavailable" and run.turn.request.answer_id:
+        # The page repeats the request, which must find its ID free.
+        await asyncio.wait([run.task], timeout=_times.RELEASE_SECONDS)
+    failure = failure_of_refusal(run)
+    return text_reply(*failure) if failure else None
+
+
+async def reply_from_stream(turn: Turn) -> Reply:
+    """Returns the response to a question of the AI SDK whose model runs elsewhere.
+
+    No chunk can discard a failed attempt. The response breaks there, and the page resumes it.
+    """
+    has_events = False
+
+    def chunk_of(record: Any) -> Any:
+        nonlocal has_events
+        if is_attempt(record) and has_events:
+            raise BrokenResponseError
+        has_events |= bool(type_of(record))
+        return PLACEHOLDER if control_of(record) else record
+
+    try:
+        reply = await impatiently(resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))
+    except MainstemError as error:
+        return text_reply(*failure_of(error))
+    reply.headers.append((b"mainstem-answer", turn.id.encode()))
+    return replace(reply, at_hand_over="break")
+
+
+def _misses_interrupts(run: Run) -> bool:
+    return run.refusal == "stale" and bool(run.turn.request.resume or run.turn.request.heeds_interrupts)
+
+
+def _plain(question: Any) -> Any:
+    if hasattr(question, "model_dump") and not isinstance(question, type):
+        return question.model_dump(mode="json", by_alias=True, exclude_none=True)
+    if not isinstance(question, bytes):
+        return question
+    try:
+        return json.loads(question)
+    except (ValueError, RecursionError):
+        raise InvalidRequestError("The body is no JSON. Post JSON with messages.") from None

@@ -1,0 +1,127 @@
+"""Sends the events of a run to the client that has asked and to the store at the same time."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
+from ... import _connection, _times
+from ..._messages import encode
+from ...errors import MainstemError
+from ..log.log import Json
+from ..run.run import Run
+from ..store.chat import logger
+from ..store.run_streams import COMPLETE, Format, response_record
+from . import sse
+from .outbox import Outbox
+from .replay import Replay
+from .sse import EventId, Interruption
+from .wire import BrokenResponseError
+
+
+class Delivery:
+    def __init__(
+        self, run: Run, start: EventId, format: Format, headers: dict[str, str], *, is_for_sdk: bool = False
+    ) -> None:
+        """`headers` are those that a resumed response repeats."""
+        self.format = format
+        self.count = 0
+        """The number of events, or of chunks if the body has no events."""
+        self.outbox = Outbox()
+        self.has_last_part = False
+        """The application has ended the response properly, even if the answer is incomplete."""
+        self.start = start
+        """The position before the first event."""
+        self._run = run
+        self._turn = run.turn
+        self._headers = headers
+        self._is_for_sdk = is_for_sdk
+        self._last = b""
+        self._interruption: Interruption | None = None
+        # A failure can become an event, because a status can no longer report it.
+        self._has_begun = True
+        if format != "ai-sdk":
+            self._set_format(format)
+
+    def add_event(self, record: Json) -> None:
+        self._run.add(record)
+        if self.format != "raw":
+            self._send_event(sse.text_of(self.format, record))
+
+    async def room(self) -> None:
+        """Waits for room in the buffers. The end of the answer ends the wait."""
+        await self._run.room()
+        await self.outbox.room(lambda: self._run.is_stored)
+        # A model that never waits would keep the client and the store from running.
+        await asyncio.sleep(0)
+
+    def end(self, interruption: Interruption | None) -> None:
+        if self.format != "ai-sdk" and not interruption:
+            self._run.add(COMPLETE)
+        self._interruption = interruption
+        self.outbox.end()
+
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
+        """Returns the response. After a failure, it breaks where that of the application alone would."""
+        while chunk := await self.outbox.take():
+            yield chunk
+        if self.outbox.has_overflowed:
+            async with aclosing(self._stored_chunks()) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+        else:
+            # Until the first byte of a body, a server or a middleware can still respond with status 500.
+            if self._interruption == "incomplete" and not (self._has_begun or self._run.is_silent):
+                raise BrokenResponseError
+            # A short unlogged answer can end before the log has refused its request.
+            turn = self._turn
+            if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
+                await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
+                self._interruption = "stale" if self._run.refusal == "stale" else None
+            if self._interruption:
+                yield self._closing_event(self._interruption)
+            await asyncio.wait([self._run.task], timeout=_times.END_SECONDS)
+        # The closing events of the other formats are errors in their own protocols.
+        if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
+            raise BrokenResponseError
+
+    def _closing_event(self, interruption: Interruption) -> bytes:
+        end = self.start.at(None)
+        if (self.format, interruption) == ("ai-sdk", "incomplete"):
+            return sse.with_id(error_event("ai-sdk", self._run.failure["errorText"]), end)
+        return sse.closing_event(self.format, interruption, self._last, end, self._is_for_sdk)
+
+    async def _stored_chunks(self) -> AsyncGenerator[bytes, None]:
+        _connection.impatience()
+        chat = self._turn.chat
+        stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
+        try:
+            replay = await stored.open(_times.KNOWN_RUN_SECONDS)
+        except MainstemError as error:
+            logger.error("A slow client cannot read the rest of the answer %s. %s", chat.name, error)
+            replay = None
+        if not replay:
+            raise BrokenResponseError
+        async with aclosing(replay.chunks(self._is_for_sdk)) as chunks:
+            async for chunk in chunks:
+                yield chunk
+
+    def _set_format(self, format: Format) -> None:
+        self.format = format
+        self._run.add(response_record(format, self._headers))
+
+    def _send_event(self, event: bytes) -> None:
+        self._send(sse.with_id(event, self.start.at(self.count + 1)))
+
+    def _send(self, data: bytes) -> None:
+        self.count += 1
+        self._last = data
+        self.outbox.add(data, self.count)
+
+
+def error_event(format: Format, text: str) -> bytes:
+    """Returns the end of a response that has failed after its status, without the empty line."""
+    if format == "ai-sdk":
+        return b"data: %b\n\n%b" % (encode({"type": "error", "errorText": text}), sse.DONE)
+    if format == "ag-ui":
+        return b"data: " + encode({"type": "RUN_ERROR", "message": text, "code": "refused"})
+    return b"event: incomplete\ndata: " + encode({"error": text})

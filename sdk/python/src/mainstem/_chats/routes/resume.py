@@ -1,0 +1,207 @@
+"""The responses with the events of a run, for clients that have not asked."""
+
+import asyncio
+import itertools
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import replace
+from typing import cast
+
+from ... import _times
+from ...errors import MainstemError
+from ..format.formats import type_of
+from ..format.messages import tools_of
+from ..format.records import ATTEMPT_LABEL, has_first_client, is_attempt
+from ..log.log import Json, Log
+from ..store.chat import announced_runs
+from ..store.history import before_run
+from ..store.run_streams import ABORT, WILL, is_removed, stated_outcome
+from . import sse
+from .compat import released
+from .joining import chunks_of_message
+from .place import Place
+from .replay import Replay, View
+from .sse import EventId
+from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
+
+UNAVAILABLE = "The answer is not available at the moment. Try again."
+_MISSING = "The answer has expired or was not stored. Ask again."
+# A question, the start and the end of its run, and two states.
+_LAST_TURN_ENTRIES = 5
+_AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
+# A link can lead to a resumed answer. If it has no content type, a browser must not take the text of a model for HTML.
+_RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
+
+
+async def resume(
+    place: Place, last: EventId | None, request_headers: Headers, view: View, *, replay_ended: bool
+) -> Reply:
+    """Status 204 tells EventSource and the AI SDK that there is nothing to resume."""
+    if last and last.number is None:
+        return text_reply(204)
+    try:
+        replay = await (_continue(place, last, view) if last else _find(place, replay_ended, view))
+    except BrokenResponseError:
+        return text_reply(503, UNAVAILABLE)
+    if last and not replay:
+        return text_reply(404, _MISSING)
+    if replay and not replay.has_begun and replay.end == "incomplete":
+        return text_reply(404, "The answer has failed before it began. Ask again.")
+    if not replay or replay.is_empty or not replay.has_begun:
+        return text_reply(204)
+    headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
+    keep_alive = KeepAlive(replay.after.line(), replay.has_events)
+    return _reply_with(headers, replay.chunks(sse.is_from_sdk(request_headers)), keep_alive)
+
+
+async def reconnect(place: Place, request: Json) -> Reply:
+    """Responds to the client of AG-UI, which can only post, and needs a run from its start."""
+    try:
+        replay = await _find(place, replay_ended=True)
+    except BrokenResponseError:
+        return text_reply(503, UNAVAILABLE)
+    if not replay or replay.format != "ag-ui":
+        ids = {"threadId": request["threadId"], "runId": request["runId"]}
+        texts = (sse.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
+        return text_reply(200, b"".join(texts).decode(), content_type=b"text/event-stream")
+    stored = await place.chat.runs.read(replay.end_id.run)
+    own = {event.get(key) for event in stored.joined() if isinstance(event, dict) for key in _AG_UI_IDS}
+    messages = [one for one in request.get("messages") or () if isinstance(one, dict)]
+    earlier = list(itertools.takewhile(lambda message: str(message.get("id")) not in own, messages))
+    if stored.attempts > 1:
+        _, continued = await before_run(await place.chat.tail(_LAST_TURN_ENTRIES), replay.end_id.run)
+        earlier = _without_discarded(earlier, {call["toolCallId"] for call in tools_of(continued)})
+
+    # The client would append the events to what it already has of the answer. A snapshot removes that.
+    async def chunks() -> AsyncGenerator[bytes, None]:
+        snapshot = sse.text_of("ag-ui", {"type": "MESSAGES_SNAPSHOT", "messages": earlier})
+        insertion = b"\n\n%b\n\n" % snapshot if earlier != messages else b"\n\n"
+        async with aclosing(replay.chunks()) as rest:
+            yield (await anext(rest)).replace(b"\n\n", insertion, 1)
+            async for chunk in rest:
+                yield chunk
+
+    return _reply_with(replay.headers, chunks(), KeepAlive(replay.after.line()))
+
+
+async def records(place: Place, run: str, first: int, view: View = lambda record: record) -> Reply:
+    """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
+    mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
+    deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
+    while not (info := await mainstem.info(name)):
+        if time.monotonic() >= deadline:
+            return text_reply(404, _MISSING)
+        await asyncio.sleep(_times.MISSING_RUN_SECONDS)
+    if first and ATTEMPT_LABEL in info.labels:
+        first = await _safe_start(place, name, first)
+
+    async def chunks() -> AsyncGenerator[bytes, None]:
+        nonlocal first
+        # The user who asks gets tokens before the store does. The stream can then end before `first`.
+        number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
+        try:
+            async with aclosing(mainstem.read(name, index=number)) as batches:
+                async for batch in batches:
+                    for index, record in enumerate(batch.messages, number):
+                        if is_attempt(record) and (info.next_index or 0) <= index < first:
+                            first = index
+                    unseen = batch.messages[max(first - number, 0) :]
+                    number += len(batch.messages)
+                    if batch.messages:
+                        last, is_sent = batch.messages[-1], bool(unseen)
+                    yield b"".join(sse.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in unseen)
+            # A full store has no room for the last message.
+            if type_of(last) not in ("finish", "abort", "error"):
+                outcome = stated_outcome(await mainstem.info(name))
+                last, is_sent = {"stopped": ABORT, "failed": WILL, "lost": WILL}.get(outcome or ""), False
+        except MainstemError as error:
+            if not is_removed(error):
+                raise BrokenResponseError from error
+            last, is_sent = ABORT, False
+        if not is_sent and type_of(last) in ("abort", "error"):
+            yield sse.text_of("ai-sdk", last) + b"\n\n"
+        yield sse.DONE + b"\n\n"
+
+    # The page resumes a response that lacks [DONE].
+    return replace(_reply_with(sse.AI_SDK_HEADERS, chunks(), KeepAlive(None)), at_hand_over="end")
+
+
+# The page that has asked gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
+# the next attempt, and stays too high. The last attempt replaces all that the page has.
+async def _safe_start(place: Place, name: str, first: int) -> int:
+    attempts, index = [], 0
+    async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
+        async for record in messages:
+            if not index and not has_first_client(record):
+                return first
+            attempts += [index] if is_attempt(record) else []
+            index += 1
+    return attempts[-1] if attempts and first > attempts[0] else first
+
+
+# The description of a job has the data of the application.
+def _public(record: object) -> object:
+    is_head = isinstance(record, dict) and "mainstem" in record and "job" in record
+    return {field: value for field, value in cast(Json, record).items() if field != "job"} if is_head else record
+
+
+# A client of AG-UI can have messages that an attempt has discarded, or that the store never got. Those before the run
+# end with a user message, a result, or a call of the answer that the run continues.
+def _without_discarded(messages: list[Json], call_ids: set[str]) -> list[Json]:
+    def precedes_run(message: Json) -> bool:
+        calls = message["toolCalls"] if isinstance(message.get("toolCalls"), list) else []
+        has_call = any(isinstance(call, dict) and str(call.get("id")) in call_ids for call in calls)
+        return has_call or message.get("role") not in ("assistant", "reasoning", "activity")
+
+    return messages[: max((i + 1 for i, message in enumerate(messages) if precedes_run(message)), default=0)]
+
+
+def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_alive: KeepAlive) -> Reply:
+    return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive, "break")
+
+
+async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
+    chat, seconds = place.chat, _times.KNOWN_RUN_SECONDS
+    if released.is_released(last.run):
+        return await released.open_answer(chat, last, seconds)
+    replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last, view=view).open(seconds)
+    if replay:
+        await replay.wait_for_response()
+    return replay
+
+
+async def _find(place: Place, replay_ended: bool, view: View | None = None) -> Replay | None:
+    chat = place.chat
+    log = await chat.tail(_LAST_TURN_ENTRIES)
+    if id := place.run or next(reversed(announced_runs(log)), None):
+        return await _open_run(place, log, {"id": id}, replay_ended, view)
+    if (not log.run or log.state.get("released")) and (old := await chat.mainstem.info(chat.name)):
+        start = EventId(place.answer_id, "", 0)
+        return await released.open_answer(chat, start) if replay_ended or not old.closed else None
+    return await _open_run(place, log, log.run, replay_ended, view) if log.run else None
+
+
+async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view: View | None) -> Replay | None:
+    chat = place.chat
+    is_last, continued = await before_run(log, run["id"])
+    # A page takes the answer for the last message of its chat.
+    is_current = place.run or is_last or run.get("unrecorded") or run is not log.run
+    if not (replay_ended and is_current and run.get("replays", True)) and not await chat.runs.is_open(run["id"]):
+        return None
+    earlier = chunks_of_message(continued) if continued else []
+    start = EventId(place.answer_id, run["id"], 0)
+    replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), start, earlier, view)
+    if not await replay.open(_times.KNOWN_RUN_SECONDS if place.run else 0):
+        return None
+    await replay.wait_for_response()
+    if replay.has_begun or place.run:
+        return replay
+    # A later question can have taken the place of this one, or the earlier answer goes on after its refusal.
+    latest = await chat.state()
+    ids = announced_runs(latest)
+    other = {"id": ids[-1]} if ids else latest.run
+    is_other = other.get("id") not in (None, run["id"])
+    if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):
+        return await _open_run(place, latest, other, replay_ended, view)
+    return replay

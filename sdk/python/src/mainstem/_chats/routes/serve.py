@@ -1,0 +1,277 @@
+"""The routes of docs/chat-routes.md that ask no question, without a framework."""
+
+import asyncio
+import base64
+import hashlib
+import re
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
+from contextlib import aclosing, suppress
+from functools import partial
+from typing import Any
+
+from ... import _times
+from ..._client import Mainstem
+from ..._messages import encode
+from ..._names import path
+from ...errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
+from ..format.file_parts import FILE_PARAMETER
+from ..log import summary
+from ..log.log import DamagedError, Json, Log, present
+from ..log.metadata import set_metadata
+from ..run.run import LocalRuns
+from ..store.changes import json_of, offset_of, read_changes
+from ..store.chat import Chat, Options, logger
+from ..store.claims import claim
+from ..store.history import open_branch, read_page
+from ..store.listing import ChatEntry, ChatList, Lister
+from ..store.run_streams import is_blocked, lacks_room
+from . import resume, shutdown
+from .compat import released
+from .file_routes import serve_file, with_file_url, with_file_urls
+from .place import Place, has_event, id_in_events
+from .sse import EventId, is_ag_ui
+from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
+
+FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
+# The input of AG-UI has all messages of its chat.
+_BODY_BYTES_MAX = 32 * 1024 * 1024
+_PATCH_BYTES_MAX = 64 * 1024
+# The position of a list has a mark for each of the first chats. With this number, a URL stays below the 2,048
+# characters of some servers.
+_MARKED_CHATS_MAX = 300
+_MARK_LENGTH = 6
+
+
+async def serve(
+    chat: Chat, request: Request, runs: LocalRuns, *, answer_id: str = "", replay_ended: bool = True
+) -> Reply:
+    """Responds to a request at `API/ID/stream`. A failure of the store becomes a status.
+
+    `answer_id` is the ID in the path, which can name a run. Default: the last segment of the name of the chat.
+    """
+    try:
+        reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
+    except MainstemError as error:
+        reply = reply_to_failure(error, request)
+    is_event_source = request.method == "GET" and header(request.headers, b"accept") == "text/event-stream"
+    return _broken_events() if reply.status == 503 and is_event_source else reply
+
+
+async def serve_list(mainstem: Mainstem, options: Options, folder: str, request: Request, runs: LocalRuns) -> Reply:
+    """Responds to a request at `API` that is no question. A failure of the store becomes a status."""
+    try:
+        if request.method == "GET":
+            return await _poll(_list(mainstem, options, folder, request), request)
+        if request.method not in ("PATCH", "DELETE"):
+            return _wrong_method("GET, PATCH, DELETE")
+        if "id" not in request.query:
+            raise InvalidRequestError("The request names no chat. Add the parameter id.")
+        chat = Chat(mainstem, folder + path("{}", request.query["id"]), options)
+        if request.method == "PATCH":
+            return await _patch_listed(chat, request, runs)
+        await runs.delete(chat)
+        return Reply(204)
+    except MainstemError as error:
+        return reply_to_failure(error, request)
+
+
+def asks_for_page(chat: Chat, request: Request) -> bool:
+    return chat.options.history and request.method == "GET" and not {"after", "before"}.isdisjoint(request.query)
+
+
+def stopped_header(has_reached: bool) -> Headers:
+    return [(b"answer-stopped", b"true" if has_reached else b"false")]
+
+
+def reply_to_failure(error: MainstemError, request: Request) -> Reply:
+    if isinstance(error, InvalidRequestError) and not error.status:
+        return text_reply(400, str(error))
+    if error.status != 414:
+        logger.error("A client cannot read or change the chat at %s. %s", request.path, error)
+    return text_reply(*failure_of(error))
+
+
+def failure_of(cause: object) -> tuple[int, str]:
+    """Returns the status and the text. They show nothing of the store, so the log needs the cause itself."""
+    if isinstance(cause, DamagedError):
+        return 500, "The chat is damaged. Delete it."
+    if is_blocked(cause):
+        return 409, "These chats have been deleted, and new ones are blocked for a while."
+    if isinstance(cause, MainstemError) and cause.status:
+        if cause.status == 414:
+            return 414, "The path is too long for the name of an answer. Use shorter IDs."
+        if cause.reason == "QUOTA_EXCEEDED":
+            return 413, "The quota for chats is full. Delete a chat."
+        if lacks_room(cause):
+            return cause.status, "The store has no room for this change. Tell its operator."
+    return 503, resume.UNAVAILABLE
+
+
+async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: bool) -> Reply:
+    chat = place.chat
+    query = request.query if chat.options.history else {}
+    if FILE_PARAMETER in query:
+        return await serve_file(chat, request)
+    last_text = header(request.headers, b"last-event-id")
+    last = EventId.parse(last_text)
+    if last_text and not (last and has_event(place.answer_id, last)):
+        return text_reply(400, FOREIGN_EVENT)
+    if request.method == "DELETE":
+        id = query.get("answer") or place.run or None
+        has_reached = await runs.stop(chat, id, _times.LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
+        return Reply(204, stopped_header(has_reached))
+    if request.method == "PATCH" and chat.options.history:
+        return await _patch_chat(chat, request, runs)
+    if request.method not in ("GET", "POST"):
+        return _wrong_method("GET, POST, PATCH, DELETE")
+
+    if not last:
+        await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
+    if asks_for_page(chat, request):
+        return await _poll(_page(chat, request), request)
+    if request.method == "POST":
+        body = await request.json(_BODY_BYTES_MAX)
+        if not is_ag_ui(body):
+            raise InvalidRequestError("The body is not the input of AG-UI. Use GET to resume an answer.")
+        return await resume.reconnect(place, body)
+    view = partial(with_file_url, request=request)
+    if "answer" not in query:
+        return await resume.resume(place, last, request.headers, view, replay_ended=replay_ended)
+    if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
+        raise InvalidRequestError("from is invalid. Pass the number of received events.")
+    first = int(query.get("from", "0"))
+    return await resume.records(place, query["answer"], first, view)
+
+
+# EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.
+def _broken_events() -> Reply:
+    async def chunks() -> AsyncGenerator[bytes, None]:
+        yield b": The answer is not available at the moment.\n"
+        raise BrokenResponseError
+
+    return Reply(200, [(b"content-type", b"text/event-stream")], chunks())
+
+
+# The page asks again, and so reaches another server.
+async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
+    return await (shutdown.until_shutdown(work) if request.query.get("after") else work) or Reply(204)
+
+
+async def _page(chat: Chat, request: Request) -> Reply:
+    if "before" in request.query:
+        page, _ = await read_page(chat, request.query["before"])
+        return json_reply(with_file_urls(json_of(page), request))
+    after, seconds = request.query["after"], _wait_of(request, chat.options)
+    if after and seconds:
+        await chat.wait_for_change(offset_of(after), seconds)
+    if request.query.get("changes") == "1":
+        view = await read_changes(chat, after, seconds > 0)
+    else:
+        page, offset = await read_page(chat)
+        view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
+    return json_reply(with_file_urls(view, request)) if view else Reply(204)
+
+
+async def _list(mainstem: Mainstem, options: Options, folder: str, request: Request) -> Reply:
+    limit, seconds = request.query.get("limit", "50"), _wait_of(request, options)
+    if not (limit.isdecimal() and len(limit) < 5):
+        raise InvalidRequestError("limit is invalid. Pass a number from 1 to 9999.")
+    lister = Lister(mainstem, options, folder, request.query.get("before"), int(limit))
+    after, _, marks = request.query.get("after", "").partition(".")
+
+    def view_of(page: ChatList) -> Json | None:
+        fields = {"chats": [*map(_json_of_entry, page.chats)], "before": page.before}
+        position = hashlib.sha256(encode(fields)).hexdigest()[:32]
+        if position == after:
+            return None
+        view = {**present(fields), "position": position}
+        return _with_indexes(view, page.chats, marks) if request.query.get("changes") == "1" else view
+
+    async def next_view() -> Json | None:
+        async with aclosing(lister.pages()) as pages:
+            async for page in pages:
+                if view := view_of(page):
+                    return view
+        return None
+
+    view = None
+    with suppress(asyncio.TimeoutError):
+        view = await asyncio.wait_for(next_view(), seconds) if after and seconds else view_of(await lister.page())
+    return json_reply(view) if view else Reply(204)
+
+
+def _wait_of(request: Request, options: Options) -> float:
+    if "wait" not in request.query:
+        return options.poll_seconds
+    if not re.fullmatch("[0-9]{1,9}", request.query["wait"]):
+        raise InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+    return min(options.poll_seconds, int(request.query["wait"]))
+
+
+def _json_of_entry(chat: ChatEntry) -> Json:
+    details: Json = {"needsResult": chat.needs_result or None, "metadata": chat.metadata or None}
+    details["attempt"] = chat.attempt if chat.attempt > 1 else None
+    return {"id": chat.id, "title": chat.title, "time": chat.time, "state": chat.state, **present(details)}
+
+
+# The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
+# becomes its index in the list of that page.
+def _with_indexes(view: Json, chats: list[ChatEntry], known: str) -> Json:
+    def mark_of(chat: ChatEntry) -> str:
+        attempt = [chat.attempt] if chat.attempt > 1 else []
+        text = encode([chat.id, chat.title, chat.time, chat.state, chat.needs_result, chat.metadata, *attempt])
+        return base64.urlsafe_b64encode(hashlib.sha256(text).digest()).decode()[:_MARK_LENGTH]
+
+    marks = [*map(mark_of, chats)]
+    indexes = {mark: i for i, mark in enumerate(re.findall("." * _MARK_LENGTH, known))}
+    rows = [indexes.get(mark, row) for mark, row in zip(marks, view["chats"], strict=True)]
+    position = f"{view['position']}.{''.join(marks[:_MARKED_CHATS_MAX])}"
+    return {**view, "chats": rows, "position": position, "changes": True}
+
+
+async def _patch_chat(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    body = await _fields_of(request)
+    if len(body.keys() & {"branch", "metadata", "claim"}) != 1:
+        raise InvalidRequestError("The body is invalid. Send a JSON object with one of branch, metadata and claim.")
+    if "metadata" in body:
+        return await _patch(chat, runs, lambda log: set_metadata(log, body["metadata"], body.get("messageId")))
+    try:
+        if "branch" in body:
+            return await _patch(chat, runs, lambda log: open_branch(chat, log, body["branch"]))
+        await claim(chat, body["claim"], body.get("page"))
+    except ConflictError as error:
+        if error.status:
+            raise
+        return text_reply(409, str(error))
+    return Reply(204)
+
+
+async def _patch_listed(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    body = await _fields_of(request)
+
+    async def edit(log: Log) -> None:
+        if "title" in body or "metadata" not in body:
+            await summary.rename(log, body.get("title", ""))
+        if "metadata" in body:
+            await set_metadata(log, body["metadata"])
+
+    return await _patch(chat, runs, edit)
+
+
+async def _patch(chat: Chat, runs: LocalRuns, edit: Callable[[Log], Awaitable[None]]) -> Reply:
+    await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
+    try:
+        await chat.change(edit)
+    except NotFoundError:
+        return text_reply(404, "The chat does not exist.")
+    return Reply(204)
+
+
+# A body that is too large or no JSON object has no fields.
+async def _fields_of(request: Request) -> Json:
+    body = await request.json(_PATCH_BYTES_MAX)
+    return body if isinstance(body, dict) else {}
+
+
+def _wrong_method(allowed: str) -> Reply:
+    return text_reply(405, f"The route lacks this method. Use one of {allowed}.", [(b"allow", allowed.encode())])

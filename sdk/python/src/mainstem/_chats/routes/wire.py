@@ -1,0 +1,99 @@
+"""Requests and responses without a framework."""
+
+import json
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, MutableMapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from ..._messages import encode
+
+Headers = list[tuple[bytes, bytes]]
+# The types of ASGI.
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+
+NO_STORE = (b"cache-control", b"no-store")
+
+
+class BrokenResponseError(Exception):
+    """The response must not end normally, because the client would take it for the whole answer."""
+
+
+class KeepAlive:
+    """The text for a silent event stream. It repeats the last ID, adds a comment, and joins the next event.
+
+    Many handwritten parsers skip an event that begins with a comment. After an ID, others turn a further empty line
+    into an event without data, for example httpx-sse and the client of OpenAI.
+    """
+
+    def __init__(self, id_line: bytes | None, has_events: Callable[[], bool] = lambda: True) -> None:
+        """`id_line` is the position of the client, or None for a response without IDs.
+
+        The text is empty while `has_events` returns False, because many routes label plain text as an event stream.
+        """
+        self._id_line = id_line
+        self._has_events = has_events
+
+    def notice(self, events: bytes) -> None:
+        if (start := events.rfind(b"\nid: ")) >= 0:
+            self._id_line = events[start + 1 :].partition(b"\n")[0]
+
+    def text(self) -> bytes:
+        if not self._has_events():
+            return b""
+        return b"%b\n: keep-alive\n" % self._id_line if self._id_line else b": keep-alive\n\n"
+
+
+def header(headers: Iterable[tuple[bytes, bytes]], name: bytes, separator: bytes = b", ") -> str:
+    return separator.join(value for key, value in headers if key.lower() == name).decode("latin-1")
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    query: Mapping[str, str]
+    headers: Headers
+    read: Callable[[int], Awaitable[bytes | None]]
+    """Returns the body, or None if it has more than this number of bytes. A route calls it at most once."""
+
+    async def json(self, bytes_max: int) -> Any:
+        """Returns None if the body is too large or is no JSON."""
+        body = await self.read(bytes_max)
+        with suppress(ValueError, RecursionError):
+            return json.loads(body or b"")
+        return None
+
+
+@dataclass
+class Reply:
+    status: int
+    headers: Headers = field(default_factory=list)
+    body: bytes | AsyncGenerator[bytes, None] = b""
+    """The sender closes a generator. After a `BrokenResponseError`, it must not end the response normally."""
+    keep_alive: KeepAlive | None = None
+    """For a body of events: the sender adds its text while the body is silent."""
+    at_hand_over: Literal["end", "break"] | None = None
+    """How a body from the store ends if its server hands over. The answer can run for hours on another one."""
+
+    def __post_init__(self) -> None:
+        if not header(self.headers, b"cache-control"):
+            self.headers = [*self.headers, NO_STORE]
+
+
+def text_reply(
+    status: int,
+    text: str = "",
+    headers: Iterable[tuple[bytes, bytes]] = (),
+    content_type: bytes = b"text/plain; charset=utf-8",
+) -> Reply:
+    body = text.encode()
+    described = [(b"content-type", content_type), (b"content-length", b"%d" % len(body))]
+    return Reply(status, [*headers, *(described if body else ())], body)
+
+
+def json_reply(value: object) -> Reply:
+    return text_reply(200, encode(value).decode(), content_type=b"application/json")

@@ -1,0 +1,399 @@
+"""Calls the model of an application for a run, in a route or in a job.
+
+An async model runs in the event loop of its run, and a stop cancels it. Another one runs in a thread. It ends at its
+next value, or earlier if it asks `ModelRun`. It can hang, so nothing waits long for this thread after the run.
+"""
+
+import asyncio
+import inspect
+import threading
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from contextvars import copy_context
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Protocol, TypeVar, cast
+
+from ... import _times
+from ..._connection import impatiently
+from ..._messages import is_one
+from ..._sources import close, pull, values_of
+from ..._tasks import is_set_within
+from ...errors import InvalidRequestError, MainstemError
+from ...parts import Decision, InterruptedCall, Message, decisions_of
+from ..format.declared import Encoder
+from ..format.file_parts import FILE_TYPES
+from ..log.log import Json
+from ..store.chat import logger
+from .run import Run
+
+T = TypeVar("T")
+Source = AsyncIterable[object] | Iterable[object] | Awaitable[AsyncIterable[object]]
+# Its argument is a `ModelRun`. For a blocking model, the type is `mainstem.blocking.ModelRun`.
+Model = Callable[[Any], Source]
+
+# A blocking model waits for the event loop after this number of values, which limits the memory between them.
+_VALUES_AHEAD_MAX = 1000
+
+
+class Bridge(Protocol):
+    """The way from a thread to the event loop of a run. It keeps the order of the calls."""
+
+    def defer(self, function: Callable[[], object]) -> None: ...
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T: ...
+
+
+@dataclass(frozen=True)
+class Given:
+    """The model for values that exist already."""
+
+    source: Source
+
+    def __call__(self, _: object) -> Source:
+        return self.source
+
+
+class ModelRun:
+    """The argument of a model. A model that is not async calls the methods without `await`."""
+
+    def __init__(self, call: "ModelCall") -> None:
+        turn = call.run.turn
+        self.name = turn.chat.name
+        """The name of the chat, for the methods of `Chats`."""
+        self.answer_id = turn.id
+        """The ID of this run, for `Chats.stop`."""
+        self.message_id = turn.message_id
+        """The ID of the message that this run writes or continues."""
+        self.body = call.body
+        """The body of the request, with the fields that the page has added. In a job, it has no messages."""
+        self.messages = cast(list[Message], turn.prompt)
+        """The messages for the model. The last one is the question, or the answer that this run continues."""
+        self.has_older = turn.has_older
+        """The history has messages before `messages`."""
+        self.data: Any = call.data
+        """The argument `data` of `Chats.answer`."""
+        self.attempt = call.number
+        """The number of this attempt, from 1."""
+        self.continues = call.continues
+        """A later attempt would keep the finished steps of this one."""
+        self.interrupted = [*call.interrupted]
+        """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says so.
+
+        To repeat an idempotent one, yield its result before any other value. `messages` then has this result.
+        If its tool needs an approval and the call lacks `is_approved`, yield an `ApprovalRequest` instead.
+        """
+        self._call = call
+
+    @property
+    def is_stopped(self) -> bool:
+        """The answer has ended, so its further values are lost. Check it before each step that has an effect."""
+        return not self._call.run.is_active
+
+    def wait_for_stop(self, seconds: float | None = None) -> Awaitable[bool]:
+        """Waits at most this time for `is_stopped`, and returns it. A blocking model uses it in place of a sleep."""
+        return self._call.for_model(is_set_within(seconds, self._call.ended))
+
+    def load_older(self, limit: int = 50) -> Awaitable[list[Message]]:
+        """Adds this number of older questions with their answers to `messages`, and returns all messages."""
+
+        async def load() -> list[Message]:
+            await impatiently(self._call.run.turn.load_older(limit))
+            self._reload()
+            return self.messages
+
+        return self._call.for_model(load())
+
+    def steering(self) -> Awaitable[list[Message]]:
+        """Returns the questions with `overlap="steer"` that have arrived since the last call.
+
+        They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
+        """
+        return self._call.for_model(self._call.take_steering())
+
+    def save(self) -> Awaitable[None]:
+        """Stores the answer so far as a finished step. Without `continues`, it has no effect."""
+        return self._call.for_model(self._call.save())
+
+    def wait_for_call(self, call_id: str) -> Awaitable[None]:
+        """For a framework that runs ahead of its events: returns when the tool of this call may start.
+
+        That is when the model has yielded the call, and the store has it. It raises an error if the attempt has ended.
+        """
+        return self._call.for_model(self._call.wait_for_call(call_id))
+
+    def _reload(self) -> None:
+        turn = self._call.run.turn
+        self.messages, self.has_older = cast(list[Message], turn.prompt), turn.has_older
+
+
+class ModelCall:
+    """The steps from the entry into the log to the last value. A subclass decides where the events go."""
+
+    run: Run
+    # These are for `ModelRun`. ../attempts gives them other values, and gives the methods for attempts their effect.
+    data: object = None
+    number = 1
+    continues = False
+    interrupted: Sequence[InterruptedCall] = ()
+
+    def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
+        """Only a page that names its run knows references. Other programs expect the data URLs of their model."""
+        self.body = body
+        self._extracts_files = extracts_files
+        self.ended = asyncio.Event()
+        """Is set when the run has ended before its model."""
+        self._encoder = encoder
+        self._loop = asyncio.get_running_loop()
+        self._bridge: Bridge = _LoopBridge(self._loop)
+        # A notebook runs blocking code within an event loop.
+        self._loop_of_caller: asyncio.AbstractEventLoop | None = None
+        self._has_events = False
+        self._argument: ModelRun | None = None
+
+    async def drive(self, model: Model) -> None:
+        """Calls the model if the log takes the request. It raises the exception of the model."""
+        try:
+            if argument := await self._begin():
+                call = partial(self._call, model, argument)
+                if (source := call() if _is_async_model(model) else await self._in_thread(call)) is not None:
+                    await self._pull(source)
+                self._finish()
+        finally:
+            self._leave()
+
+    async def drive_alone(self, model: Model) -> None:
+        """Like `drive`, for a task whose exception no caller can get."""
+        try:
+            await self.drive(model)
+        except Exception:
+            self.report_failure()
+
+    def report_failure(self) -> None:
+        """Logs the current exception of the model."""
+        logger.exception("The model of %s has failed.", self.run.turn.chat.name)
+
+    def drive_blocking(self, model: Model, bridge: Bridge) -> None:
+        """Like `drive`, for another thread than that of the event loop. A blocking model runs in this thread."""
+        self._bridge, self._loop_of_caller = bridge, asyncio._get_running_loop()
+        try:
+            if argument := bridge.run(self._begin()):
+                if (source := self._call(model, argument)) is not None:
+                    bridge.run(self._pull(source))
+                bridge.defer(self._finish)
+        finally:
+            # The client can be closed. No error may replace that of the model.
+            with suppress(MainstemError):
+                bridge.defer(self._leave)
+
+    def for_model(self, work: Coroutine[Any, Any, T]) -> Awaitable[T]:
+        """Runs work in the event loop of the run. A caller without an event loop gets the result itself."""
+        running = asyncio._get_running_loop()
+        if running is self._loop:
+            return work
+        if running in (None, self._loop_of_caller):
+            return cast(Awaitable[T], self._bridge.run(work))
+        return asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._loop))
+
+    async def take_steering(self) -> list[Message]:
+        # A run of AG-UI must begin with RUN_STARTED.
+        if not self.run.is_active or (self._encoder.format == "ag-ui" and not self._has_events):
+            return []
+        try:
+            messages = await impatiently(self.run.take_steering())
+        except MainstemError as error:
+            logger.error("The answer %s cannot read new questions. %s", self.run.turn.chat.name, error)
+            return []
+        for message, _ in messages:
+            self._add_all(self._encoder.steer(message))
+        return cast(list[Message], [whole for _, whole in messages]) if self.run.is_active else []
+
+    @property
+    def decisions(self) -> list[Decision]:
+        """The decisions of the request, also those that an earlier attempt has carried out."""
+        turn = self.run.turn
+        return decisions_of(turn.context or turn.request.messages)
+
+    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+        """Removes what only another attempt would need. A run with attempts does this after the store has its end."""
+        await clean_up()
+
+    async def save(self) -> None:
+        pass
+
+    async def wait_for_call(self, id: str) -> None:
+        pass
+
+    def _needs_store(self, records: list[Json]) -> bool:
+        """Reports whether the model has to wait for `_store` after these events."""
+        return False
+
+    async def _store(self) -> None:
+        pass
+
+    async def _open(self) -> None:
+        """Begins the answer when the run has its turn."""
+        self._add_all(self._encoder.begin())
+
+    @property
+    def _is_full(self) -> bool:
+        return self.run.is_full
+
+    def _add(self, record: Any) -> None:
+        self.run.add(record)
+
+    async def _room(self) -> None:
+        await self.run.room()
+
+    def _complete(self) -> None:
+        """Ends a run whose model has returned its last value."""
+        raise NotImplementedError
+
+    def _abandon(self) -> None:
+        """Ends a run whose model has raised an exception or was cancelled."""
+        raise NotImplementedError
+
+    async def _begin(self) -> ModelRun | None:
+        await self.run.enter()
+        await self._open()
+        if self.run.is_active:
+            await self.run.turn.load_files()
+        self._argument = ModelRun(self) if self.run.is_active else None
+        return self._argument
+
+    def _finish(self) -> None:
+        if self.run.is_active:
+            self._add_all(self._encoder.finish())
+            self._complete()
+
+    def _leave(self) -> None:
+        if self.run.is_active:
+            self._abandon()
+        self.ended.set()
+
+    def _add_all(self, records: list[Json]) -> None:
+        for record in records if self.run.is_active else ():
+            self._has_events = True
+            self._add(record)
+
+    def _has_file(self, records: list[Json]) -> bool:
+        return self._extracts_files and any(record["type"] in FILE_TYPES for record in records)
+
+    # After a failure of the store, a file keeps its data URL.
+    async def _add_and_wait(self, records: list[Json]) -> None:
+        chat = self.run.turn.chat
+        for record in records:
+            if self.run.is_active and self._has_file([record]):
+                try:
+                    record = await impatiently(chat.files.extract(record))
+                except MainstemError as error:
+                    logger.error("The answer %s keeps a file in its message. %s", chat.name, error)
+            self._add_all([record])
+        if self._needs_store(records):
+            await self._store()
+
+    # Takes the values of a blocking source in this thread. It returns an async one, which needs the event loop.
+    def _call(self, model: Model, argument: ModelRun) -> Source | None:
+        source = model(argument)
+        if _is_async(source):
+            return source
+        self._pull_blocking(source)
+        return None
+
+    # A pool has too few threads for long answers, and the exit of the process would wait for them.
+    async def _in_thread(self, function: Callable[[], T]) -> T | None:
+        result: Future[T] = Future()
+        result.set_running_or_notify_cancel()
+
+        def call() -> None:
+            try:
+                result.set_result(function())
+            except BaseException as error:
+                # A future of asyncio cannot hold StopIteration, and SystemExit would end the loop.
+                is_plain = isinstance(error, Exception) and not isinstance(error, StopIteration)
+                result.set_exception(error if is_plain else RuntimeError(repr(error)))
+
+        threading.Thread(target=copy_context().run, args=(call,), name="mainstem-model", daemon=True).start()
+        calling, ending = asyncio.wrap_future(result), asyncio.create_task(self.ended.wait())
+        both: list[asyncio.Future[Any]] = [calling, ending]
+        try:
+            await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([calling], timeout=_times.CLEANUP_SECONDS)
+            return calling.result() if calling.done() else None
+        finally:
+            calling.cancel()
+            ending.cancel()
+
+    async def _pull(self, source: Any) -> None:
+        async def take(value: object) -> None:
+            await self._add_and_wait(self._encoder.encode(value))
+            await self._room()
+
+        try:
+            await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
+        finally:
+            # After an early stop, nothing has awaited it.
+            if inspect.iscoroutine(source):
+                source.close()
+
+    def _pull_blocking(self, source: Any) -> None:
+        if is_one(source) or not isinstance(source, Iterable):
+            raise _no_source(source)
+        with values_of(source) as values:
+            for count, value in enumerate(values if self.run.is_active else (), 1):
+                records = self._encoder.encode(value)
+                if self._has_file(records) or self._needs_store(records):
+                    self._bridge.run(self._add_and_wait(records))
+                else:
+                    self._bridge.defer(partial(self._add_all, records))
+                if self._is_full or count % _VALUES_AHEAD_MAX == 0:
+                    self._bridge.run(self._room())
+                if not self.run.is_active:
+                    return
+
+
+class _LoopBridge:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+
+    def defer(self, function: Callable[[], object]) -> None:
+        self._loop.call_soon_threadsafe(function)
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+
+def check_model(model: object) -> None:
+    if not callable(model):
+        raise InvalidRequestError("model is no function. Pass the function itself, which gets the run: def model(run).")
+
+
+# Any other function can block before it returns its source, as the blocking clients of providers do.
+def _is_async_model(model: object) -> bool:
+    if isinstance(model, Given):
+        return _is_async(model.source)
+    functions = model, type(model).__call__
+    return any(inspect.isasyncgenfunction(one) or inspect.iscoroutinefunction(one) for one in functions)
+
+
+def _is_async(source: object) -> bool:
+    return isinstance(source, AsyncIterable) or inspect.isawaitable(source)
+
+
+# Returns the values of an async function that returns a stream, as the packages of providers do.
+async def _awaited(call: Awaitable[object]) -> AsyncIterable[object]:
+    source = await call
+    if not isinstance(source, AsyncIterable):
+        raise _no_source(source)
+    try:
+        async for value in source:
+            yield value
+    finally:
+        await close(source)
+
+
+def _no_source(source: object) -> InvalidRequestError:
+    return InvalidRequestError(
+        f"The source is one message of the type {type(source).__name__}. Use yield for each value."
+    )

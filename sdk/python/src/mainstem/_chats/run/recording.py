@@ -1,0 +1,95 @@
+"""The events of a run on their way to its stream, and to its end in the log."""
+
+import asyncio
+from contextlib import suppress
+
+from ..._messages import encode
+from ..._writer import Writer
+from ...errors import MainstemError
+from ..format.formats import has_effect
+from ..store.run_streams import ABORT, WILL, Events, Outcome, outcome_label, outcome_of_event
+
+# The bytes of an answer that can wait for the store, and as many for the client that has asked.
+BUFFER_BYTES_MAX = 4 * 1024 * 1024
+# The memory of a waiting message, without its text.
+MESSAGE_OVERHEAD = 128
+
+
+class Recording:
+    """Unlike a `Writer`, it takes messages before its stream exists, and raises no error."""
+
+    def __init__(self, has_history: bool, *, collects: bool = True) -> None:
+        """With `collects`, the messages wait for further ones, because the user gets them in another way."""
+        self.writer: Writer | None = None
+        self.events = Events() if has_history else None
+        """The events for the log. They are whole, also if the stream is not."""
+        self.is_given_up = False
+        """The stream gets no further events."""
+        self._collects = collects
+        self._queue: list[bytes] = []
+        self._queue_has_effect = False
+        # The memory of the messages since the stream last had all.
+        self._size = 0
+        self._stated: Outcome | None = None
+
+    @property
+    def is_full(self) -> bool:
+        return self._size > BUFFER_BYTES_MAX and not self.is_given_up
+
+    def attach(self, writer: Writer) -> None:
+        self.writer = writer
+        if self._collects:
+            writer._collect()
+        writer._watch()
+        for message in self._queue:
+            writer._producer.put(message)
+        self._queue.clear()
+        if self._queue_has_effect:
+            self._hurry()
+
+    def add(self, record: object) -> None:
+        if self._stated != "failed":
+            self._stated = outcome_of_event(record) or self._stated
+        if self.events:
+            self.events.add(record)
+        if not self.is_given_up:
+            message = encode(record)
+            self._size += len(message) + MESSAGE_OVERHEAD
+            (self.writer._producer.put if self.writer else self._queue.append)(message)
+            if has_effect(record):
+                self._hurry()
+
+    # If a stop or a crash lost this event, the store would hide what a tool has done. So it waits for no tick.
+    def _hurry(self) -> None:
+        if self.writer:
+            # The other parts of a long event follow in this turn of the loop.
+            asyncio.get_running_loop().call_soon(self.writer._producer.hurry)
+        else:
+            self._queue_has_effect = True
+
+    async def drain(self, seconds: float | None) -> bool:
+        """Waits at most this time until the stream has all messages. Returns False if it has taken none."""
+        assert self.writer
+        backlog = self.writer.backlog
+        with suppress(MainstemError, asyncio.TimeoutError):
+            await asyncio.wait_for(self.writer.flush(), seconds)
+            self._size = 0
+        return self.writer.backlog < backlog or not self.is_full
+
+    def give_up(self) -> None:
+        self.is_given_up = True
+        self._queue.clear()
+        if self.writer and not self.writer.error:
+            self.writer._close([encode(WILL)], outcome_label("failed"), failed=True)
+
+    def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
+        """Adds the event for an interruption, and returns the outcome. A page ignores what follows an error."""
+        if outcome != "finished":
+            self.add(failure if outcome == "failed" else ABORT)
+        return self._stated or outcome
+
+    async def close(self, outcome: Outcome | None) -> None:
+        # Another client can have closed or deleted the stream, and `Run` reports each other failure.
+        if self.writer and not self.is_given_up:
+            with suppress(Exception):
+                await self.writer.close(labels=outcome and outcome_label(outcome), failed=outcome == "failed")

@@ -1,0 +1,529 @@
+"""One call of a model, from its request to its end in the log.
+
+    await run.preview()     only for a caller whose checks are still to come: reads the messages, and changes nothing
+    await run.enter()       creates the stream of the run while it reads the log, and then appends to the log
+    if run.is_active:       the caller sends the headers with the ID, and starts the model
+        run.add(event)      for each event
+        run.end("finished") closes the stream with the outcome, and appends the end to the log
+
+A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
+with which the caller ends its model.
+
+`Chats.answer` (../routes/answering.py), ../attempts and `Resumable` (../../asgi/_answer.py) are the callers.
+"""
+
+import asyncio
+import enum
+import math
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Literal
+
+from ... import _connection, _times
+from ..._tasks import both, is_set_within, keep
+from ..._writer import Writer
+from ...errors import MainstemError
+from ..log.log import Json, Log
+from ..log.tree import waiting_messages
+from ..routes.sse import STALE_TEXT, UNPERMITTED_TEXT
+from ..store.chat import Chat, logger
+from ..store.run_streams import WILL, Outcome, close_stream, is_blocked, is_removed, lacks_room
+from .recording import Recording
+from .turn import Turn
+
+_NO_RESPONSE = "The store does not respond."
+
+
+class State(enum.Enum):
+    ENTERING = "entering"
+    """The request is on its way into the log. No model runs."""
+    WAITING = "waiting"
+    """Another run goes first. The log has the question, except after `preview`. An approval waits without an entry."""
+    RUNNING = "running"
+    """The log has the run, and the model runs."""
+    UNLOGGED = "unlogged"
+    """The store has not responded in time, or has refused the run. The model runs, and the log catches up."""
+    ENDING = "ending"
+    """The model has ended or was stopped, and the end is on its way into the log."""
+    ENDED = "ended"
+    """Nothing remains to do."""
+    REFUSED = "refused"
+    """The log has refused the request, and no model has run. `Run.refusal` has the reason."""
+
+
+# Unlike in JavaScript, ENDING can follow ENTERING and WAITING. The route of the application can withdraw a request, and
+# a stopped one takes its place in the log in a task that outlasts these states.
+_TRANSITIONS = {
+    State.ENTERING: (State.WAITING, State.RUNNING, State.UNLOGGED, State.ENDING, State.REFUSED),
+    State.WAITING: (State.RUNNING, State.ENDING, State.REFUSED),
+    State.UNLOGGED: (State.RUNNING, State.ENDING),
+    State.RUNNING: (State.ENDING,),
+    State.ENDING: (State.ENDED,),
+}
+
+# blocked       a deletion has blocked the folder of the chat
+# unavailable   the model needs the log, and the store has failed. JavaScript throws the error instead
+# the others    see `Entrance`
+Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "repeated", "blocked", "unavailable"]
+_REFUSAL_TEXTS = {"stale": STALE_TEXT, "unpermitted": UNPERMITTED_TEXT}
+
+
+class Run:
+    """A failure of the store never reaches the caller as an exception. It goes to the logger and to `cause`."""
+
+    def __init__(self, turn: Turn, local: "LocalRuns", on_stop: Callable[[], object]) -> None:
+        self.turn = turn
+        self.state = State.ENTERING
+        self.refusal: Refusal | None = None
+        """Why the log has refused the request. An unlogged run can learn of it late, and then ends as stopped."""
+        self.outcome: Outcome | None = None
+        """How the run has ended. A request that its caller has withdrawn has none."""
+        self.cause: object = None
+        """The first failure of the store."""
+        self.has_lost_client = False
+        """The client that has asked has left, so no page has more of the answer than its stream."""
+        self.is_accepted = False
+        """The checks of the caller have passed."""
+        self.failure = WILL
+        """The last event of a run that fails."""
+        self.is_silent = False
+        """The run has failed, because its model has sent nothing for `silence_seconds`."""
+        self._heard_at = 0.0
+        self._local = local
+        self._on_stop = on_stop
+        self._recording = Recording(turn.chat.options.history)
+        self._steered: set[str] = set()
+        self._steering_room = turn.chat.files.room()
+        self._changed = asyncio.Event()
+        self._entering: asyncio.Task[None] | None = None
+        self.task = keep(asyncio.create_task(self._live()))
+        """Ends when the store has all that it gets of this run."""
+        local.add(self)
+
+    @property
+    def is_active(self) -> bool:
+        """The model runs, or will run."""
+        return self.state in (State.ENTERING, State.WAITING, State.RUNNING, State.UNLOGGED)
+
+    @property
+    def is_stored(self) -> bool:
+        """The stream gets all events, so a client can continue from there."""
+        return self.is_active and not self._recording.is_given_up and bool(self._recording.writer or not self.cause)
+
+    @property
+    def is_full(self) -> bool:
+        """The model has to wait for `room`."""
+        return self._recording.is_full
+
+    async def preview(self) -> None:
+        """Gives the turn the messages that it would get now. It refuses a request that the log would not take."""
+        try:
+            entrance = await asyncio.wait_for(self.turn.preview(), self._patience())
+        except Exception as error:  # The token function of the application can raise anything.
+            self._fail(_NO_RESPONSE if isinstance(error, asyncio.TimeoutError) else error)
+            return self.refuse("unavailable")
+        if entrance == "waiting":
+            self._move(State.WAITING)
+        elif entrance == "repeated":
+            await self.enter()
+        elif entrance != "running":
+            self.refuse(entrance)
+        return None
+
+    def announce(self) -> None:
+        """Lets reloads and stops find a request that its caller can still withdraw. It changes no message."""
+        self._entering = self._entering or keep(asyncio.create_task(self._enter()))
+
+    def accept(self) -> None:
+        """States that the checks have passed, and begins to enter the log."""
+        if self.is_active and not self.is_accepted:
+            self._accept()
+            self._notify()
+
+    async def placed(self) -> None:
+        """Returns when the model may start, the request waits for another run, or the run is no longer active."""
+        if not self.turn.needs_log:
+            await self._until(lambda: self.state is not State.ENTERING or self.cause, _times.UNLOGGED_SECONDS)
+            self._move(State.UNLOGGED)
+        elif not await self._until(lambda: self.state is not State.ENTERING, self._patience()):
+            self._fail(_NO_RESPONSE)
+            self.refuse("unavailable")
+            self._cancel_entering()
+
+    async def enter(self) -> None:
+        """Returns when the model may start, or when the run is no longer active."""
+        self.accept()
+        await self.placed()
+        await self._until(lambda: self.state is not State.WAITING)
+
+    def add(self, record: object) -> None:
+        if self.is_active:
+            self._heard_at = time.monotonic()
+            self._recording.add(record)
+
+    async def room(self) -> None:
+        """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
+        recording = self._recording
+        while recording.is_full and self.is_active:
+            seconds = _times.STALL_SECONDS if self.is_stored else 0
+            if not await self._until(lambda: recording.writer or not self.is_active, seconds):
+                self._cancel_entering()
+            elif not self.is_active or await recording.drain(seconds):
+                continue
+            self._fail("The store is slower than the answer.")
+            recording.give_up()
+
+    def end(self, outcome: Outcome) -> None:
+        """Ends the run. An `error` or `abort` among the events of a finished one takes the place of this outcome."""
+        if self._move(State.ENDING):
+            self.outcome = self._recording.end(outcome, self.failure)
+
+    def stop(self) -> bool:
+        """Ends the run and its model, and reports whether it was active."""
+        if not self.is_active:
+            return False
+        self.end("stopped")
+        self._on_stop()
+        return True
+
+    def refuse(self, refusal: Refusal) -> None:
+        """Ends a request that the log does not take."""
+        self.refusal = refusal
+        if self._move(State.REFUSED):
+            if self.turn.request.answer_id and refusal in ("late", "repeated", *_REFUSAL_TEXTS):
+                # A repetition of the request gets only the stream.
+                text = _REFUSAL_TEXTS.get(refusal)
+                for record in [{"type": "error", "errorText": text}] if text else self.turn.earlier_answer:
+                    self._recording.add(record)
+                self.outcome = self._recording.end("finished")
+            else:
+                self.outcome = self._recording.end("failed" if refusal == "unavailable" else "stopped")
+            self._on_stop()
+        self.stop()
+
+    async def withdraw(self, *, takes_back: bool) -> None:
+        """Ends a request that gets no answer. With `takes_back`, its messages also leave the history."""
+        if takes_back and self.turn.is_logged:
+            try:
+                await _connection.impatiently(self.turn.take_back())
+            except MainstemError as error:
+                logger.error("The history of %s keeps a refused user message. %s", self.turn.chat.name, error)
+        if self.is_accepted:
+            self.end("failed")
+        self._move(State.ENDING)
+
+    async def take_steering(self) -> list[tuple[Json, Json]]:
+        """Returns the questions for the running answer that no earlier call has returned.
+
+        Each one comes as it is stored, and with its files for the model.
+        """
+        log = await self.turn.chat.state()
+        if log.run.get("id") != self.turn.id:
+            return []
+        ids = {one["id"] for one in log.waiting if one.get("asks") == "steer"} - self._steered
+        taken, room = [], self._steering_room
+        for message in await waiting_messages(log):
+            if message["id"] in ids and not room.is_exceeded:
+                [whole] = await self.turn.chat.files.inline([message], room)
+                # With its own answer, a question gets all its files.
+                taken += [] if room.is_exceeded else [(message, whole)]
+        # A concurrent call can have been first.
+        taken = [pair for pair in taken if pair[0]["id"] not in self._steered]
+        self._steered.update(message["id"] for message, _ in taken)
+        return taken
+
+    def _move(self, state: State) -> bool:
+        """Changes the state, and returns False if the run is beyond this step."""
+        if state not in _TRANSITIONS.get(self.state, ()):
+            return False
+        self.state = state
+        self._notify()
+        return True
+
+    # The runs of one process keep their order without the store.
+    def _accept(self) -> None:
+        turn, (earlier, later) = self.turn, self._local.around(self)
+        if not turn.needs_log and not turn.is_parallel:
+            if any(one.is_accepted and not (one.turn.needs_log or one.turn.is_parallel) for one in later):
+                self._move(State.ENDING)
+                self._on_stop()
+                return
+            # The log refuses no question, but it can refuse an edit or a regeneration.
+            if turn.request.is_question or not turn.chat.options.history:
+                for other in earlier:
+                    other.stop()
+        self.is_accepted = True
+        self.announce()
+
+    async def _live(self) -> None:
+        watching = keep(asyncio.create_task(self._watch()))
+        try:
+            await self._until_end()
+            if self._entering:
+                await asyncio.wait([self._entering])
+            watching.cancel()
+            await self._finish()
+        except Exception as error:
+            if self.turn.is_logged and isinstance(error, MainstemError) and lacks_room(error):
+                with suppress(MainstemError):
+                    await _connection.impatiently(self.turn.chat.runs.keep(self.turn.id, self.turn.chat.log_name))
+            if not is_blocked(error):
+                logger.error("The history of %s lacks an answer. %s", self.turn.chat.name, error)
+        finally:
+            watching.cancel()
+            self._move(State.ENDED)
+
+    # The time in which a request waits for another run is no silence of its model.
+    async def _until_end(self) -> None:
+        limit = self.turn.chat.options.silence_seconds
+        await self._until(lambda: self.state not in (State.ENTERING, State.WAITING))
+        self._heard_at = time.monotonic()
+        while self.is_active:
+            rest = self._heard_at + limit - time.monotonic() if limit else None
+            if rest is None or rest > 0:
+                await self._until(lambda: not self.is_active, rest)
+                continue
+            text = f"The model has sent nothing for {limit:g} seconds."
+            logger.error(
+                "The answer %s has failed. %s Raise silence_seconds if it needs more.", self.turn.chat.name, text
+            )
+            self.is_silent, self.failure = True, {"type": "error", "errorText": f"{text} Ask again."}
+            self.end("failed")
+            self._on_stop()
+
+    def _patience(self) -> float | None:
+        return patience_of(self.turn.chat)
+
+    async def _enter(self) -> None:
+        while True:
+            try:
+                return await self._try_to_enter()
+            except Exception as error:  # The token function of the application can raise anything.
+                if is_blocked(error):
+                    self.cause = error
+                    return self.refuse("blocked")
+                self._fail(error)
+            if self.turn.needs_log:
+                return self.refuse("unavailable")
+            if await self._until(lambda: not self.is_active, _times.WATCH_SECONDS):
+                return None
+
+    async def _try_to_enter(self) -> None:
+        turn = self.turn
+        log: Log | None
+        _, log = await both(self._create_stream(), turn.read())
+        if not self._recording.writer:
+            return await self._yield_to_first() if turn.preceded_by else None
+        if not self.is_accepted:
+            log = await turn.announce(log)
+            await self._until(lambda: self.is_accepted or not self.is_active)
+            if not self.is_accepted:
+                return None
+        if await self._let_earlier_runs_write():
+            log = None
+        if self.refusal:
+            return None
+        entrance = await turn.enter(log)
+        while entrance == "waiting":
+            self._move(State.WAITING)
+            if not await self._wait_for_turn():
+                return None
+            entrance = await turn.enter()
+        if entrance == "running":
+            # The writer can learn of a stop a moment later, and the model would start.
+            if self.state is State.WAITING and not await turn.chat.runs.is_open(turn.id):
+                self.stop()
+            self._move(State.RUNNING)
+            return None
+        return self.refuse(entrance)
+
+    # Reports whether the request tries the log again.
+    async def _wait_for_turn(self) -> bool:
+        turn = self.turn
+        await turn.chat.wait_for_change(turn.offset, _times.WATCH_SECONDS)
+        # A stopped question that waits in the log keeps its turn, and gets an empty answer.
+        return self.is_active or (turn.is_queued and self.outcome == "stopped" and not self.refusal)
+
+    async def _create_stream(self) -> None:
+        if self._recording.writer:
+            return
+        if writer := await self.turn.create_stream():
+            writer._on_abort = lambda: self._on_abort(writer)
+            self._recording.attach(writer)
+            self._notify()
+            if writer.error:
+                self._on_abort(writer)
+        elif not self.turn.preceded_by:
+            self.stop()
+
+    # A stop or the same request has created the stream.
+    async def _yield_to_first(self) -> None:
+        turn = self.turn
+        if turn.preceded_by == "request" and self.outcome == "stopped":
+            await turn.chat.stop(turn.id)
+        await self._until(lambda: self.is_accepted or not self.is_active)
+        if not self.is_accepted:
+            return
+        entrance = "repeated" if turn.preceded_by == "request" else await turn.enter_stopped()
+        if entrance in ("running", "waiting"):
+            self.stop()
+        else:
+            self.refuse(entrance)
+
+    # Reports whether this process has any.
+    async def _let_earlier_runs_write(self) -> bool:
+        earlier = [] if self.turn.is_parallel else self._local.around(self)[0]
+        for other in earlier:
+            if other._entering and other.is_accepted and not (other.turn.needs_log or self.turn.needs_log):
+                await asyncio.wait([other._entering])
+            if not other.is_active:
+                await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
+        return bool(earlier)
+
+    def _on_abort(self, writer: Writer) -> None:
+        error = writer.error
+        self._recording.give_up()
+        if error and writer._is_stop(error):
+            self.stop()
+        elif isinstance(error, MainstemError) and is_removed(error):
+            self.refuse("deleted")
+        else:
+            self._fail(error)
+
+    async def _finish(self) -> None:
+        turn, events, outcome = self.turn, self._recording.events, self.outcome
+        # A reader that finds the stream closed looks into the log again.
+        if not outcome and self._recording.writer:
+            with suppress(MainstemError):
+                await turn.withdraw()
+        writer = self._recording.writer
+        if writer and writer.error and self.cause:
+            # The stream lacks events. If it remained open, the next question would call the run stopped.
+            with suppress(MainstemError):
+                await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
+        await self._recording.close(outcome)
+        await self._free_id()
+        if self.refusal in ("deleted", "blocked"):
+            await turn.undo()
+        if not (events and outcome and self.is_accepted):
+            return
+        if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
+            await turn.chat.change(turn.chat.runs.end)
+        elif turn.is_logged:
+            await turn.end(events, outcome)
+        elif not turn.needs_log and self.refusal in (None, "overtaken"):
+            await turn.catch_up(events, outcome)
+
+    # A page repeats a request that has failed before its model, with the same ID.
+    async def _free_id(self) -> None:
+        turn = self.turn
+        has_failed = self.outcome in (None, "failed") and self.refusal in (None, "unavailable")
+        if self._recording.writer and turn.request.answer_id and has_failed and not (turn.is_logged or turn.is_queued):
+            with suppress(MainstemError):
+                await _connection.impatiently(turn.chat.runs.release(turn.id))
+
+    # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
+    async def _watch(self) -> None:
+        chat = self.turn.chat
+        renew_seconds = min(chat.options.log_ttl_seconds or math.inf, _times.RENEWAL_SECONDS_MAX) / 4
+        renewed_at = time.monotonic()
+        while True:
+            await asyncio.sleep(min(_times.WATCH_SECONDS, renew_seconds))
+            # The writer reports a failure of the store.
+            with suppress(Exception):
+                if self._recording.is_given_up and self.is_active and await self.turn.is_stopped():
+                    self.stop()
+                if time.monotonic() - renewed_at >= renew_seconds:
+                    renewed_at = time.monotonic()
+                    await chat.mainstem.info(chat.log_name)
+
+    def _fail(self, cause: object) -> None:
+        if not self.cause:
+            is_refused = self.turn.needs_log and self.state in (State.ENTERING, State.WAITING)
+            effect = "cannot begin" if is_refused else "continues, but cannot be resumed"
+            logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
+            self.cause = cause
+            self._notify()
+
+    def _cancel_entering(self) -> None:
+        if self._entering:
+            self._entering.cancel()
+
+    # The task of a run that has to wait lasts until its turn, but the log has its message long before.
+    async def _until_logged(self, entering: asyncio.Task[None], seconds: float) -> None:
+        entering.add_done_callback(lambda _: self._notify())
+        await self._until(lambda: entering.done() or self.state is State.WAITING, seconds)
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    async def _until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Waits for a condition, but at most for a time, and reports whether it holds."""
+        start = time.monotonic()
+        while not condition():
+            rest = None if seconds is None else start + seconds - time.monotonic()
+            if not await is_set_within(rest, self._changed):
+                return bool(condition())
+        return True
+
+
+class LocalRuns:
+    """The runs of one process that the store has not yet got whole. Stops and deletions reach them directly."""
+
+    def __init__(self) -> None:
+        # By the name of their chat. The oldest is the first.
+        self._runs: dict[str, list[Run]] = {}
+
+    def of(self, chat: Chat) -> list[Run]:
+        return self._runs.get(chat.name, [])
+
+    def around(self, run: Run) -> tuple[list[Run], list[Run]]:
+        """Returns the earlier and the later runs of the same chat."""
+        runs = self.of(run.turn.chat)
+        return runs[: runs.index(run)], runs[runs.index(run) + 1 :]
+
+    def add(self, run: Run) -> None:
+        self._runs.setdefault(run.turn.chat.name, []).append(run)
+        run.task.add_done_callback(lambda _: self._remove(run))
+
+    async def stop(self, chat: Chat, id: str | None, seconds: float) -> bool:
+        """Like `Chat.stop`. If it has stopped a run of this process, it waits at most `seconds` for the store."""
+        meant = [run for run in self.of(chat) if (run.turn.id == id if id else run.state is not State.WAITING)]
+        stopped = [run for run in meant if run.stop()]
+        if not stopped:
+            return await chat.stop(id)
+
+        # A stopped run closes its own stream, with its last events. Another process can have replaced it a moment ago.
+        work: list[Awaitable[object]] = [asyncio.wait([run.task for run in stopped])]
+        if not id:
+            work.append(chat.stop(spared=[run.turn.id for run in stopped]))
+        with suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(asyncio.gather(*work, return_exceptions=True), seconds)
+        return True
+
+    async def delete(self, chat: Chat, *, erase: bool = False, block_seconds: int | None = None) -> None:
+        runs = self.of(chat).copy()
+        await chat.delete(erase=erase, block_seconds=block_seconds)
+        # The deletion has not reached a run outside of the log, which would bring the chat back.
+        for run in runs:
+            if not run.turn.is_logged:
+                run.refuse("deleted")
+
+    async def settle(self, chat: Chat, seconds: float) -> None:
+        """Waits at most this time until the log has the last run of this process."""
+        for run in self.of(chat)[-1:]:
+            if run._entering and run.is_accepted and run.state is not State.WAITING and not run.cause:
+                await run._until_logged(run._entering, seconds)
+
+    def _remove(self, run: Run) -> None:
+        name = run.turn.chat.name
+        self._runs[name].remove(run)
+        if not self._runs[name]:
+            del self._runs[name]
+
+
+def patience_of(chat: Chat) -> float:
+    """Returns for how many seconds a request waits for a store that it needs."""
+    return max(chat.mainstem._cluster.retry_seconds or 0, _times.IMPATIENT_SECONDS)

@@ -1,0 +1,149 @@
+"""The messages for a model.
+
+With the context of the store, these are the system notes at the start of the chat, and a window of its last turns.
+Providers cache the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third.
+With the context of the page, only `load_older` adds messages.
+"""
+
+import math
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+
+from ...errors import GoneError, InvalidRequestError
+from ..format.messages import build, settle_earlier_tools
+from ..log.log import Json, Log, present
+from ..log.tree import Node, deleted_ids, nodes_from
+from .chat import Chat, Options
+
+# A chat without questions has a window too.
+_MESSAGES_PER_TURN_MAX = 10
+# The search for the first question ends after this number of entries.
+_OPENING_ENTRIES_MAX = 256
+
+
+class Context:
+    def __init__(self, window: list[Json]) -> None:
+        self.has_older = False
+        """The chat has messages before the window."""
+        self.start: int | None = None
+        """The first entry of a window from the store that omits messages. The next run begins there too, if it can."""
+        self._notes: list[Json] = []
+        self._window = window
+        # The older messages are on the branch that ends with this entry. They precede the message `_before`, if any.
+        self._leaf: int | None = None
+        self._before: str | None = None
+
+    @staticmethod
+    async def of_store(log: Log, options: Options) -> "Context":
+        """Returns the last turns of the branch. If the page has the context, they are for a waiting question."""
+        limit, is_stable = options.context_turns, not options.trusts_page
+        nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit)
+        kept = _up_to_question(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
+        context = Context(_messages_of(kept))
+        if is_cut or len(kept) < len(nodes):
+            context.has_older, context._leaf = True, kept[-1].parent
+            if is_stable:
+                context.start, context._notes = kept[-1].first, await context._missing_notes(log)
+        return context
+
+    @staticmethod
+    async def of_page(log: Log, messages: list[Json]) -> "Context":
+        """Returns the messages of a page, whose last one the log has. After a reload, it has only the last turns."""
+        own_notes = next(i for i, message in enumerate(messages) if message["role"] != "system")
+        context = Context(messages[own_notes:])
+        questions = [message["id"] for message in messages if message["role"] == "user"]
+        first = (await opening_of(log)).get("question")
+        context._notes, context._leaf = messages[:own_notes], log.head
+        context._before = questions[0] if questions else messages[-1]["id"]
+        if first not in questions:
+            is_certain = first is not None and first not in await deleted_ids(log)
+            context.has_older = is_certain or (await _last_turns(context._nodes(log, log.head), 0))[1]
+        context.has_older = context.has_older or bool(await context._missing_notes(log))
+        return context
+
+    @property
+    def messages(self) -> list[Json]:
+        return settle_earlier_tools([*self._notes, *self._window])
+
+    async def load_older(self, chat: Chat, limit: int) -> None:
+        """Extends the window by this number of questions, each with its answer."""
+        if type(limit) is not int or limit < 1:
+            raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
+        window = self._window
+
+        async def view(log: Log) -> None:
+            # The log of a deleted chat can be shorter.
+            leaf = self._leaf if self._leaf is not None and self._leaf < log.length else None
+            nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit)
+            # A concurrent call can have loaded them.
+            if self._window is window:
+                self._window, self.has_older = [*_messages_of(nodes), *window], is_cut
+                self._leaf, self._before = nodes[-1].parent if nodes else None, None
+
+        if self.has_older:
+            await chat.read(view)
+
+    async def _missing_notes(self, log: Log) -> list[Json]:
+        numbers = (await opening_of(log)).get("notes", ())
+        notes = [(await log.find(number, "message")).get("message") for number in numbers]
+        omitted = await self._omitted_ids(log) if notes else set()
+        return [note for note in notes if note and note["id"] not in omitted]
+
+    # Returns the messages that this context lacks, newest first.
+    async def _nodes(self, log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
+        omitted, before = await self._omitted_ids(log), self._before
+        async for node in nodes_from(log, leaf):
+            if before is None and node.id not in omitted:
+                yield node
+            if node.id == before:
+                before = None
+
+    async def _omitted_ids(self, log: Log) -> set[str]:
+        return {*await deleted_ids(log), *(message["id"] for message in [*self._notes, *self._window])}
+
+
+async def opening_of(log: Log) -> Json:
+    """Returns how the chat begins. The state keeps it, so that no later run reads the beginning of a long log."""
+    if log.state.get("opening") is None:
+        question, notes = None, []
+        with suppress(GoneError):
+            async for number, entry in log.first(_OPENING_ENTRIES_MAX):
+                role = entry["message"]["role"] if entry.get("type") == "message" else None
+                if role == "user":
+                    question = entry["message"]["id"]
+                    break
+                if role == "system":
+                    notes.append(number)
+        log.state["opening"] = present({"question": question, "notes": notes or None})
+    opening: Json = log.state["opening"]
+    return opening
+
+
+# Takes nodes, newest first, up to the question number `limit`. If no question precedes it, it takes the rest too.
+async def _last_turns(source: AsyncGenerator[Node, None], limit: int) -> tuple[list[Node], bool]:
+    nodes: list[Node] = []
+    turns = 0
+    async for node in source:
+        turns += node.role == "user"
+        if turns > limit or len(nodes) >= limit * _MESSAGES_PER_TURN_MAX:
+            return _up_to_question(nodes, limit), True
+        nodes.append(node)
+    return nodes, False
+
+
+# Keeps the start of the last window if this leaves between two thirds of the limit and the limit.
+def _stable_part(nodes: list[Node], limit: int) -> list[Node]:
+    fewest = limit - math.ceil(limit / 3) + 1
+    runs = (step for node in nodes for step in node.steps if step["type"] == "run")
+    start = next((run["window"] for run in runs if "window" in run), None)
+    kept = nodes[: next((i + 1 for i, node in enumerate(nodes) if node.first == start), 0)]
+    return kept if sum(node.role == "user" for node in kept) >= fewest else _up_to_question(nodes, fewest)
+
+
+def _up_to_question(nodes: list[Node], count: int) -> list[Node]:
+    ends = [i + 1 for i, node in enumerate(nodes) if node.role == "user"]
+    return nodes[: ends[count - 1]] if 0 < count <= len(ends) else nodes
+
+
+def _messages_of(nodes: list[Node]) -> list[Json]:
+    return [message for node in reversed(nodes) if (message := build(node.id, node.steps)[0])]

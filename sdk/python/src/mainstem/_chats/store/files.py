@@ -1,0 +1,306 @@
+"""The files of one chat. Each is a stream whose name is the hash of its media type and bytes.
+
+An upload is an open stream with a short TTL. The change of the log that first refers to it closes the stream, and the
+nodes then replace its TTL with a long one. So an upload without a question expires, and no key needs the scope `delete`
+for this.
+"""
+
+import asyncio
+import base64
+import hashlib
+import math
+import re
+import time
+import weakref
+from collections.abc import Iterable
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from ... import _times
+from ..._client import Mainstem
+from ..._connection import NO_RULES, Request, Response
+from ..._labels import label_headers
+from ..._names import key_of
+from ..._reader import StreamEntry
+from ..._tasks import both
+from ...errors import ConflictError, InvalidRequestError, NotFoundError
+from ...errors import PermissionError as DeniedError
+from ..format.file_parts import files_of, hash_of, reference_of, replace_files
+from ..log.log import Json
+from .run_streams import is_blocked
+
+if TYPE_CHECKING:
+    from .chat import Chat
+
+# The label with the media type. The list of chats omits the streams that have it.
+FILE_LABEL = "file"
+BINARY_TYPE = "application/octet-stream"
+FILE_BYTES_MAX = 10 * 2**20
+
+_CONTEXT_BYTES_MAX = 32 * 2**20
+_FILES_MAX = 100
+# Each use of the log renews only the log. Its files live a quarter longer, and are renewed after an eighth of its TTL.
+_LIFETIME_FACTOR = 1.25
+_RENEWAL_FACTOR = 0.125
+_REMEMBERED_CHATS_MAX = 10_000
+_CONCURRENT_RENEWALS = 16
+
+# The size of each stored file by its hash, and its data URL if a model can take the file.
+Loaded = dict[str, tuple[int, str | None]]
+
+# When each client has to renew the files of a chat again, by the name of the chat.
+_renewals: weakref.WeakKeyDictionary[Mainstem, dict[str, float]] = weakref.WeakKeyDictionary()
+
+
+@dataclass(frozen=True)
+class StoredFile:
+    """A file of a chat."""
+
+    data: bytes
+    media_type: str
+
+
+@dataclass
+class Room:
+    """What a model can still take."""
+
+    bytes: int
+    count: int = _FILES_MAX
+
+    def take(self, size: int) -> bool:
+        """After one file that does not fit, no further one does."""
+        self.bytes -= size
+        self.count -= 1
+        return not self.is_exceeded
+
+    @property
+    def is_exceeded(self) -> bool:
+        return self.bytes < 0 or self.count < 0
+
+
+class Files:
+    def __init__(self, chat: "Chat") -> None:
+        self._chat = chat
+        self._mainstem = chat.mainstem
+
+    def room(self) -> Room:
+        options = self._chat.options
+        return Room(options.max_context_file_bytes or max(_CONTEXT_BYTES_MAX, options.max_file_bytes))
+
+    @property
+    def too_large(self) -> str:
+        return f"The file is larger than {_size_text(self._chat.options.max_file_bytes)}. Choose a smaller one."
+
+    async def add(self, data: bytes, content_type: str, seconds: int | None = None) -> str:
+        """Stores a file unless the chat has it, and returns its reference.
+
+        Without a message, it expires after `seconds`. The default outlasts the stream of a run, whose end can enter the
+        log that late.
+        """
+        options, media_type = self._chat.options, media_type_of(content_type)
+        if len(data) > options.max_file_bytes:
+            raise InvalidRequestError(self.too_large)
+        # The hash covers the media type, so that a URL always has the same response.
+        digest = hashlib.sha256(f"{media_type}\n".encode())
+        digest.update(data)
+        hash = digest.hexdigest()
+        if await self.type_of(hash):
+            return reference_of(hash)
+        log = await self._entry_of(self._chat.log_name)
+        lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
+        headers = {
+            "Content-Type": BINARY_TYPE,
+            "Stream-TTL": str(min(seconds or _times.FILE_SPARE_SECONDS + options.ttl_seconds, lifetime)),
+            "Stream-TTL-After-Close": str(lifetime),
+            **label_headers({FILE_LABEL: media_type}),
+        }
+        try:
+            await self._send("PUT", hash, headers, data)
+        except ConflictError as error:
+            if is_blocked(error):
+                raise
+        return reference_of(hash)
+
+    async def extract(self, chunk: Json) -> Json:
+        """Stores the file in a chunk of a model, and returns the chunk with its reference."""
+        start = re.match("data:[^,]*;base64,", chunk["url"])
+        with suppress(ValueError):
+            data = start and base64.b64decode(chunk["url"][start.end() :], b"-_", validate=True)
+            if data and len(data) <= self._chat.options.max_file_bytes:
+                return {**chunk, "url": await self.add(data, chunk["mediaType"])}
+        return chunk
+
+    async def size_of(self, hash: str) -> int | None:
+        entry = await self._entry_of(self._name_of(hash))
+        return entry.size_bytes if entry else None
+
+    async def type_of(self, hash: str) -> str | None:
+        """Returns the media type of a file, or None if the chat lacks the file."""
+        info = await self._mainstem.info(self._name_of(hash))
+        return media_type_of(info.labels.get(FILE_LABEL, "")) if info else None
+
+    async def data_of(self, hash: str, part: range | None = None) -> bytes | None:
+        """Returns the bytes of a file, or None if the chat lacks the file.
+
+        They are one append. A read cannot begin within it, but it can end with `part`.
+        """
+        with suppress(NotFoundError):
+            return (await self._send("GET", hash, {}, part=part)).body
+        return None
+
+    async def read(self, url: str) -> StoredFile | None:
+        if not (hash := hash_of(url)):
+            raise InvalidRequestError("The URL refers to no file of a chat. Pass one that begins with mainstem-file:.")
+        media_type, data = await both(self.type_of(hash), self.data_of(hash))
+        return StoredFile(data, media_type) if media_type and data is not None else None
+
+    async def check(self, messages: Iterable[Json]) -> None:
+        """Raises an error unless the chat has all files of these messages, and a model can take those of each one."""
+        wanted = [files for message in messages if (files := files_of([message]))]
+        if not wanted:
+            return
+        _, stored = await self._list()
+        for files in wanted:
+            room = self.room()
+            limit = f"A message can have {room.count} files with {_size_text(room.bytes)} in all."
+            for _, hash in files:
+                if hash not in stored:
+                    raise InvalidRequestError("A file of the message is not stored in this chat. Attach it again.")
+                if not room.take(stored[hash].size_bytes):
+                    raise InvalidRequestError(f"{limit} Attach fewer.")
+
+    async def load(self, messages: list[Json], known: Loaded, *, are_logged: bool = False) -> Loaded:
+        """Reads the files that a model gets with these messages, except for those that are known."""
+        wanted, room = files_of(messages), self.room()
+        stored = (await self._list())[1] if wanted else {}
+        loaded: Loaded = {}
+        for _, hash in reversed(wanted):
+            if not (file := stored.get(hash)):
+                continue
+            url = None
+            if room.take(file.size_bytes):
+                url = (loaded.get(hash) or known.get(hash) or (0, None))[1] or await self._data_url(hash, file)
+                if not url:
+                    continue
+                # A server of version 0.2.0 stores a reference, and does not keep its file.
+                if are_logged and not file.closed:
+                    await self._close(hash)
+            loaded.setdefault(hash, (file.size_bytes, url))
+        return loaded
+
+    async def inline(self, messages: list[Json], room: Room | None = None) -> list[Json]:
+        return with_files(messages, await self.load(messages, {}), room or self.room())
+
+    async def keep(self, entries: Iterable[Json]) -> bool:
+        """Gives the files of new entries the lifetime of the history. Returns whether the entries refer to a file."""
+        owners = (entry.get("message") or {"parts": entry.get("events", ())} for entry in entries)
+        hashes = {hash for _, hash in files_of(owners)}
+        if not hashes:
+            return False
+        for hash, file in (await self._list())[1].items():
+            if not file.closed and hash in hashes:
+                await self._close(hash)
+        return True
+
+    @property
+    def is_due(self) -> bool:
+        return time.monotonic() >= _renewals.get(self._mainstem, {}).get(self._chat.name, -math.inf)
+
+    async def renew(self) -> None:
+        """Lets the files outlive the log, whose TTL can come from a rule."""
+        is_due, name = self.is_due, self._chat.name
+        log, stored = await self._list()
+        if not log:
+            return
+        lifetime, due = _lifetime_of(log.ttl_seconds), _renewals.setdefault(self._mainstem, {})
+        next_at = time.monotonic() + min(_times.RENEWAL_SECONDS_MAX, (log.ttl_seconds or math.inf) * _RENEWAL_FACTOR)
+        earlier = due.pop(name, math.inf)
+        due[name] = next_at if is_due else min(earlier, next_at)
+        if len(due) > _REMEMBERED_CHATS_MAX:
+            due.pop(next(iter(due)), None)
+        kept = {hash: file.ttl_seconds for hash, file in stored.items() if file.closed}
+        for hash, seconds in kept.items():
+            if seconds != lifetime and not await self._set_lifetime(hash, lifetime):
+                break
+        mortal = [hash for hash, seconds in kept.items() if is_due and seconds != _times.FOREVER_SECONDS]
+        for start in range(0, len(mortal), _CONCURRENT_RENEWALS):
+            await asyncio.gather(*map(self.type_of, mortal[start : start + _CONCURRENT_RENEWALS]))
+
+    async def _data_url(self, hash: str, file: StreamEntry) -> str | None:
+        data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
+        return None if data is None else f"data:{media_type};base64,{base64.b64encode(data).decode()}"
+
+    async def _close(self, hash: str) -> None:
+        with suppress(NotFoundError):
+            await self._send("POST", hash, {"Stream-Closed": "true"})
+
+    # Returns False if the token lacks the scopes for this.
+    async def _set_lifetime(self, hash: str, seconds: int) -> bool:
+        try:
+            await self._send("PATCH", hash, {"Stream-TTL": str(seconds)})
+        except NotFoundError:
+            pass
+        except DeniedError:
+            return False
+        return True
+
+    def _name_of(self, hash: str) -> str:
+        return f"{self._chat.name}/files/{hash}"
+
+    # Unlike `info`, it has the size and the TTL.
+    async def _entry_of(self, name: str) -> StreamEntry | None:
+        async with aclosing(self._mainstem.list(name, shallow=True)) as entries:
+            return await anext(entries, None)
+
+    # One request has the sizes and lifetimes of all files, so a message with many false references costs no more.
+    async def _list(self) -> tuple[StreamEntry | None, dict[str, StreamEntry]]:
+        log, files, depth = None, {}, len(key_of(self._chat.name))
+        async for entry in self._mainstem.list(f"{self._chat.name}/"):
+            segments = entry.name.split("/")[depth:]
+            if segments == ["log"]:
+                log = entry
+            elif len(segments) == 2 and segments[0] == "files":
+                files[segments[1]] = entry
+        return log, files
+
+    # Without rules, no retention removes the bytes of a file, and no read waits for a missing one.
+    async def _send(
+        self, method: str, hash: str, headers: dict[str, str], body: bytes = b"", *, part: range | None = None
+    ) -> Response:
+        connection = self._mainstem._connection
+        path = connection.path_of(self._name_of(hash)) + ("?offset=-1" if method == "GET" else "")
+        return await connection.stream(Request(method, path, {**headers, **NO_RULES}, body, part=part))
+
+
+def with_files(messages: list[Json], loaded: Loaded, room: Room) -> list[Json]:
+    """Returns the messages for a model: the newest files become data URLs, and all others become notes."""
+    parts = []
+    for part, hash in reversed(files_of(messages)):
+        size, url = loaded.get(hash, (0, None))
+        if hash not in loaded:
+            parts.append(_note_of(part, "is no longer stored"))
+        elif room.take(size) and url:
+            parts.append({**part, "url": url})
+        else:
+            parts.append(_note_of(part, "is omitted, because the chat has too many files"))
+    return [replace_files(message, lambda *_: parts.pop()) for message in messages] if parts else messages
+
+
+def media_type_of(content_type: str) -> str:
+    """Returns a media type without parameters, which is safe in a header and in a data URL."""
+    match = re.match(r"\s*([\w.+-]{1,100}/[\w.+-]{1,100})\s*(;|$)", content_type, re.ASCII)
+    return match[1].lower() if match else BINARY_TYPE
+
+
+def _lifetime_of(log_ttl_seconds: int | None) -> int:
+    return min(_times.FOREVER_SECONDS, math.ceil((log_ttl_seconds or _times.FOREVER_SECONDS) * _LIFETIME_FACTOR))
+
+
+def _note_of(part: Json, fact: str) -> Json:
+    name = part.get("filename")
+    return {"type": "text", "text": f"[The file {name} {fact}.]" if isinstance(name, str) else f"[A file {fact}.]"}
+
+
+def _size_text(size: int) -> str:
+    return f"{size} bytes" if size % 2**20 else f"{size // 2**20} MiB"
