@@ -13,6 +13,7 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
+from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation, reserve
@@ -34,8 +35,8 @@ from ._chats.run.model_call import Model, check_model
 from ._chats.run.run import LocalRuns, Run
 from ._chats.run.turn import Turn
 from ._chats.store import history
-from ._chats.store.chat import Chat, Options, Overlap
-from ._chats.store.files import FILE_BYTES_MAX, StoredFile, media_type_of
+from ._chats.store.chat import Chat
+from ._chats.store.files import StoredFile, media_type_of
 from ._chats.store.history import Branch, History
 from ._chats.store.listing import ChatList, Lister
 from ._client import Mainstem

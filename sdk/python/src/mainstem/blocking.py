@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol
 from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runner
 from ._chats.format.declared import DeclaredFormat
+from ._chats.format.options import FILE_BYTES_MAX, Overlap
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation
@@ -26,8 +27,6 @@ from ._chats.routes import frameworks, responses, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.wire import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
-from ._chats.store.chat import Overlap
-from ._chats.store.files import FILE_BYTES_MAX
 from ._chats.store.listing import ChatList
 from ._connection import impatiently
 from ._credentials import Token

@@ -18,9 +18,10 @@ from mainstem import (
     Chats,
     Mainstem,
 )
+from mainstem._chats.format.options import Options
 from mainstem._chats.log.placement import ChatRequest
 from mainstem._chats.run.turn import Turn
-from mainstem._chats.store.chat import Chat, Options
+from mainstem._chats.store.chat import Chat
 from mainstem.asgi import _readers
 
 from support import Connect

@@ -15,6 +15,7 @@ from uuid import UUID
 
 from .. import _times
 from .._chats.format.file_parts import FILE_PARAMETER
+from .._chats.format.options import FILE_BYTES_MAX, Options, Overlap
 from .._chats.log.browser_input import check_question
 from .._chats.log.log import Json
 from .._chats.routes import serve
@@ -25,8 +26,7 @@ from .._chats.routes.responses import until_disconnect
 from .._chats.routes.sse import ANSWER_ID, EventId, is_ag_ui
 from .._chats.routes.wire import Reply, Request, header, text_reply
 from .._chats.run.run import LocalRuns
-from .._chats.store.chat import Chat, Options, Overlap
-from .._chats.store.files import FILE_BYTES_MAX
+from .._chats.store.chat import Chat
 from .._client import Mainstem
 from .._connection import impatiently
 from .._names import escape_name, path

@@ -4,16 +4,18 @@ import asyncio
 import inspect
 import math
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
+from ..._client import Mainstem
 from ..._connection import impatiently
 from ..._names import escape_name
 from ..._tasks import keep
 from ...errors import InvalidRequestError, MainstemError, WebhookError
 from ...parts import InterruptedCall
 from ..format.declared import DeclaredFormat, check_format
+from ..format.options import Options
 from ..format.progress import Cause
 from ..routes import frameworks, shutdown
 from ..routes.answering import Asked
@@ -26,11 +28,19 @@ from .leases import LeaseFolder
 from .start import Plan
 from .taker import Settings, Taker
 
-if TYPE_CHECKING:
-    from ..._chat_client import Chats
-
 # A wake lists at most 1,000 streams.
 _WAKE_BYTES_MAX = 4 * 1024 * 1024
+
+
+class AsyncChats(Protocol):
+    """What `Runs` needs of `mainstem.Chats`."""
+
+    _mainstem: Mainstem
+    _options: Options
+
+    def _chat(self, name: str) -> Chat: ...
+
+    async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any: ...
 
 
 @dataclass(frozen=True)
@@ -64,7 +74,7 @@ class Runs:
 
     def __init__(
         self,
-        chats: "Chats",
+        chats: AsyncChats,
         model: Model,
         *,
         folder: str,

@@ -1,6 +1,5 @@
 """Decides where the messages of a request belong. docs/chat-format.md has the rules."""
 
-import re
 import uuid
 from dataclasses import dataclass, field
 from typing import Literal
@@ -9,7 +8,7 @@ from ...errors import InvalidRequestError
 from ..format.file_parts import refer_to_files
 from ..format.formats import type_of
 from ..format.messages import approved_of, build, results_of, tools_of
-from ..store.chat import Options
+from ..format.options import Options
 from .browser_input import check_question, permitted_results
 from .interrupts import Resume, decisions_in, is_expired, open_interrupts, responds_to
 from .log import Json, Log
@@ -46,19 +45,6 @@ class ChatRequest:
     # Its responses to interrupts, and whether a request without them must wait for them.
     resume: Resume | None = None
     heeds_interrupts: bool = False
-
-    def with_fields(self, body: Json) -> "ChatRequest":
-        """Takes the object `mainstem` from a body. Its presence selects the context of the store."""
-        if not isinstance(fields := body.get("mainstem"), dict):
-            return self
-        id = fields.get("answerId")
-        if id is not None and not (isinstance(id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", id)):
-            raise InvalidRequestError(
-                "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
-            )
-        check_question(self.messages[-1])
-        self.answer_id, self.context = id, "store"
-        return self
 
     @property
     def continues(self) -> str | None:

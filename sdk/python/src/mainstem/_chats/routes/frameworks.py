@@ -11,18 +11,27 @@ import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from contextlib import AbstractContextManager, aclosing, closing, contextmanager, nullcontext
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal, Protocol
 from urllib.parse import parse_qsl
 
 from ...errors import InvalidRequestError
 from .responses import AnswerResponse
 from .wire import Headers, Receive, Request, Scope, Send
 
-if TYPE_CHECKING:
-    from ... import blocking
-
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.
 Framework = Literal["starlette", "django", "flask", "none"]
+
+
+class BlockingResponse(Protocol):
+    """The type of `mainstem.blocking.AnswerResponse`."""
+
+    status: int
+    headers: dict[str, str]
+    _whole: bytes | None
+
+    def __iter__(self) -> Iterator[bytes]: ...
+
+    def close(self) -> None: ...
 
 
 def framework_of(request: object) -> Framework:
@@ -72,7 +81,7 @@ def request_of(request: Any) -> Request:
     return Request(request.method, path, fields, list(headers), read)
 
 
-def response_for(framework: Framework, response: "AnswerResponse | blocking.AnswerResponse") -> Any:
+def response_for(framework: Framework, response: AnswerResponse | BlockingResponse) -> Any:
     whole, status, headers = response._whole, response.status, response.headers
     if framework == "starlette":
         responses = import_module("starlette.responses")
@@ -180,7 +189,7 @@ async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | No
 
 
 # A middleware can use the database after the view.
-def _content(response: "blocking.AnswerResponse") -> Generator[bytes, None, None]:
+def _content(response: BlockingResponse) -> Generator[bytes, None, None]:
     with closing(response):
         release_databases("django")
         yield from response

@@ -82,7 +82,8 @@ def question_of(body: Any, *, has_history: bool, has_own_agent: bool = False) ->
         seen = fields["seen"] if isinstance(fields.get("seen"), list) else None
         question.request = ChatRequest(
             [*map(message_of, messages)], fields.get("trigger"), fields.get("messageId"), seen
-        ).with_fields(fields)
+        )
+        _take_own_fields(question.request, fields)
     elif question.format == "ag-ui" or role == "tool":
         question.request = ag_ui.request_of(messages, resume)
         # The messages of such a page are no UI messages, so a model can get only the stored ones.
@@ -95,3 +96,16 @@ def question_of(body: Any, *, has_history: bool, has_own_agent: bool = False) ->
     if any(message["role"] == "system" for message in question.request.messages[-1:]):
         raise InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
     return question
+
+
+# Takes the object `mainstem` from a body. Its presence selects the context of the store.
+def _take_own_fields(request: ChatRequest, body: Json) -> None:
+    if not isinstance(fields := body.get("mainstem"), dict):
+        return
+    id = fields.get("answerId")
+    if id is not None and not (isinstance(id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", id)):
+        raise InvalidRequestError(
+            "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
+        )
+    check_question(request.messages[-1])
+    request.answer_id, request.context = id, "store"

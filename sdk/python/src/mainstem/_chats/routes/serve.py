@@ -15,12 +15,13 @@ from ..._messages import encode
 from ..._names import path
 from ...errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
 from ..format.file_parts import FILE_PARAMETER
+from ..format.options import Options
 from ..log import summary
 from ..log.log import DamagedError, Json, Log, present
 from ..log.metadata import set_metadata
 from ..run.run import LocalRuns
 from ..store.changes import json_of, offset_of, read_changes
-from ..store.chat import Chat, Options, logger
+from ..store.chat import Chat, logger
 from ..store.claims import claim
 from ..store.history import open_branch, read_page
 from ..store.listing import ChatEntry, ChatList, Lister

@@ -18,7 +18,7 @@ import math
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Literal
+from typing import Literal, Protocol
 
 from ... import _connection, _times
 from ..._tasks import both, is_set_within, keep
@@ -69,10 +69,18 @@ Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "repea
 _REFUSAL_TEXTS = {"stale": STALE_TEXT, "unpermitted": UNPERMITTED_TEXT}
 
 
+class Register(Protocol):
+    """What a run needs of `LocalRuns`."""
+
+    def add(self, run: "Run") -> None: ...
+
+    def around(self, run: "Run") -> tuple[list["Run"], list["Run"]]: ...
+
+
 class Run:
     """A failure of the store never reaches the caller as an exception. It goes to the logger and to `cause`."""
 
-    def __init__(self, turn: Turn, local: "LocalRuns", on_stop: Callable[[], object]) -> None:
+    def __init__(self, turn: Turn, local: Register, on_stop: Callable[[], object]) -> None:
         self.turn = turn
         self.state = State.ENTERING
         self.refusal: Refusal | None = None

@@ -11,9 +11,10 @@ from contextlib import suppress
 
 from ...errors import GoneError, InvalidRequestError
 from ..format.messages import build, settle_earlier_tools
+from ..format.options import Options
 from ..log.log import Json, Log, present
 from ..log.tree import Node, deleted_ids, nodes_from
-from .chat import Chat, Options
+from .chat import Chat
 
 # A chat without questions has a window too.
 _MESSAGES_PER_TURN_MAX = 10

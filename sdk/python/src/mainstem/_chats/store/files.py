@@ -15,7 +15,6 @@ import weakref
 from collections.abc import Iterable
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ... import _times
 from ..._client import Mainstem
@@ -27,16 +26,13 @@ from ..._tasks import both
 from ...errors import ConflictError, InvalidRequestError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
+from ..format.options import Options
 from ..log.log import Json
 from .run_streams import is_blocked
-
-if TYPE_CHECKING:
-    from .chat import Chat
 
 # The label with the media type. The list of chats omits the streams that have it.
 FILE_LABEL = "file"
 BINARY_TYPE = "application/octet-stream"
-FILE_BYTES_MAX = 10 * 2**20
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
@@ -80,17 +76,19 @@ class Room:
 
 
 class Files:
-    def __init__(self, chat: "Chat") -> None:
-        self._chat = chat
-        self._mainstem = chat.mainstem
+    def __init__(self, mainstem: Mainstem, chat_name: str, log_name: str, options: Options) -> None:
+        self._mainstem = mainstem
+        self._chat_name = chat_name
+        self._log_name = log_name
+        self._options = options
 
     def room(self) -> Room:
-        options = self._chat.options
+        options = self._options
         return Room(options.max_context_file_bytes or max(_CONTEXT_BYTES_MAX, options.max_file_bytes))
 
     @property
     def too_large(self) -> str:
-        return f"The file is larger than {_size_text(self._chat.options.max_file_bytes)}. Choose a smaller one."
+        return f"The file is larger than {_size_text(self._options.max_file_bytes)}. Choose a smaller one."
 
     async def add(self, data: bytes, content_type: str, seconds: int | None = None) -> str:
         """Stores a file unless the chat has it, and returns its reference.
@@ -98,7 +96,7 @@ class Files:
         Without a message, it expires after `seconds`. The default outlasts the stream of a run, whose end can enter the
         log that late.
         """
-        options, media_type = self._chat.options, media_type_of(content_type)
+        options, media_type = self._options, media_type_of(content_type)
         if len(data) > options.max_file_bytes:
             raise InvalidRequestError(self.too_large)
         # The hash covers the media type, so that a URL always has the same response.
@@ -107,7 +105,7 @@ class Files:
         hash = digest.hexdigest()
         if await self.type_of(hash):
             return reference_of(hash)
-        log = await self._entry_of(self._chat.log_name)
+        log = await self._entry_of(self._log_name)
         lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
         headers = {
             "Content-Type": BINARY_TYPE,
@@ -127,7 +125,7 @@ class Files:
         start = re.match("data:[^,]*;base64,", chunk["url"])
         with suppress(ValueError):
             data = start and base64.b64decode(chunk["url"][start.end() :], b"-_", validate=True)
-            if data and len(data) <= self._chat.options.max_file_bytes:
+            if data and len(data) <= self._options.max_file_bytes:
                 return {**chunk, "url": await self.add(data, chunk["mediaType"])}
         return chunk
 
@@ -205,11 +203,11 @@ class Files:
 
     @property
     def is_due(self) -> bool:
-        return time.monotonic() >= _renewals.get(self._mainstem, {}).get(self._chat.name, -math.inf)
+        return time.monotonic() >= _renewals.get(self._mainstem, {}).get(self._chat_name, -math.inf)
 
     async def renew(self) -> None:
         """Lets the files outlive the log, whose TTL can come from a rule."""
-        is_due, name = self.is_due, self._chat.name
+        is_due, name = self.is_due, self._chat_name
         log, stored = await self._list()
         if not log:
             return
@@ -246,7 +244,7 @@ class Files:
         return True
 
     def _name_of(self, hash: str) -> str:
-        return f"{self._chat.name}/files/{hash}"
+        return f"{self._chat_name}/files/{hash}"
 
     # Unlike `info`, it has the size and the TTL.
     async def _entry_of(self, name: str) -> StreamEntry | None:
@@ -255,8 +253,8 @@ class Files:
 
     # One request has the sizes and lifetimes of all files, so a message with many false references costs no more.
     async def _list(self) -> tuple[StreamEntry | None, dict[str, StreamEntry]]:
-        log, files, depth = None, {}, len(key_of(self._chat.name))
-        async for entry in self._mainstem.list(f"{self._chat.name}/"):
+        log, files, depth = None, {}, len(key_of(self._chat_name))
+        async for entry in self._mainstem.list(f"{self._chat_name}/"):
             segments = entry.name.split("/")[depth:]
             if segments == ["log"]:
                 log = entry

@@ -11,10 +11,11 @@ from ..._client import Mainstem
 from ..._names import escape_name, key_of
 from ..._reader import StreamEntry
 from ...errors import InvalidRequestError
+from ..format.options import Options
 from ..format.records import ATTEMPT_LABEL
 from ..log.log import DamagedError, Json, Log
 from ..log.summary import summary_of, time_of, with_milliseconds
-from .chat import Chat, Options, logger
+from .chat import Chat, logger
 from .files import FILE_LABEL
 
 

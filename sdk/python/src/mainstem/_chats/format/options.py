@@ -1,0 +1,65 @@
+"""The options of chats, and their check."""
+
+import math
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import Literal
+
+from ... import _times
+from ...errors import InvalidRequestError
+
+Overlap = Literal["replace", "wait", "steer"]
+
+FILE_BYTES_MAX = 10 * 2**20
+
+
+@dataclass(frozen=True)
+class Options:
+    """The arguments of `Resumable` and `Chats` that concern the store."""
+
+    ttl_seconds: int
+    lease_seconds: int
+    history: bool
+    history_ttl_seconds: int | None = None
+    context: Literal["page", "store"] = "page"
+    context_turns: int = 50
+    overlap: Overlap = "replace"
+    page_tools: Collection[str] | None = None
+    silence_seconds: float = 0
+    # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
+    has_released_answers: bool = False
+    poll_seconds: float = field(default_factory=lambda: _times.POLL_SECONDS_MAX)
+    max_file_bytes: int = field(default=FILE_BYTES_MAX, kw_only=True)
+    max_context_file_bytes: int | None = field(default=None, kw_only=True)
+
+    def __post_init__(self) -> None:
+        tools = () if self.page_tools is None else self.page_tools
+        if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
+            raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
+        if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= _times.POLL_SECONDS_MAX:
+            remedy = f"Pass a number above 0, and at most {_times.POLL_SECONDS_MAX}."
+            raise InvalidRequestError(f"poll_seconds is {self.poll_seconds!r}. {remedy}")
+        for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns":
+            value = getattr(self, option)
+            if (type(value) is not int or value < 1) and (option, value) != ("history_ttl_seconds", None):
+                raise InvalidRequestError(f"{option} is {value!r}. Pass an int that is at least 1.")
+        if type(self.silence_seconds) not in (int, float) or not 0 <= self.silence_seconds < math.inf:
+            raise InvalidRequestError(f"silence_seconds is {self.silence_seconds!r}. Pass a number, or 0 for no limit.")
+        for option in "max_file_bytes", "max_context_file_bytes":
+            value = getattr(self, option)
+            if (type(value) is not int or value < 1) and (option, value) != ("max_context_file_bytes", None):
+                raise InvalidRequestError(f"{option} is {value!r}. Pass a number of bytes.")
+        for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
+            value = getattr(self, option)
+            if value not in values:
+                raise InvalidRequestError(f"{option} is {value!r}. Pass one of {', '.join(values)}.")
+            if value != values[0] and not self.history:
+                raise InvalidRequestError(f"{option} is {value!r}, which needs a history. Pass history=True.")
+
+    @property
+    def trusts_page(self) -> bool:
+        return self.context == "page"
+
+    @property
+    def log_ttl_seconds(self) -> int | None:
+        return self.history_ttl_seconds if self.history else self.ttl_seconds
