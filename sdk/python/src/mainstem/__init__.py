@@ -2,11 +2,10 @@
 
 from ._chat_client import Chats
 from ._chats.attempts.runner import AttemptStart, Runs
+from ._chats.format.views import Branch, ChatEntry, ChatList, History
 from ._chats.routes.responses import AnswerResponse
 from ._chats.run.model_call import ModelRun
 from ._chats.store.files import StoredFile
-from ._chats.store.history import Branch, History
-from ._chats.store.listing import ChatEntry, ChatList
 from ._client import Deletion, Mainstem
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo

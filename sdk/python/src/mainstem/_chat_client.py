@@ -14,11 +14,12 @@ from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
 from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap
+from ._chats.format.request import ChatRequest, message_of
+from ._chats.format.views import Branch, ChatList, History
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation, reserve
 from ._chats.log import metadata, summary
-from ._chats.log.placement import ChatRequest, message_of
 from ._chats.routes import frameworks, serve
 from ._chats.routes.answering import (
     Answering,
@@ -31,14 +32,14 @@ from ._chats.routes.answering import (
 )
 from ._chats.routes.responses import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.wire import Reply, Request, header, text_reply
+from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, check_model
-from ._chats.run.run import LocalRuns, Run
+from ._chats.run.run import Run
 from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
 from ._chats.store.files import StoredFile, media_type_of
-from ._chats.store.history import Branch, History
-from ._chats.store.listing import ChatList, Lister
+from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
 from ._messages import listed

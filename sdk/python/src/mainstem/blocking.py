@@ -20,6 +20,7 @@ from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runner
 from ._chats.format.declared import DeclaredFormat
 from ._chats.format.options import FILE_BYTES_MAX, Overlap
+from ._chats.format.views import ChatList
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation
@@ -27,7 +28,6 @@ from ._chats.routes import frameworks, responses, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.wire import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
-from ._chats.store.listing import ChatList
 from ._connection import impatiently
 from ._credentials import Token
 from ._labels import Labels, label_headers

@@ -10,8 +10,8 @@ from test_answer import Site, saying, text_in
 from workers import Model, chat_app, eventually
 
 from mainstem import Mainstem
-from mainstem._chats.routes.sse import EventSplitter
 from mainstem._chats.run import recording
+from mainstem.asgi._events import EventSplitter
 
 import times
 from cluster import Cluster

@@ -7,9 +7,10 @@ import pytest
 
 from mainstem import InvalidRequestError, parts
 from mainstem._chats.format.declared import encoder_of
+from mainstem._chats.format.events import Events
 from mainstem._chats.format.messages import build
 from mainstem._chats.format.prompts import prompt_of
-from mainstem._chats.store.run_streams import COMPLETE, Events, response_record
+from mainstem._chats.format.records import COMPLETE, response_record
 
 from cluster import ROOT
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from mainstem._chats.format.events import Events
 from mainstem._chats.format.progress import Progress, interrupted_ids, is_complete
-from mainstem._chats.store.run_streams import Events
 
 from cluster import ROOT
 

@@ -19,7 +19,7 @@ from mainstem import (
     Mainstem,
 )
 from mainstem._chats.format.options import Options
-from mainstem._chats.log.placement import ChatRequest
+from mainstem._chats.format.request import ChatRequest
 from mainstem._chats.run.turn import Turn
 from mainstem._chats.store.chat import Chat
 from mainstem.asgi import _readers

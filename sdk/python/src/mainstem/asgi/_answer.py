@@ -19,19 +19,21 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from .. import _connection, _times
-from .._chats.log.log import Json
+from .._chats.format.fields import Json
 from .._chats.routes import sse
 from .._chats.routes.answering import interruption_of, reply_to_refusal
 from .._chats.routes.place import Place, id_of_run
 from .._chats.routes.request import Question
 from .._chats.routes.sse import EventId, Interruption
 from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
-from .._chats.run.run import LocalRuns, Run, State, patience_of
+from .._chats.run.local_runs import LocalRuns
+from .._chats.run.run import Run, State, patience_of
 from .._chats.run.turn import Turn
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _readers
 from ._body import Body, EarlierBodies
+from ._events import format_of
 from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import with_body
@@ -336,7 +338,7 @@ class Answer:
         async with self._sending_lock:
             self._waiting.headers_of_route = headers
             if not turn.is_logged:
-                format = sse.format_of(headers)
+                format = format_of(headers)
                 turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
             await (self.pass_check() if turn.needs_log else self.run.enter())
             if self._response is _Response.AWAITED:

@@ -3,16 +3,17 @@
 import uuid
 from dataclasses import dataclass
 
-from .._chats.format.formats import data_of, json_or_text, type_of
-from .._chats.log.log import Json
+from .._chats.format.fields import Json, type_of
+from .._chats.format.formats import data_of, json_or_text
+from .._chats.format.records import control_of
 from .._chats.routes import sse
 from .._chats.routes.delivery import Delivery
-from .._chats.routes.sse import EventId, EventSplitter, Interruption
+from .._chats.routes.sse import EventId, Interruption
 from .._chats.routes.wire import Headers, header
 from .._chats.run.run import Run
-from .._chats.store.run_streams import control_of
 from .._messages import encode
 from ..errors import InvalidRequestError
+from ._events import EventSplitter, begins_ag_ui, begins_event, expects_events, format_of
 from ._http import Scope
 
 # A message stays far below the limit of the nodes for a request, even if each character needs an escape.
@@ -33,9 +34,9 @@ class EarlierBodies:
 class Body(Delivery):
     def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers, earlier: EarlierBodies) -> None:
         stored = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
-        label = sse.format_of(headers)
+        label = format_of(headers)
         # A keep-alive before the first bytes would become a part of plain text.
-        is_expected = sse.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
+        is_expected = expects_events(scope["headers"]) or run.turn.format == "ag-ui"
         is_plain = label == "sse" and earlier.had_plain_text and not (earlier.headers_of_events or is_expected)
         super().__init__(run, start, "raw" if is_plain else label, stored, is_for_sdk=sse.is_from_sdk(scope["headers"]))
         self._earlier = earlier
@@ -58,7 +59,7 @@ class Body(Delivery):
         self._has_begun = True
         if self._beginning is not None:
             part = self._beginning + part
-            has_events = sse.begins_event(part)
+            has_events = begins_event(part)
             self._beginning = part if has_events is None else None
             if has_events is None:
                 return
@@ -112,7 +113,7 @@ class Body(Delivery):
         self._send_event(event)
 
     def _add_event(self, event: bytes) -> None:
-        if not self.count and self.format == "sse" and sse.begins_ag_ui(event):
+        if not self.count and self.format == "sse" and begins_ag_ui(event):
             self._set_format("ag-ui")
         is_plain = self.format == "ag-ui" and b"\n" not in event and len(event) <= _PART_LENGTH
         record = _object_of(event) if is_plain else None

@@ -14,18 +14,19 @@ from urllib.parse import parse_qsl
 from uuid import UUID
 
 from .. import _times
+from .._chats.format.fields import Json
 from .._chats.format.file_parts import FILE_PARAMETER
 from .._chats.format.options import FILE_BYTES_MAX, Options, Overlap
 from .._chats.log.browser_input import check_question
-from .._chats.log.log import Json
 from .._chats.routes import serve
+from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.place import Place, has_event, split_id
 from .._chats.routes.request import Question, question_of
 from .._chats.routes.responses import until_disconnect
-from .._chats.routes.sse import ANSWER_ID, EventId, is_ag_ui
+from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.routes.wire import Reply, Request, header, text_reply
-from .._chats.run.run import LocalRuns
+from .._chats.run.local_runs import LocalRuns
 from .._chats.store.chat import Chat
 from .._client import Mainstem
 from .._connection import impatiently

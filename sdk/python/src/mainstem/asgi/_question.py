@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from .._chats.log.log import Json
+from .._chats.format.fields import Json
 from .._chats.routes.request import BODY_BYTES_MAX
 from .._chats.routes.wire import header
 from .._messages import encode

@@ -12,6 +12,7 @@ from .._chats.run.run import Run, State
 from .._connection import impatience
 from ..errors import MainstemError
 from ._body import EarlierBodies
+from ._events import format_of
 from ._http import Message, Send
 
 # The event for a late refusal has this much of its body.
@@ -47,7 +48,7 @@ class Waiting:
             async with self._lock:
                 self.close()
             if self._sent is not None:
-                is_answer = message["status"] < 300 and sse.format_of(list(message.get("headers", ()))) != "raw"
+                is_answer = message["status"] < 300 and format_of(list(message.get("headers", ()))) != "raw"
                 self._refusal = None if is_answer else (message["status"], bytearray())
                 return
         if not self._refusal or self._sent is None:
@@ -56,7 +57,7 @@ class Waiting:
         status, body = self._refusal
         body += message.get("body", b"")[: _REFUSAL_BYTES_MAX - len(body)]
         if not message.get("more_body"):
-            format = "ag-ui" if self._run.turn.format == "ag-ui" else sse.format_of(self._sent)
+            format = "ag-ui" if self._run.turn.format == "ag-ui" else format_of(self._sent)
             text = f"The server has responded with {status}. {body.decode(errors='replace')}".strip()
             event = b"" if status == 204 else error_event(format, text) + b"\n\n"
             await self._send({"type": "http.response.body", "body": event})
@@ -80,8 +81,8 @@ class Waiting:
         # Until the question is accepted, its route can still refuse it with a status.
         if self._run.state is not State.WAITING or not self._run.is_accepted:
             return None
-        if own is not None and sse.format_of(own) != "sse":
-            return own if sse.format_of(own) == "ai-sdk" else None
+        if own is not None and format_of(own) != "sse":
+            return own if format_of(own) == "ai-sdk" else None
         headers = self._earlier.headers_of_events
         # The running answer shows whether its route labels plain text as an event stream.
         with suppress(MainstemError):

@@ -6,8 +6,8 @@ from contextlib import aclosing
 from typing import Any, TypeVar
 
 from .. import ModelRun
+from .._chats.format.fields import Json
 from .._chats.format.prompts import is_call
-from .._chats.log.log import Json
 from ..errors import InvalidRequestError
 
 T = TypeVar("T")

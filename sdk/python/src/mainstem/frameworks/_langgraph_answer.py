@@ -9,8 +9,8 @@ from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langgraph.types import Command, Interrupt, PregelTask, StateSnapshot
 
 from .. import ModelRun, parts
+from .._chats.format.fields import Json, present
 from .._chats.format.prompts import denial_of, is_call, name_of, result_of
-from .._chats.log.log import Json, present
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._langgraph_nodes import TOOLS_NODE, Path

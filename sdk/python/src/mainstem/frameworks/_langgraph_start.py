@@ -20,8 +20,8 @@ from langgraph.types import Command, StateSnapshot
 
 from .. import ModelRun, parts
 from .._chats.attempts.steps import INTERRUPTED_TEXT
+from .._chats.format.fields import Json
 from .._chats.format.prompts import result_of
-from .._chats.log.log import Json
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, is_of_answer, stored, without
 from ._langgraph_answer import INTERRUPT_TOOL, POSTPONED_TEXT, Answer, call_of, messages_in, node_of, responses_of

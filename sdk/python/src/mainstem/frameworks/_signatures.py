@@ -6,7 +6,7 @@ A signature has the form of the AI SDK. The first call of a response has the rea
 from contextlib import suppress
 from typing import Any
 
-from .._chats.log.log import Json
+from .._chats.format.fields import Json
 
 
 def signed(signature: object) -> Json:

@@ -29,10 +29,10 @@ from agents.run_config import CallModelData, ModelInputData
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseFunctionToolCall
 
 from .. import ModelRun, parts
+from .._chats.format.fields import Json, present
 from .._chats.format.formats import json_or_text
 from .._chats.format.messages import OPEN_STATES
 from .._chats.format.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
-from .._chats.log.log import Json, present
 from ..errors import InvalidRequestError
 from ._attempts import Gate, calls_of_answer, reopen, repeated_ids
 from ._signatures import reasoning_of, signature_of, signed

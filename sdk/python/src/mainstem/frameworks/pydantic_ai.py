@@ -13,10 +13,10 @@ from pydantic_ai.ui.vercel_ai import VercelAIAdapter
 from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIMessagePart
 
 from .. import ModelRun, parts
+from .._chats.format.fields import Json
 from .._chats.format.prompts import denial_of, prompt_of
-from .._chats.log.log import Json
 from .._chats.routes import ag_ui
-from .._chats.routes.sse import is_ag_ui
+from .._chats.routes.ag_ui import is_ag_ui
 from ..errors import InvalidRequestError
 from ._attempts import Gate, reopen, repeated_ids
 

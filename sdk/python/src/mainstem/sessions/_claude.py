@@ -8,7 +8,8 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import unquote
 
-from .._chats.log.log import Json, Log
+from .._chats.format.fields import Json
+from .._chats.log.log import Log
 from .._client import Mainstem
 from .._messages import decode, encode
 from .._reader import StreamEntry

@@ -9,7 +9,8 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, TypeVar
 
 from .. import _times
-from .._chats.log.log import DamagedError, Json, Log
+from .._chats.format.fields import Json
+from .._chats.log.log import DamagedError, Log
 from .._client import Mainstem, _whole_seconds
 from .._connection import Connection, closed_client
 from .._messages import decode, encode, listed

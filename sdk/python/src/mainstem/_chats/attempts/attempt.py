@@ -8,17 +8,17 @@ from ... import parts
 from ..._messages import encode
 from ..._writer import Writer
 from ..format.declared import DeclaredFormat, Encoder, encoder_of
+from ..format.fields import Json
 from ..format.messages import approved_of, build, tools_of, with_results
 from ..format.progress import has_end, interrupted_ids, is_complete
 from ..format.prompts import name_of, prompt_of
-from ..log.interrupts import Resume
-from ..log.log import Json, Log
-from ..log.placement import ChatRequest
+from ..format.records import COMPLETE, Format, outcome_of_event
+from ..format.refusals import Refusal
+from ..format.request import ChatRequest, Resume
+from ..log.log import Log
 from ..routes.answering import stored_format
-from ..run.run import Refusal
 from ..run.turn import Entrance
 from ..store.chat import Chat
-from ..store.run_streams import COMPLETE, Format, outcome_of_event
 from .run import JobRun, JobTurn
 from .steps import INTERRUPTED_TEXT, StepwiseCall
 from .takeover import RETRY_LABEL, StoredRun

@@ -8,14 +8,14 @@ from functools import partial
 from ... import _times
 from ..._connection import impatiently
 from ...errors import MainstemError
-from ..format.records import ATTEMPT_LABEL, PLACEHOLDER
-from ..log.log import Json
+from ..format.fields import Json
+from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, control_of
 from ..routes.answering import Answering, Asked
 from ..routes.delivery import Delivery
 from ..routes.sse import text_of
 from ..routes.wire import BrokenResponseError
-from ..store.chat import Chat, logger
-from ..store.run_streams import control_of
+from ..store.chat import Chat
+from ..store.logger import logger
 from .run import JobRun
 from .start import Plan, StartingTurn
 from .steps import StepwiseCall

@@ -14,7 +14,7 @@ from ..._writer import Lease, Writer
 from ...errors import MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.progress import Cause
-from ..store.run_streams import is_run_id
+from ..format.records import is_run_id
 
 
 @dataclass(frozen=True)

@@ -8,11 +8,14 @@ from ... import _times
 from ..._connection import impatiently
 from ..._writer import Writer
 from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
+from ..format.records import FAILURE
+from ..run.local_runs import LocalRuns
 from ..run.recording import Recording
-from ..run.run import LocalRuns, Run, State
+from ..run.run import Run, State
 from ..run.turn import Turn
-from ..store.chat import Chat, logger
-from ..store.run_streams import FAILURE, is_blocked, is_removed, lacks_room
+from ..store.chat import Chat
+from ..store.logger import logger
+from ..store.run_streams import is_blocked, is_removed, lacks_room
 
 
 class JobTurn(Turn):

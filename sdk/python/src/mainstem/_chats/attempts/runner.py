@@ -21,7 +21,8 @@ from ..routes import frameworks, shutdown
 from ..routes.answering import Asked
 from ..routes.wire import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
-from ..store.chat import Chat, logger
+from ..store.chat import Chat
+from ..store.logger import logger
 from .attempt import Attempt
 from .first import FirstAttempt
 from .leases import LeaseFolder

@@ -10,11 +10,11 @@ from ..._tasks import both
 from ..._writer import Writer
 from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat
-from ..log.log import Json, present
+from ..format.fields import Json, present
+from ..format.records import response_record
 from ..routes.answering import EVENT_HEADERS, Asked, stored_format
 from ..run.turn import Turn
 from ..store.chat import Chat
-from ..store.run_streams import response_record
 from .leases import LeaseFolder, Ticket
 from .run import JobTurn, is_superfluous
 

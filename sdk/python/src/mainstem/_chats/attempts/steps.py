@@ -10,10 +10,10 @@ from typing import Any
 
 from ... import _times, parts
 from ...errors import ClosedError, InvalidRequestError
-from ..format.formats import has_effect, type_of
+from ..format.fields import Json, type_of
+from ..format.formats import has_effect
 from ..format.progress import ENDS, STARTS, Calls, is_result
 from ..format.records import SAVED
-from ..log.log import Json
 from ..run.model_call import ModelCall
 from ..run.run import State
 from .run import JobRun

@@ -10,11 +10,11 @@ from ..._messages import encode
 from ..._reader import batches
 from ..._writer import Lease, Writer
 from ...errors import GoneError, InvalidRequestError, MainstemError
+from ..format.fields import Json
 from ..format.progress import Cause, Progress
-from ..format.records import ATTEMPT_LABEL
-from ..log.log import Json
+from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
 from ..store.chat import Chat
-from ..store.run_streams import WILL, is_removed, outcome_label
+from ..store.run_streams import is_removed
 
 # The stream has this label from the failure of a job's model until the next attempt.
 RETRY_LABEL = "retry"

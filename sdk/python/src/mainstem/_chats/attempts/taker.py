@@ -22,7 +22,8 @@ from ..log.placement import RECENT_MESSAGES
 from ..log.tree import last_nodes
 from ..routes import shutdown
 from ..routes.answering import stored_format
-from ..store.chat import Chat, logger
+from ..store.chat import Chat
+from ..store.logger import logger
 from ..store.run_streams import close_stream
 from .attempt import Attempt, Terms
 from .leases import LeaseFolder, Ticket

@@ -16,9 +16,8 @@ from typing import Any, Literal, get_args
 from ... import parts
 from ..._messages import decode, encode
 from ...errors import InvalidRequestError
-from ..log.log import Json, present
-from ..store.run_streams import Format
-from .formats import type_of
+from .fields import Json, present, type_of
+from .records import Format
 
 DeclaredFormat = Literal["text", "parts", "ai-sdk", "ag-ui"]
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterable
 
-from ..log.log import Json
+from .fields import Json
 
 # The parameter of the routes for files. An application can have one of its own with the name `file`.
 FILE_PARAMETER = "mainstem-file"

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from ..log.log import Json
 from .compat.guessed_text import GuessedText, Piece, piece_of
+from .fields import Json, type_of
 
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _EFFECTS = (
@@ -43,11 +43,6 @@ def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Jso
     # An interrupted text remains open, as in the format ai-sdk.
     if not events or type_of(events[-1]) != "abort":
         yield from translator.end()
-
-
-def type_of(record: object) -> str:
-    kind = record.get("type") if isinstance(record, dict) else None
-    return kind if isinstance(kind, str) else ""
 
 
 def has_effect(record: object) -> bool:

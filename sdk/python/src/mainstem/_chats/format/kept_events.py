@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from ..log.log import Json
 from .compat.guessed_text import GuessedText, Piece
-from .formats import begins_event, has_json_lines, piece_of_line, type_of, values_of
+from .fields import Json, type_of
+from .formats import begins_event, has_json_lines, piece_of_line, values_of
 
 # The field with the text of each type of delta.
 _DELTA_FIELDS = {

@@ -4,9 +4,9 @@ import copy
 from collections.abc import Iterable
 from typing import Any, get_args
 
-from ..log.log import Json, present
-from ..store.run_streams import Format
-from .formats import chunks_of_events, type_of
+from .fields import Json, present, type_of
+from .formats import chunks_of_events
+from .records import Format
 
 OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
 # The fields of the chunks that become a part as they are.

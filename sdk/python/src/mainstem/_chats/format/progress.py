@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Any, Literal
 
-from ..log.log import Json, present
-from .formats import chunks_of_events, type_of
+from .fields import Json, present, type_of
+from .formats import chunks_of_events
 from .kept_events import KeptEvents
 from .records import SAVED, Copies, is_attempt, number_of
 

@@ -4,8 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..log.log import Json
-from .formats import type_of
+from .fields import Json, type_of
 from .messages import OPEN_STATES, deny_earlier_approvals, omit_empty_steps
 
 DENIED_TEXT = "The user has denied this call."

@@ -1,9 +1,19 @@
-"""The messages with which a stream shows its attempts. ../attempts writes them."""
+"""The messages in the stream of a run that are no events of its model: its format, its attempts and its end."""
 
-from typing import Any
+import re
+from typing import Any, Literal
 
-from .formats import type_of
+from .fields import Json, type_of
 
+Format = Literal["ai-sdk", "ag-ui", "sse", "raw"]
+# What the writer or a stop states. A run that has ended without such a statement is "lost".
+Outcome = Literal["finished", "stopped", "failed"]
+
+ABORT = {"type": "abort"}
+WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
+# The end of a job whose last attempt has failed. With the will, a reader would record the answer as lost.
+FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
+COMPLETE = {"mainstem": "complete"}
 ATTEMPT_LABEL = "attempt"
 SAVED = {"mainstem": "saved"}
 # A page counts all messages of the stream, but `useChat` rejects those that are no chunks. It gets this one instead.
@@ -31,6 +41,32 @@ class Copies:
             return []
         whole, self._held = self._held, []
         return whole
+
+
+def response_record(format: Format, headers: dict[str, str]) -> Json:
+    """Returns the first message of a run whose format is not ai-sdk."""
+    return {"mainstem": "response", "format": format, "headers": headers}
+
+
+def control_of(record: object) -> str | None:
+    """Returns the kind of a message that is no event."""
+    return record.get("mainstem") if isinstance(record, dict) else None
+
+
+def outcome_of_event(record: object) -> Outcome | None:
+    """Returns the outcome that an event of a model states."""
+    kind = type_of(record)
+    is_cancelled = isinstance(record, dict) and kind == "RUN_FINISHED" and type_of(record.get("outcome")) == "cancelled"
+    return "failed" if kind in ("error", "RUN_ERROR") else "stopped" if kind == "abort" or is_cancelled else None
+
+
+def outcome_label(outcome: Outcome) -> dict[str, str]:
+    return {"outcome": outcome}
+
+
+def is_run_id(id: object) -> bool:
+    """Reports whether a run can have this ID. The name of a stream cannot hold each text."""
+    return bool(re.fullmatch(r"[A-Za-z0-9_-]{1,128}", str(id)))
 
 
 def is_attempt(record: object) -> bool:

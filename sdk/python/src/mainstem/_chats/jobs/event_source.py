@@ -6,12 +6,13 @@ from contextlib import aclosing
 
 from ... import _times
 from ...errors import InvalidRequestError, MainstemError, UnavailableError, WrongUrlError
+from ..format.records import is_run_id
 from ..routes import shutdown
 from ..routes.replay import Replay
 from ..routes.sse import EventId, closing_event, with_id
 from ..routes.wire import KeepAlive, Reply, text_reply
-from ..store.chat import Chat, logger
-from ..store.run_streams import is_run_id
+from ..store.chat import Chat
+from ..store.logger import logger
 
 # The URL selects the chat, so the events need no ID for it.
 _ANSWER_ID = "job"

@@ -11,10 +11,11 @@ from ...parts import decisions_of
 from ..attempts.attempt import Attempt, Terms
 from ..attempts.run import is_superfluous, record_end
 from ..attempts.takeover import RETRY_LABEL, StoredRun
+from ..format.records import COMPLETE, FAILURE, WILL
 from ..log.log import last_page
 from ..run.model_call import Given, Model
 from ..store.chat import Chat
-from ..store.run_streams import COMPLETE, FAILURE, WILL, stated_outcome
+from ..store.run_streams import stated_outcome
 
 # "replaced" is no outcome of the answer: another attempt has taken it over or finished it, or it has steered another.
 AttemptOutcome = Literal["finished", "stopped", "failed", "lost", "replaced"]

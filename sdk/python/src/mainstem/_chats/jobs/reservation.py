@@ -7,11 +7,13 @@ from dataclasses import replace
 from ...errors import MainstemError
 from ..attempts.run import JobRun
 from ..attempts.start import Plan, StartingTurn
+from ..format.records import FAILURE
 from ..routes import answering
 from ..routes.answering import Asked
 from ..routes.wire import Reply, text_reply
-from ..store.chat import Chat, logger
-from ..store.run_streams import FAILURE, close_stream
+from ..store.chat import Chat
+from ..store.logger import logger
+from ..store.run_streams import close_stream
 from .event_source import response
 
 # Without an attempt, the stream of a failed job has its reservation and its end.

@@ -6,10 +6,9 @@ A page that supplies the context can tell the model anything, so these rules wou
 from collections.abc import Collection
 
 from ...errors import InvalidRequestError
-from ..format.formats import type_of
+from ..format.fields import Json, type_of
 from ..format.messages import approved_of, build, tools_of
 from ..format.prompts import name_of
-from .log import Json
 from .tree import Node
 
 _ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")

@@ -1,25 +1,11 @@
 """The interrupts of AG-UI. A run ends with what it needs from the user, and the next request has the responses."""
 
 from contextlib import suppress
-from dataclasses import dataclass, field
 from datetime import datetime, timezone
 
+from ..format.fields import Json, present
 from ..format.formats import interrupts_of
-from .log import Json, present
 from .tree import Node
-
-
-@dataclass
-class Resume:
-    """A request of AG-UI that responds to interrupts, or that continues an answer without a question."""
-
-    entries: list[Json]
-    # The last question of the page, and whether no message follows it.
-    question: Json | None
-    ends_with_question: bool
-    # The placement sets these two: the entries that respond to an open interrupt, and the ID of the continued answer.
-    known: list[Json] = field(default_factory=list)
-    continues: str | None = None
 
 
 def open_interrupts(node: Node | None) -> dict[str, Json]:

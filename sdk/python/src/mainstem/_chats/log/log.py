@@ -5,7 +5,6 @@ import uuid
 from collections.abc import AsyncGenerator, Callable, Collection, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from datetime import datetime, timezone
-from typing import Any
 
 from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request
@@ -13,9 +12,7 @@ from ..._labels import label_headers
 from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
-
-# An entry, a message or an event, with the field names of the format.
-Json = dict[str, Any]
+from ..format.fields import Json, present
 
 TITLE_BYTES_MAX = 256
 # A position of the nodes rounds down to the start of an append. With this limit, a reader can name a later append.
@@ -300,11 +297,6 @@ def expecting_format(name: str) -> Iterator[None]:
         yield
     except (LookupError, TypeError, AttributeError, RecursionError) as cause:
         raise DamagedError(f"An entry of {name} is not part of a chat ({cause!r}). {_REMEDY}") from cause
-
-
-def present(fields: Json) -> Json:
-    """Returns the fields that are not None. The format omits the others."""
-    return {key: value for key, value in fields.items() if value is not None}
 
 
 async def last_page(mainstem: Mainstem, name: str, limit: int) -> Page | None:

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from ..._messages import decode, encode
 from ...errors import InvalidRequestError, NotFoundError
-from .log import Json, Log, present
+from ..format.fields import Json, present
+from .log import Log
 
 # The list has the metadata of a chat from the labels of its log, which have 1 KiB together.
 _CHAT_BYTES_MAX = 256

@@ -1,17 +1,15 @@
 """Decides where the messages of a request belong. docs/chat-format.md has the rules."""
 
-import uuid
 from dataclasses import dataclass, field
 from typing import Literal
 
-from ...errors import InvalidRequestError
-from ..format.file_parts import refer_to_files
-from ..format.formats import type_of
+from ..format.fields import Json, type_of
 from ..format.messages import approved_of, build, results_of, tools_of
 from ..format.options import Options
+from ..format.request import ChatRequest, Resume
 from .browser_input import check_question, permitted_results
-from .interrupts import Resume, decisions_in, is_expired, open_interrupts, responds_to
-from .log import Json, Log
+from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
+from .log import Log
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
 # "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
@@ -20,53 +18,6 @@ Placement = Literal["placed", "late", "stale", "unpermitted"]
 
 # A request with only a new question has nothing to search for. These messages show whether it is a repetition.
 RECENT_MESSAGES = 16
-# Each append repeats the ID of the first question.
-_ID_LENGTH_MAX = 1024
-# Python copies and decodes with recursion, and could store a message that it cannot read.
-_DEPTH_MAX = 200
-_RESULT_STATES = ("output-available", "output-error", "output-denied")
-
-
-@dataclass
-class ChatRequest:
-    """The body that `useChat` sends. Without a history, it has no messages."""
-
-    messages: list[Json] = field(default_factory=list)
-    trigger: object = None
-    message_id: object = None
-    # The IDs of the last messages that the page has shown.
-    seen: list[object] | None = None
-    # The ID that the page has chosen for the run. A stop or a repetition of the request can then come first.
-    answer_id: str | None = None
-    # With "store", the model gets its messages from the store, whatever the option of the server is.
-    context: Literal["store"] | None = None
-    # The tool results with which a page of AG-UI continues, in place of messages.
-    results: list[Json] = field(default_factory=list)
-    # Its responses to interrupts, and whether a request without them must wait for them.
-    resume: Resume | None = None
-    heeds_interrupts: bool = False
-
-    @property
-    def continues(self) -> str | None:
-        """The ID of the message that the run continues."""
-        if self.resume:
-            return self.resume.continues
-        return self.messages[-1]["id"] if self.messages and self.messages[-1]["role"] == "assistant" else None
-
-    @property
-    def is_question(self) -> bool:
-        """The request can only add a question, or repeat one that has done so."""
-        is_revision = self.trigger == "regenerate-message" or self.message_id
-        return not (self.continues or self.results or self.resume or is_revision)
-
-    @property
-    def has_approval(self) -> bool:
-        if self.resume:
-            return True
-        calls = tools_of(self.messages[-1]) if self.continues else []
-        # The AI SDK runs each approved call that has no result, whatever its state is.
-        open_calls = [call for call in calls if call.get("state") not in _RESULT_STATES]
-        return any(call.get("state") == "approval-responded" or approved_of(call) for call in open_calls)
 
 
 @dataclass
@@ -78,35 +29,6 @@ class _Match:
     index: int = -1
     # The messages of the current branch that follow it, newest first.
     later: list[Node] = field(default_factory=list)
-
-
-def message_of(value: object) -> Json:
-    """Returns a UI message. A text is a question, a missing ID is random, and `content` becomes a text part."""
-    message = {"role": "user", "content": value} if isinstance(value, str) else value
-    if isinstance(message, dict) and "parts" not in message:
-        content = message.get("content") or []
-        parts = [{"type": "text", "text": content}] if isinstance(content, str) else content
-        message = {"id": message.get("id"), "role": message.get("role"), "parts": parts}
-    if isinstance(message, dict) and isinstance(parts := message["parts"], list):
-        id = message.get("id") or uuid.uuid4().hex
-        has_parts = all(type_of(part) and isinstance(part.get("toolCallId", ""), str) for part in parts)
-        if has_parts and isinstance(id, str) and message.get("role") in ("user", "assistant", "system"):
-            if len(id) > _ID_LENGTH_MAX or _is_too_deep(message):
-                limits = f"{_ID_LENGTH_MAX} characters in its ID, and {_DEPTH_MAX} levels of JSON"
-                raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
-            return refer_to_files({**message, "id": id})
-    raise InvalidRequestError("A message is invalid. Give it the role user or assistant, and parts or content.")
-
-
-def _is_too_deep(message: Json) -> bool:
-    level: list[Json | list[object]] = [message]
-    for _ in range(_DEPTH_MAX):
-        values = (value for one in level for value in (one.values() if isinstance(one, dict) else one))
-        # With one value for each ID, a message that contains itself cannot multiply.
-        level = [*{id(value): value for value in values if isinstance(value, dict | list)}.values()]
-        if not level:
-            return False
-    return True
 
 
 async def place(log: Log, request: ChatRequest, options: Options) -> Placement:

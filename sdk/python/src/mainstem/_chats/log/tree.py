@@ -5,7 +5,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from ...errors import ConflictError, GoneError
-from .log import Json, Log, present
+from ..format.fields import Json, present
+from .log import Log
 
 # Each append repeats the IDs of the waiting messages.
 _WAITING_MAX = 100

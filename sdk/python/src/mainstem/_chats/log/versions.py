@@ -6,8 +6,9 @@ The log has no list of them. But each one is the step that follows this parent, 
 import re
 
 from ...errors import GoneError
-from ..store.run_streams import begins_message
-from .log import Json, Log
+from ..format.events import begins_message
+from ..format.fields import Json
+from .log import Log
 from .tree import Node, deleted_ids, other_leaves
 
 # A search follows the `branch` entries through this number of sections of the log. Each can cost a read.

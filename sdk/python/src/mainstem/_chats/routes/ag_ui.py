@@ -5,11 +5,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ...errors import InvalidRequestError
+from ..format.fields import Json, present
 from ..format.formats import json_or_text
 from ..format.prompts import is_call, name_of, result_of, steps_of
-from ..log.interrupts import Resume
-from ..log.log import Json, present
-from ..log.placement import ChatRequest, message_of
+from ..format.request import ChatRequest, Resume, message_of
 
 # The response to a request that the log refuses. A stream of AG-UI may begin with this event.
 REFUSED_RESUME = {
@@ -20,6 +19,11 @@ REFUSED_RESUME = {
 }
 _MEDIA = ("image", "audio", "video", "document")
 _INSTRUCTIONS = ("system", "developer")
+
+
+def is_ag_ui(body: object) -> bool:
+    """Reports whether the body of a request is the input of AG-UI."""
+    return isinstance(body, dict) and "threadId" in body and "runId" in body
 
 
 def request_of(messages: list[Any], resume: object) -> ChatRequest:

@@ -11,17 +11,17 @@ from ... import _times
 from ..._connection import impatiently
 from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat, encoder_of
+from ..format.fields import Json, type_of
 from ..format.file_parts import files_of
-from ..format.formats import type_of
-from ..format.records import PLACEHOLDER, is_attempt
+from ..format.records import PLACEHOLDER, Format, control_of, is_attempt
+from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
+from ..format.request import ChatRequest, message_of
 from ..log.browser_input import check_question
-from ..log.log import Json
-from ..log.placement import ChatRequest, message_of
 from ..run.model_call import ModelCall
 from ..run.run import Run, State
 from ..run.turn import Turn
-from ..store.chat import Chat, logger
-from ..store.run_streams import Format, control_of
+from ..store.chat import Chat
+from ..store.logger import logger
 from . import ag_ui, resume, sse
 from .delivery import Delivery, error_event
 from .place import Place, id_in_events
@@ -172,7 +172,7 @@ def interruption_of(run: Run) -> Interruption:
 def failure_of_refusal(run: Run) -> tuple[int, str] | None:
     """Returns the status and the text for a refusal that the user has to see."""
     if run.refusal in ("stale", "unpermitted"):
-        return 409, sse.STALE_TEXT if run.refusal == "stale" else sse.UNPERMITTED_TEXT
+        return 409, STALE_TEXT if run.refusal == "stale" else UNPERMITTED_TEXT
     return failure_of(run.cause) if run.refusal in ("blocked", "unavailable") else None
 
 

@@ -6,10 +6,11 @@ from urllib.parse import quote, urlencode
 
 from ... import _times
 from ...errors import MainstemError
+from ..format.fields import Json
 from ..format.file_parts import FILE_PARAMETER, files_of, show_files
-from ..log.log import Json
-from ..store.chat import Chat, logger
+from ..store.chat import Chat
 from ..store.files import BINARY_TYPE
+from ..store.logger import logger
 from ..store.run_streams import lacks_room
 from .wire import Headers, Reply, Request, header, json_reply, text_reply
 

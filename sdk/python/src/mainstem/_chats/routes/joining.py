@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 
 from ..._messages import encode
-from ..format.formats import type_of
-from ..log.log import Json, present
+from ..format.fields import Json, present, type_of
 
 
 def chunks_of_message(message: Json) -> list[Json]:

@@ -11,11 +11,10 @@ from ..._client import Mainstem
 from ..._connection import NO_RULES
 from ..._reader import Batch, batches
 from ...errors import GoneError, MainstemError, NotFoundError
-from ..format.formats import type_of
-from ..format.records import Copies, has_first_client, number_of
-from ..log.log import Json
-from ..store.chat import logger
-from ..store.run_streams import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome
+from ..format.fields import Json, type_of
+from ..format.records import ABORT, FAILURE, WILL, Copies, Format, control_of, has_first_client, number_of
+from ..store.logger import logger
+from ..store.run_streams import is_removed, stated_outcome
 from . import sse
 from .joining import without_calls
 from .sse import EventId, Interruption

@@ -7,15 +7,16 @@ from typing import Any
 
 from ..._messages import encode
 from ...errors import InvalidRequestError
+from ..format.fields import Json
 from ..format.file_parts import files_of
 from ..format.prompts import has_steering
+from ..format.records import Format
+from ..format.request import ChatRequest, message_of
 from ..log.browser_input import check_question
-from ..log.log import Json
-from ..log.placement import ChatRequest, message_of
 from ..run.turn import Turn
-from ..store.run_streams import Format
 from . import ag_ui
-from .sse import ANSWER_ID, is_ag_ui
+from .ag_ui import is_ag_ui
+from .sse import ANSWER_ID
 
 # A larger body passes unread.
 BODY_BYTES_MAX = 32 * 1024 * 1024

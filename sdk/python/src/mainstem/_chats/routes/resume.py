@@ -10,13 +10,13 @@ from typing import cast
 
 from ... import _times
 from ...errors import MainstemError
-from ..format.formats import type_of
+from ..format.fields import Json, type_of
 from ..format.messages import tools_of
-from ..format.records import ATTEMPT_LABEL, has_first_client, is_attempt
-from ..log.log import Json, Log
-from ..store.chat import announced_runs
+from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_first_client, is_attempt
+from ..log.log import Log
+from ..store.compat.announcements import announced_runs
 from ..store.history import before_run
-from ..store.run_streams import ABORT, WILL, is_removed, stated_outcome
+from ..store.run_streams import is_removed, stated_outcome
 from . import sse
 from .compat import released
 from .joining import chunks_of_message

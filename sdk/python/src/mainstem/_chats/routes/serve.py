@@ -14,23 +14,27 @@ from ..._client import Mainstem
 from ..._messages import encode
 from ..._names import path
 from ...errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
+from ..format.fields import Json, present
 from ..format.file_parts import FILE_PARAMETER
 from ..format.options import Options
+from ..format.views import ChatEntry, ChatList
 from ..log import summary
-from ..log.log import DamagedError, Json, Log, present
+from ..log.log import DamagedError, Log
 from ..log.metadata import set_metadata
-from ..run.run import LocalRuns
+from ..run.local_runs import LocalRuns
 from ..store.changes import json_of, offset_of, read_changes
-from ..store.chat import Chat, logger
+from ..store.chat import Chat
 from ..store.claims import claim
 from ..store.history import open_branch, read_page
-from ..store.listing import ChatEntry, ChatList, Lister
+from ..store.listing import Lister
+from ..store.logger import logger
 from ..store.run_streams import is_blocked, lacks_room
 from . import resume, shutdown
+from .ag_ui import is_ag_ui
 from .compat import released
 from .file_routes import serve_file, with_file_url, with_file_urls
 from .place import Place, has_event, id_in_events
-from .sse import EventId, is_ag_ui
+from .sse import EventId
 from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."

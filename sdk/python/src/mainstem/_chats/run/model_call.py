@@ -23,9 +23,9 @@ from ..._tasks import is_set_within
 from ...errors import InvalidRequestError, MainstemError
 from ...parts import Decision, InterruptedCall, Message, decisions_of
 from ..format.declared import Encoder
+from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
-from ..log.log import Json
-from ..store.chat import logger
+from ..store.logger import logger
 from .run import Run
 
 T = TypeVar("T")

@@ -6,8 +6,9 @@ from contextlib import suppress
 from ..._messages import encode
 from ..._writer import Writer
 from ...errors import MainstemError
+from ..format.events import Events
 from ..format.formats import has_effect
-from ..store.run_streams import ABORT, WILL, Events, Outcome, outcome_label, outcome_of_event
+from ..format.records import ABORT, WILL, Outcome, outcome_label, outcome_of_event
 
 # The bytes of an answer that can wait for the store, and as many for the client that has asked.
 BUFFER_BYTES_MAX = 4 * 1024 * 1024

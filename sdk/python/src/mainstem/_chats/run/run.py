@@ -16,19 +16,22 @@ import asyncio
 import enum
 import math
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Literal, Protocol
+from typing import Protocol
 
 from ... import _connection, _times
 from ..._tasks import both, is_set_within, keep
 from ..._writer import Writer
 from ...errors import MainstemError
-from ..log.log import Json, Log
+from ..format.fields import Json
+from ..format.records import WILL, Outcome
+from ..format.refusals import REFUSAL_TEXTS, Refusal
+from ..log.log import Log
 from ..log.tree import waiting_messages
-from ..routes.sse import STALE_TEXT, UNPERMITTED_TEXT
-from ..store.chat import Chat, logger
-from ..store.run_streams import WILL, Outcome, close_stream, is_blocked, is_removed, lacks_room
+from ..store.chat import Chat
+from ..store.logger import logger
+from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
 from .recording import Recording
 from .turn import Turn
 
@@ -61,12 +64,6 @@ _TRANSITIONS = {
     State.RUNNING: (State.ENDING,),
     State.ENDING: (State.ENDED,),
 }
-
-# blocked       a deletion has blocked the folder of the chat
-# unavailable   the model needs the log, and the store has failed. JavaScript throws the error instead
-# the others    see `Entrance`
-Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "repeated", "blocked", "unavailable"]
-_REFUSAL_TEXTS = {"stale": STALE_TEXT, "unpermitted": UNPERMITTED_TEXT}
 
 
 class Register(Protocol):
@@ -199,9 +196,9 @@ class Run:
         """Ends a request that the log does not take."""
         self.refusal = refusal
         if self._move(State.REFUSED):
-            if self.turn.request.answer_id and refusal in ("late", "repeated", *_REFUSAL_TEXTS):
+            if self.turn.request.answer_id and refusal in ("late", "repeated", *REFUSAL_TEXTS):
                 # A repetition of the request gets only the stream.
-                text = _REFUSAL_TEXTS.get(refusal)
+                text = REFUSAL_TEXTS.get(refusal)
                 for record in [{"type": "error", "errorText": text}] if text else self.turn.earlier_answer:
                     self._recording.add(record)
                 self.outcome = self._recording.end("finished")
@@ -475,61 +472,6 @@ class Run:
             if not await is_set_within(rest, self._changed):
                 return bool(condition())
         return True
-
-
-class LocalRuns:
-    """The runs of one process that the store has not yet got whole. Stops and deletions reach them directly."""
-
-    def __init__(self) -> None:
-        # By the name of their chat. The oldest is the first.
-        self._runs: dict[str, list[Run]] = {}
-
-    def of(self, chat: Chat) -> list[Run]:
-        return self._runs.get(chat.name, [])
-
-    def around(self, run: Run) -> tuple[list[Run], list[Run]]:
-        """Returns the earlier and the later runs of the same chat."""
-        runs = self.of(run.turn.chat)
-        return runs[: runs.index(run)], runs[runs.index(run) + 1 :]
-
-    def add(self, run: Run) -> None:
-        self._runs.setdefault(run.turn.chat.name, []).append(run)
-        run.task.add_done_callback(lambda _: self._remove(run))
-
-    async def stop(self, chat: Chat, id: str | None, seconds: float) -> bool:
-        """Like `Chat.stop`. If it has stopped a run of this process, it waits at most `seconds` for the store."""
-        meant = [run for run in self.of(chat) if (run.turn.id == id if id else run.state is not State.WAITING)]
-        stopped = [run for run in meant if run.stop()]
-        if not stopped:
-            return await chat.stop(id)
-
-        # A stopped run closes its own stream, with its last events. Another process can have replaced it a moment ago.
-        work: list[Awaitable[object]] = [asyncio.wait([run.task for run in stopped])]
-        if not id:
-            work.append(chat.stop(spared=[run.turn.id for run in stopped]))
-        with suppress(asyncio.TimeoutError):
-            await asyncio.wait_for(asyncio.gather(*work, return_exceptions=True), seconds)
-        return True
-
-    async def delete(self, chat: Chat, *, erase: bool = False, block_seconds: int | None = None) -> None:
-        runs = self.of(chat).copy()
-        await chat.delete(erase=erase, block_seconds=block_seconds)
-        # The deletion has not reached a run outside of the log, which would bring the chat back.
-        for run in runs:
-            if not run.turn.is_logged:
-                run.refuse("deleted")
-
-    async def settle(self, chat: Chat, seconds: float) -> None:
-        """Waits at most this time until the log has the last run of this process."""
-        for run in self.of(chat)[-1:]:
-            if run._entering and run.is_accepted and run.state is not State.WAITING and not run.cause:
-                await run._until_logged(run._entering, seconds)
-
-    def _remove(self, run: Run) -> None:
-        name = run.turn.chat.name
-        self._runs[name].remove(run)
-        if not self._runs[name]:
-            del self._runs[name]
 
 
 def patience_of(chat: Chat) -> float:

@@ -13,18 +13,23 @@ from ..._connection import impatiently
 from ..._tasks import both
 from ..._writer import Writer
 from ...errors import ConflictError
+from ..format.events import Events
+from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
-from ..format.formats import chunks_of_events, type_of
+from ..format.formats import chunks_of_events
 from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
-from ..log.log import Json, Log, expecting_format, present
-from ..log.placement import RECENT_MESSAGES, ChatRequest, find_run, place
+from ..format.records import ABORT, WILL, Format, outcome_label
+from ..format.request import ChatRequest
+from ..log.log import Log, expecting_format
+from ..log.placement import RECENT_MESSAGES, find_run, place
 from ..log.tree import add_waiting, drop_waiting, last_nodes, move_head, take_waiting
-from ..store.chat import Chat, announced_runs
+from ..store.chat import Chat
+from ..store.compat.announcements import announced_runs, set_announced
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, page_of
-from ..store.run_streams import ABORT, WILL, Events, Format, add_end, outcome_label
+from ..store.run_streams import add_end
 
 T = TypeVar("T")
 
@@ -36,9 +41,6 @@ T = TypeVar("T")
 # deleted     the chat was deleted after the request had found it
 # repeated    a request with the same `answerId` was first, and the stream of the run has its answer
 Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overtaken", "deleted", "repeated"]
-
-# Each append repeats the IDs of the announced runs.
-_ANNOUNCED_MAX = 16
 
 
 class _Step(enum.IntEnum):
@@ -225,7 +227,7 @@ class Turn:
 
         async def edit(log: Log) -> None:
             if self.id not in (ids := announced_runs(log)):
-                _set_announced(log, [*ids, self.id])
+                set_announced(log, [*ids, self.id])
 
         is_deleted = await self._change(edit, log)
         self._step = _Step.ANNOUNCED
@@ -234,7 +236,7 @@ class Turn:
     async def withdraw(self) -> None:
         async def edit(log: Log) -> None:
             if self.id in (ids := announced_runs(log)):
-                _set_announced(log, [id for id in ids if id != self.id])
+                set_announced(log, [id for id in ids if id != self.id])
 
         await self._change(edit)
 
@@ -258,7 +260,7 @@ class Turn:
                 entrance = await self._add_messages(log)
                 # A reload and a stop must find the running answer.
                 if entrance == "waiting" and is_announced:
-                    _set_announced(log, [id for id in announced_runs(log) if id != self.id])
+                    set_announced(log, [id for id in announced_runs(log) if id != self.id])
                 if entrance != "running":
                     return entrance
             elif self.is_parallel:
@@ -492,7 +494,7 @@ class Turn:
         ids = announced_runs(log)
         later = ids[ids.index(self.id) + 1 :] if self.id in ids else []
         log.state["run"] = present(run)
-        _set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
+        set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
 
 
 # A run whose stream has gone before its end is lost.
@@ -504,12 +506,6 @@ def _chunks_of_run(steps: list[Json]) -> list[Json]:
     if end["outcome"] == "finished" or any(type_of(chunk) in ("abort", "error") for chunk in chunks):
         return chunks
     return [*chunks, ABORT if end["outcome"] == "stopped" else WILL]
-
-
-def _set_announced(log: Log, ids: list[str]) -> None:
-    # Version 0.2.0 fails without the field `at`, and ignores a number that no entry has.
-    fields = {"after": log.run.get("id"), "earlier": ids[-_ANNOUNCED_MAX:-1] or None, "at": -1}
-    log.state["next"] = present({"id": ids[-1], **fields}) if ids else None
 
 
 async def _end(log: Log, id: str, events: Events, outcome: str) -> None:

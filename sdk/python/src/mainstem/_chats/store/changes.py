@@ -8,13 +8,15 @@ import math
 import re
 from dataclasses import dataclass
 
+from ..format.fields import Json
 from ..format.messages import settle_tools
-from ..log.log import Json, Log
+from ..format.views import History
+from ..log.log import Log
 from ..log.metadata import metadata_rows
 from ..log.tree import deleted_ids, nodes_from
 from ..log.versions import versions_of
 from .chat import TAIL_ENTRIES, Chat
-from .history import PAGE_TURNS, History, Shown, Turns, last_page, last_turns, page_entries, with_end
+from .history import PAGE_TURNS, Shown, Turns, last_page, last_turns, page_entries, with_end
 
 # A position has the number and the `write` of a state entry, whether a run was going on, and the offset of the log.
 # The log does not show that a writer has died, and `write` tells it from an earlier chat with the same ID.

@@ -1,7 +1,6 @@
 """The streams of one chat, the atomic change of its log, and the stop of its runs."""
 
 import asyncio
-import logging
 import random
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing, suppress
@@ -14,18 +13,19 @@ from ..._names import escape_name
 from ...errors import InvalidRequestError, MainstemError, NotFoundError, UnavailableError
 from ...errors import PermissionError as DeniedError
 from ..format.options import Options
-from ..log.log import Json, Log, expecting_format
+from ..format.records import is_run_id
+from ..log.log import Log, expecting_format
 from ..log.summary import keep_time, summary_of
+from .compat.announcements import announced_runs
 from .files import Files
-from .run_streams import RunStreams, is_removed, is_run_id
+from .logger import logger
+from .run_streams import RunStreams, is_removed
 
 T = TypeVar("T")
 
 # The last turn and the state fit into this number of entries.
 TAIL_ENTRIES = 16
 _ATTEMPTS_MAX = 100
-
-logger = logging.getLogger("mainstem.asgi")
 
 
 class Chat:
@@ -168,9 +168,3 @@ class Chat:
             await self.files.renew()
         except MainstemError as error:
             logger.warning("The files of %s are not renewed. %s", self.name, error)
-
-
-def announced_runs(log: Log) -> list[str]:
-    """Returns the IDs of the runs whose callers can still withdraw them, oldest first."""
-    run: Json = log.state.get("next") or {}
-    return [*run.get("earlier", ()), run["id"]] if run and run.get("after") == log.run.get("id") else []

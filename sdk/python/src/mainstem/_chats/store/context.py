@@ -10,9 +10,10 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from ...errors import GoneError, InvalidRequestError
+from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
-from ..log.log import Json, Log, present
+from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
 

@@ -25,9 +25,9 @@ from ..._reader import StreamEntry
 from ..._tasks import both
 from ...errors import ConflictError, InvalidRequestError, NotFoundError
 from ...errors import PermissionError as DeniedError
+from ..format.fields import Json
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
 from ..format.options import Options
-from ..log.log import Json
 from .run_streams import is_blocked
 
 # The label with the media type. The list of chats omits the streams that have it.

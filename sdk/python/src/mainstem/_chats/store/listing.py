@@ -4,7 +4,7 @@ import asyncio
 import json
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from urllib.parse import unquote
 
 from ..._client import Mainstem
@@ -13,35 +13,12 @@ from ..._reader import StreamEntry
 from ...errors import InvalidRequestError
 from ..format.options import Options
 from ..format.records import ATTEMPT_LABEL
-from ..log.log import DamagedError, Json, Log
+from ..format.views import ChatEntry, ChatList
+from ..log.log import DamagedError, Log
 from ..log.summary import summary_of, time_of, with_milliseconds
-from .chat import Chat, logger
+from .chat import Chat
 from .files import FILE_LABEL
-
-
-@dataclass(frozen=True)
-class ChatEntry:
-    id: str
-    """The last segment of the name of the chat, without escapes."""
-    title: str
-    time: str
-    """The time of the last message, as in RFC 3339."""
-    state: str
-    """One of "running", "needs-approval", "failed" and "idle"."""
-    needs_result: bool = False
-    """The state is "needs-approval" because the answer waits for the result of a tool of the page."""
-    metadata: Json = field(default_factory=dict, hash=False)
-    """What `set_metadata` has stored with the chat."""
-    attempt: int = 1
-    """The number of the attempt of its running answer."""
-
-
-@dataclass(frozen=True)
-class ChatList:
-    chats: list[ChatEntry]
-    """The chat with the last message is the first one."""
-    before: str | None
-    """The argument `before` for the next page, or None if there is none."""
+from .logger import logger
 
 
 class Lister:

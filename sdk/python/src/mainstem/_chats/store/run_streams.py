@@ -1,8 +1,6 @@
 """The events of a run: in its own stream while it runs, and afterwards in the log."""
 
 import functools
-import logging
-import re
 import uuid
 from contextlib import suppress
 from typing import Any, Literal, get_args
@@ -17,76 +15,17 @@ from ..._reader import StreamInfo, batches
 from ..._writer import Writer
 from ...errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
-from ..format.formats import type_of
-from ..format.kept_events import KeptEvents
-from ..format.records import Copies, is_attempt, number_of
-from ..log.log import Json, Log, present
+from ..format.events import Events, begins_message
+from ..format.fields import present
+from ..format.records import ABORT, WILL, Outcome, outcome_label
+from ..log.log import Log
 from ..log.tree import drop_waiting, take_waiting
-
-Format = Literal["ai-sdk", "ag-ui", "sse", "raw"]
-# What the writer or a stop states. A run that has ended without such a statement is "lost".
-Outcome = Literal["finished", "stopped", "failed"]
-
-ABORT = {"type": "abort"}
-WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
-# The end of a job whose last attempt has failed. With the will, a reader would record the answer as lost.
-FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
-COMPLETE = {"mainstem": "complete"}
-
+from .logger import logger
 
 _UNKNOWN_EVENTS = (
     "The history has no text of the answer %s, because the format of its events is unknown. "
     "Send strings, or use Chats.answer with a declared format."
 )
-_logger = logging.getLogger("mainstem.asgi")
-
-
-class Events:
-    """The events that the end of a run keeps."""
-
-    def __init__(self) -> None:
-        self.lacks_beginning = False
-        """A retention has removed the first messages of the stream."""
-        self.attempts = 1
-        self._copies = Copies()
-        self._kept = KeptEvents()
-        self._lacks_end = False
-
-    def add(self, record: object) -> None:
-        """Takes over a message of the stream of a run."""
-        control = control_of(record)
-        if control in ("response", "complete"):
-            self._lacks_end = control == "response"
-        if is_attempt(record):
-            self.attempts = max(self.attempts, number_of(record))
-        for one in self._copies.add(record):
-            self._kept.add(one)
-
-    def joined(self) -> list[Any]:
-        return self._kept.events()
-
-    @property
-    def has_lost_text(self) -> bool:
-        """The body had server-sent events, and none that the history can show."""
-        return self._kept.has_skipped and not self.joined()
-
-    def of_type(self, *types: str) -> list[Json]:
-        return [event for event in self.joined() if type_of(event) in types]
-
-    @property
-    def message_id(self) -> str | None:
-        starts = self.of_type("start", "TEXT_MESSAGE_START")
-        id = starts[0].get("messageId") if starts else None
-        return id if isinstance(id, str) else None
-
-    @property
-    def outcome(self) -> str:
-        """The outcome of a closed stream whose writer states none, as those of version 0.2.0."""
-        if errors := self.of_type("error", "RUN_ERROR"):
-            return "lost" if errors[0] == WILL else "failed"
-        if self.lacks_beginning:
-            return "lost"
-        return "stopped" if self._lacks_end or self.of_type("abort") else "finished"
 
 
 class RunStreams:
@@ -214,7 +153,7 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     steered = [event["id"] for event in events.of_type("steering-message") if isinstance(event.get("id"), str)]
     message_id = start.get("continues") or events.message_id or start["id"]
     if outcome == "finished" and events.has_lost_text:
-        _logger.warning(_UNKNOWN_EVENTS, start["id"])
+        logger.warning(_UNKNOWN_EVENTS, start["id"])
     kept = events.joined()
     # A page offers the other versions at a message. Without one, the user could not return to them.
     if start.get("isVersion") and not begins_message(kept):
@@ -224,11 +163,6 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     drop_waiting(log, steered)
     if log.run.get("id") == start["id"]:
         log.state["run"] = present({**log.run, "entry": None})
-
-
-def begins_message(events: list[Any]) -> bool:
-    """Reports whether a page shows a message for these events."""
-    return bool(events) and type_of(events[0]) not in ("abort", "error")
 
 
 async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Outcome | None) -> bool:
@@ -254,37 +188,11 @@ async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Out
     return True
 
 
-def outcome_label(outcome: Outcome) -> dict[str, str]:
-    return {"outcome": outcome}
-
-
 def stated_outcome(info: StreamInfo | None) -> str | None:
     """Returns the outcome of a closed stream, or None if a writer of version 0.2.0 has closed it."""
     if info and info.labels.get("outcome") in get_args(Outcome):
         return info.labels["outcome"]
     return "lost" if not info or info.close_reason == "lease_expired" else None
-
-
-def outcome_of_event(record: object) -> Outcome | None:
-    """Returns the outcome that an event of a model states."""
-    kind = type_of(record)
-    is_cancelled = isinstance(record, dict) and kind == "RUN_FINISHED" and type_of(record.get("outcome")) == "cancelled"
-    return "failed" if kind in ("error", "RUN_ERROR") else "stopped" if kind == "abort" or is_cancelled else None
-
-
-def is_run_id(id: object) -> bool:
-    """Reports whether a run can have this ID. The name of a stream cannot hold each text."""
-    return bool(re.fullmatch(r"[A-Za-z0-9_-]{1,128}", str(id)))
-
-
-def response_record(format: Format, headers: dict[str, str]) -> Json:
-    """Returns the first message of a run whose format is not ai-sdk."""
-    return {"mainstem": "response", "format": format, "headers": headers}
-
-
-def control_of(record: object) -> str | None:
-    """Returns the kind of a message that is no event."""
-    return record.get("mainstem") if isinstance(record, dict) else None
 
 
 def lacks_room(error: MainstemError) -> bool:

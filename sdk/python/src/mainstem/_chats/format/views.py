@@ -1,0 +1,67 @@
+"""What an application reads of its chats."""
+
+from dataclasses import dataclass, field
+
+from .fields import Json
+
+
+@dataclass
+class History:
+    """A page of a chat. Each message has `id`, `role` and `parts`, as a `UIMessage` of the AI SDK."""
+
+    messages: list[Json]
+    """Oldest first, without a running answer."""
+    before: str | None = None
+    """The argument `before` for the older page, or None if there is none."""
+    outcomes: dict[str, str] = field(default_factory=dict)
+    """Has "stopped", "failed" or "lost" for the ID of such an answer, or of its question if it has no message."""
+    answer_id: str | None = None
+    """The ID of the running answer."""
+    waiting: list[Json] = field(default_factory=list)
+    """The messages that follow when the running answer has ended."""
+    times: dict[str, str] = field(default_factory=dict)
+    """The time of each message by its ID, as in RFC 3339. That of an answer is its start. Version 0.2.0 stored none."""
+    versions: dict[str, Json] = field(default_factory=dict)
+    """For the ID of each message with several versions: the `index` of this one, and `branches` with an ID for each."""
+    metadata: Json = field(default_factory=dict)
+    """What `set_metadata` has stored with the chat."""
+    message_metadata: dict[str, Json] = field(default_factory=dict)
+    """What `set_metadata` has stored with each message, by its ID."""
+    attempts: dict[str, int] = field(default_factory=dict)
+    """The number of attempts of each answer that has needed more than one, by the ID of its message."""
+
+
+@dataclass(frozen=True)
+class Branch:
+    """A course of the chat that an edit or a regeneration has left."""
+
+    id: str
+    after: str | None
+    """The ID of the last message that the current branch has too."""
+    message: Json
+    """The first message that differs."""
+
+
+@dataclass(frozen=True)
+class ChatEntry:
+    id: str
+    """The last segment of the name of the chat, without escapes."""
+    title: str
+    time: str
+    """The time of the last message, as in RFC 3339."""
+    state: str
+    """One of "running", "needs-approval", "failed" and "idle"."""
+    needs_result: bool = False
+    """The state is "needs-approval" because the answer waits for the result of a tool of the page."""
+    metadata: Json = field(default_factory=dict, hash=False)
+    """What `set_metadata` has stored with the chat."""
+    attempt: int = 1
+    """The number of the attempt of its running answer."""
+
+
+@dataclass(frozen=True)
+class ChatList:
+    chats: list[ChatEntry]
+    """The chat with the last message is the first one."""
+    before: str | None
+    """The argument `before` for the next page, or None if there is none."""
