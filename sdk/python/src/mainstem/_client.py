@@ -3,11 +3,11 @@
 import asyncio
 import itertools
 import uuid
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from ssl import SSLContext
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _reader, _times
@@ -26,6 +26,8 @@ from .errors import PermissionError as DeniedError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+W = TypeVar("W", bound=Writer)
 
 
 @dataclass(frozen=True)
@@ -142,15 +144,7 @@ class Mainstem:
         that outlives its writer; only a write then notices a stop. The end of an `async with` block closes the
         stream, after an exception with the will.
         """
-        last = [] if will is None else [encode(will)]
-        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds)
-        settings = {**lease.headers(), **_settings(ttl_seconds, headers, labels)}
-
-        async def create() -> Writer:
-            local = self._local
-            return Writer(local.sharing, name, lease, await _put(local.connection, name, settings))
-
-        return WriterContext(create)
+        return WriterContext(self._prepare_writer(Writer, name, will, lease_seconds, ttl_seconds, labels, headers))
 
     async def append(
         self,
@@ -391,6 +385,27 @@ class Mainstem:
     @property
     def _connection(self) -> Connection:
         return self._local.connection
+
+    # Checks the arguments of `writer` at once, and returns the function that creates the stream.
+    def _prepare_writer(
+        self,
+        kind: type[W],
+        name: str,
+        will: object,
+        lease_seconds: int,
+        ttl_seconds: int | None,
+        labels: Labels | None,
+        headers: Mapping[str, str] | None,
+    ) -> Callable[[], Coroutine[Any, Any, W]]:
+        last = [] if will is None else [encode(will)]
+        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds)
+        settings = {**lease.headers(), **_settings(ttl_seconds, headers, labels)}
+
+        async def create() -> W:
+            local = self._local
+            return kind(local.sharing, name, lease, await _put(local.connection, name, settings))
+
+        return create
 
     @property
     def _local(self) -> _Local:

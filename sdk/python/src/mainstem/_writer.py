@@ -82,9 +82,8 @@ class Writer:
             explain=self._explain,
             lane=Lane(sharing, self._path),
         )
-        # The blocking writer sets its own event with it.
+        # `InnerWriter` sets these three.
         self._on_abort: Callable[[], None] = lambda: None
-        # The labels of the close that follows a rejected message.
         self._failure_labels: Labels | None = None
         self._can_be_fenced = False
         self._claiming: Stored | None = None
@@ -176,35 +175,6 @@ class Writer:
             return
         await (self._give_up() if kind else self.close())
 
-    def _share_producer(self, id: str, epoch: int) -> None:
-        """Call it before the first append. A writer with this ID and a higher epoch then fences this one."""
-        self._producer._headers = {**self._binding, "Producer-Id": id, "Producer-Epoch": str(epoch)}
-        self._can_be_fenced = True
-
-    def _collect(self) -> None:
-        """Lets the messages wait for further ones, because the user gets them in another way. `flush` sends them."""
-        self._producer.collects, self._producer.collects_from = True, self._producer.seq
-
-    def _watch(self) -> None:
-        """Lets a stop abort the writer at once while nothing is written, instead of at the next heartbeat."""
-        if self._renewing and not self._renewing.done() and not self._watching:
-            self._watching = self._connection.start(self._read_in_pauses())
-
-    # The read only gives a hint, because it is not bound to this stream. A heartbeat decides.
-    async def _read_in_pauses(self) -> None:
-        request = Request("GET", f"{self._path}?offset=now&live=long-poll", NO_RULES, is_live=True, keeps_token=True)
-        with suppress(MainstemError):
-            while True:
-                rest = self._producer.sent_at + _times.WRITER_PAUSE_SECONDS - time.monotonic()
-                seq = self._producer.seq
-                await asyncio.sleep(rest if rest > 0 else _times.WRITER_PAUSE_SECONDS)
-                if seq != self._producer.seq or self._producer.backlog or self._closing:
-                    continue
-                if "Stream-Closed" in (await self._connection.request(request)).headers:
-                    break
-        if not self._closing:
-            await self._beat(has_lease=True)
-
     async def _copy(self, source: AsyncIterable[object]) -> None:
         size = 0
 
@@ -282,9 +252,6 @@ class Writer:
         if self._heartbeat:
             await asyncio.wait([self._heartbeat])  # A late heartbeat would start the lease again.
         await self._request(Request("POST", self._path, {"Stream-Lease": "0", **self._producer.headers}))
-
-    async def _delete(self) -> None:
-        await self._connection.request(Request("DELETE", self._path, self._binding, keeps_token=True))
 
     def _on_idle(self, error: Exception | None) -> None:
         if error:
@@ -383,6 +350,95 @@ class Writer:
     async def _request(self, request: Request) -> Response:
         request.keeps_token = True
         return await self._connection.stream(request)
+
+
+class InnerWriter(Writer):
+    """The writer of a run, or of a blocking one. Other modules use its methods, and no private member of a writer."""
+
+    @property
+    def incarnation(self) -> str:
+        """The incarnation of its stream, or nothing with nodes that are too old to bind a writer."""
+        return self._binding.get("Stream-Incarnation", "")
+
+    @property
+    def closing(self) -> asyncio.Task[None] | None:
+        """The task that closes the stream, once the close has begun."""
+        return self._closing
+
+    @property
+    def is_reported(self) -> bool:
+        """The application has got the end, so its `with` block does not repeat it."""
+        return self._is_reported
+
+    def is_stop(self, error: BaseException) -> bool:
+        """Reports whether an error means that another client has closed the stream."""
+        return self._is_stop(error)
+
+    def on_abort(self, function: Callable[[], None]) -> None:
+        """Sets the function that is called with `aborted`. An earlier abort does not call it."""
+        self._on_abort = function
+
+    def label_rejection(self, labels: Labels) -> None:
+        """Sets the labels of the close that follows a rejected message."""
+        self._failure_labels = labels
+
+    def share_producer(self, id: str, epoch: int) -> None:
+        """Call it before the first append. A writer with this ID and a higher epoch then fences this one."""
+        self._producer._headers = {**self._binding, "Producer-Id": id, "Producer-Epoch": str(epoch)}
+        self._can_be_fenced = True
+
+    def collect(self) -> None:
+        """Lets the messages wait for further ones, because the user gets them in another way. `flush` sends them."""
+        self._producer.collects, self._producer.collects_from = True, self._producer.seq
+
+    def watch(self) -> None:
+        """Lets a stop abort the writer at once while nothing is written, instead of at the next heartbeat."""
+        if self._renewing and not self._renewing.done() and not self._watching:
+            self._watching = self._connection.start(self._read_in_pauses())
+
+    def add(self, messages: list[bytes], headers: dict[str, str]) -> Stored:
+        """Like `write`, for encoded messages that share one append."""
+        return self._add(messages, headers)
+
+    def add_with_lease(self, message: bytes, lease_seconds: int) -> Stored:
+        """Appends a message, and gives the lease another duration with the same request."""
+        self._lease.seconds = lease_seconds
+        return self._add([message], self._lease.headers())
+
+    def put(self, message: bytes) -> None:
+        """Queues an encoded message without the cost of a result. `flush` and `on_abort` report a failure."""
+        self._producer.put(message)
+
+    def hurry(self) -> None:
+        """Sends the queued messages without a wait for a tick or a turn."""
+        self._producer.hurry()
+
+    def begin_to_fail(self, last: bytes, labels: Labels) -> None:
+        """Like `close` with `failed`, but it does not wait."""
+        self._close([last], labels, failed=True)
+
+    def end_heartbeats(self) -> None:
+        """Lets the lease run out."""
+        self._end_heartbeats()
+
+    async def delete(self) -> None:
+        """Deletes its stream, but no later one with the same name."""
+        await self._connection.request(Request("DELETE", self._path, self._binding, keeps_token=True))
+
+    # The read only gives a hint, because it is not bound to this stream. A heartbeat decides.
+    async def _read_in_pauses(self) -> None:
+        request = Request("GET", f"{self._path}?offset=now&live=long-poll", NO_RULES, is_live=True, keeps_token=True)
+        with suppress(MainstemError):
+            while True:
+                rest = self._producer.sent_at + _times.WRITER_PAUSE_SECONDS - time.monotonic()
+                seq = self._producer.seq
+                await asyncio.sleep(rest if rest > 0 else _times.WRITER_PAUSE_SECONDS)
+                if seq != self._producer.seq or self._producer.backlog or self._closing:
+                    continue
+                if "Stream-Closed" in (await self._connection.request(request)).headers:
+                    break
+        if not self._closing:
+            await self._beat(has_lease=True)
 
 
 class WriterContext:

@@ -119,13 +119,13 @@ class Mainstem:
         headers: Mapping[str, str] | None = None,
     ) -> "Writer":
         """Creates a stream with a lease, and returns its writer. Use it in a `with` block."""
-        context = self._client.writer(
-            name, will=will, lease_seconds=lease_seconds, ttl_seconds=ttl_seconds, labels=labels, headers=headers
+        inner = self._client._prepare_writer(
+            _writer.InnerWriter, name, will, lease_seconds, ttl_seconds, labels, headers
         )
         thread = self._thread
 
         async def create() -> Writer:
-            return Writer(self, thread, await context)
+            return Writer(self, thread, await inner())
 
         return thread.run(create())
 
@@ -187,14 +187,14 @@ class Mainstem:
 class Writer:
     """Writes one answer, like `mainstem.Writer`. It belongs to the process that has created it."""
 
-    def __init__(self, client: Mainstem, thread: LoopThread, writer: _writer.Writer) -> None:
+    def __init__(self, client: Mainstem, thread: LoopThread, writer: _writer.InnerWriter) -> None:
         self.name = writer.name
         self.aborted = threading.Event()
         """Is set when another client has closed or deleted the stream, or a write has failed."""
         self._client = client  # The thread ends with the last reference to the client.
         self._thread = thread
         self._writer = writer
-        writer._on_abort = functools.partial(thread.callers.call, self.aborted.set)
+        writer.on_abort(functools.partial(thread.callers.call, self.aborted.set))
         # Nobody can end a forgotten writer, so its lease must expire.
         weakref.finalize(self, thread.call, functools.partial(_abandon, weakref.ref(writer)))
 
@@ -210,11 +210,11 @@ class Writer:
         # The caller gets the errors of the arguments, and can change the message after the call.
         text = encode(message)
         headers = checkpoint_headers(checkpoint) | label_headers(labels)
-        stored = _Stored(functools.partial(self._thread.call, self._writer._producer.hurry))
+        stored = _Stored(functools.partial(self._thread.call, self._writer.hurry))
 
         def write() -> None:
             # This bypasses the method with which a caller reports that it waits.
-            result = self._writer._add([text], headers)
+            result = self._writer.add([text], headers)
             asyncio.Future.add_done_callback(result, functools.partial(self._thread.settle, stored))
 
         self._thread.submit(write)
@@ -258,7 +258,7 @@ class Writer:
             self.close()
         except BaseException as error:
             self._give_up()
-            if self._writer._is_stop(error):
+            if self._writer.is_stop(error):
                 return "stopped"
             raise
         return "complete"
@@ -269,7 +269,7 @@ class Writer:
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind:
             self._give_up()
-        elif not self._writer._is_reported:
+        elif not self._writer.is_reported:
             self.close()
 
     def _copy(self, source: Iterable[object]) -> None:
@@ -278,11 +278,11 @@ class Writer:
             for value in () if self.error else values:
                 text = encode(value)
                 size += len(text) + _writer.MESSAGE_BYTES
-                if size > _writer.BACKLOG_BYTES_MAX or self.error or self._writer._closing:
+                if size > _writer.BACKLOG_BYTES_MAX or self.error or self._writer.closing:
                     result_of(self.write(text))
                     size = 0
                 else:
-                    self._thread.defer(functools.partial(self._writer._producer.put, text))
+                    self._thread.defer(functools.partial(self._writer.put, text))
 
     def _give_up(self) -> None:
         # No error may replace that of the application.
@@ -596,9 +596,9 @@ async def _call_outside_loop(function: Callable[[T], object], argument: T) -> No
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.
-def _abandon(reference: weakref.ref[_writer.Writer]) -> None:
+def _abandon(reference: weakref.ref[_writer.InnerWriter]) -> None:
     if writer := reference():
-        writer._end_heartbeats()
+        writer.end_heartbeats()
 
 
 def _stop(threads: dict[tuple[int, int], LoopThread]) -> None:

@@ -8,11 +8,16 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 
-from mainstem import ClosedError, Writer, _sharing
+from mainstem import ClosedError, Mainstem, Writer, _sharing
 from mainstem._chats.run.recording import Recording
+from mainstem._writer import InnerWriter
 
 import times
 from support import LEASE, Connect, Proxy, collect, until
+
+
+async def inner_writer(client: Mainstem, name: str, lease_seconds: int, will: object = None) -> InnerWriter:
+    return await client._prepare_writer(InnerWriter, name, will, lease_seconds, None, None, None)()
 
 
 async def write_slowly(writer: Writer, *messages: str) -> None:
@@ -29,8 +34,8 @@ async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
     connect: Connect, proxy: Proxy, name: str
 ) -> None:
     times.change(tick=1000)
-    writer, large = await connect(proxy.url).writer(name, **LEASE), "x" * 200_000
-    writer._collect()
+    writer, large = await inner_writer(connect(proxy.url), name, **LEASE), "x" * 200_000
+    writer.collect()
     await write_slowly(writer, "a", "b")
     await writer.flush()
     await write_slowly(writer, "c", large)
@@ -46,7 +51,7 @@ async def test_an_event_with_an_effect_precedes_the_tick(connect: Connect, proxy
     times.change(tick=1000)
     recording, early = Recording(has_history=False), {"type": "tool-input-available"}
     recording.add(early)
-    recording.attach(writer := await connect(proxy.url).writer(name, **LEASE))
+    recording.attach(writer := await inner_writer(connect(proxy.url), name, **LEASE))
     await until(lambda: not writer.backlog)
     held = ["a", {"type": "tool-input-delta"}, {"type": "tool-output-available", "preliminary": True}]
     types = ["tool-output-available", "tool-approval-request", "steering-message", "TOOL_CALL_END", "TOOL_CALL_RESULT"]
@@ -68,9 +73,9 @@ async def test_two_answers_share_one_request(
     monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda: 1000.0))
     times.change(collect=0.5)
     client, count = connect(proxy.url), 0
-    writers = [await client.writer(f"{name}/{i}", **LEASE) for i in range(2)]
+    writers = [await inner_writer(client, f"{name}/{i}", **LEASE) for i in range(2)]
     for writer in writers:
-        writer._collect()
+        writer.collect()
     while not (shared := [request for request in proxy.requests if request.path == "/v1/appends"]):
         assert count < 100
         for writer in writers:
@@ -104,8 +109,8 @@ async def test_a_silent_writer_notices_its_end_without_regular_heartbeats(
     connect: Connect, proxy: Proxy, name: str, end: str
 ) -> None:
     times.change(heartbeat=1000)
-    writer = await connect(proxy.url).writer(name, lease_seconds=4000)
-    writer._watch()
+    writer = await inner_writer(connect(proxy.url), name, lease_seconds=4000)
+    writer.watch()
     await until(lambda: reads(proxy))
     await getattr(connect(), end)(name)
     await until(writer.aborted.is_set)
@@ -117,8 +122,8 @@ async def test_a_writer_that_cannot_read_continues_with_heartbeats(connect: Conn
         return web.Response(status=403) if request.method == "GET" else await proxy.forward(request)
 
     proxy.handle = refuse_reads
-    writer = await connect(proxy.url).writer(name, **LEASE)
-    writer._watch()
+    writer = await inner_writer(connect(proxy.url), name, **LEASE)
+    writer.watch()
     await until(lambda: reads(proxy))
     assert await writer.write("a") == 0
     await connect().stop(name)

@@ -6,7 +6,7 @@ from typing import Any
 
 from ... import parts
 from ..._messages import encode
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ..format.declared import DeclaredFormat, Encoder, encoder_of
 from ..format.fields import Json
 from ..format.messages import approved_of, build, tools_of, with_results
@@ -37,7 +37,7 @@ class Terms:
     has_model: bool = True
     format: DeclaredFormat | None = None
     """What the model yields, if it is not the model of the first request."""
-    lease: Writer | None = None
+    lease: InnerWriter | None = None
     on_start: Callable[["Attempt"], Awaitable[None]] | None = None
 
 
@@ -165,7 +165,7 @@ class _AttemptTurn(JobTurn):
             for id, call in ((id, calls[id]) for id in self._interrupted)
         ]
 
-    async def create_stream(self) -> Writer | None:
+    async def create_stream(self) -> InnerWriter | None:
         return self._writer
 
     async def read(self) -> Log:

@@ -10,7 +10,7 @@ from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request
 from ..._messages import array_of, encode
 from ..._reader import batches
-from ..._writer import Lease, Writer
+from ..._writer import InnerWriter, Lease
 from ...errors import MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.progress import Cause
@@ -37,7 +37,7 @@ class LeaseFolder:
         self._mainstem = mainstem
         self._lease_seconds = lease_seconds
 
-    async def hold(self, ticket: Ticket, deadline_seconds: int) -> Writer | None:
+    async def hold(self, ticket: Ticket, deadline_seconds: int) -> InnerWriter | None:
         """Creates a lease stream, and renews it. Returns None if another server has created it."""
         name, local, own = self._name_of(ticket), self._mainstem._local, secrets.token_hex(8)
         lease = Lease(self._lease_seconds, [], is_quiet=True)
@@ -59,7 +59,7 @@ class LeaseFolder:
             if not info or info.closed or info.labels.get("request") != own:
                 return None
             put = await local.connection.stream(Request("PUT", path(name), settings, body))
-        return Writer(local.sharing, name, lease, put)
+        return InnerWriter(local.sharing, name, lease, put)
 
     async def read_closed(self, name: str) -> tuple[Ticket, Cause] | None:
         """Returns None unless this folder has a closed lease stream with the last segment of this name."""

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from ... import _times
 from ..._connection import impatiently
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
 from ..format.records import FAILURE
 from ..run.local_runs import LocalRuns
@@ -20,7 +20,7 @@ from ..store.run_streams import is_blocked, is_removed, lacks_room
 
 class JobTurn(Turn):
     outlives_process = True
-    lease: Writer | None = None
+    lease: InnerWriter | None = None
     """The lease stream of an attempt of `Runs`."""
 
     @property
@@ -48,7 +48,7 @@ class JobRun(Run):
         return self.cause if isinstance(self.cause, BaseException) else UnavailableError(f"{self.cause} Try again.")
 
     @property
-    def writer(self) -> Writer | None:
+    def writer(self) -> InnerWriter | None:
         return self._recording.writer
 
     def release(self) -> None:
@@ -75,7 +75,7 @@ class JobRun(Run):
     async def _create_stream(self) -> None:
         await super()._create_stream()
         if lease := self.turn.lease:
-            lease._on_abort = self._on_lease_end
+            lease.on_abort(self._on_lease_end)
             if lease.error:
                 self._on_lease_end()
 
@@ -84,7 +84,7 @@ class JobRun(Run):
             self._fail(self.turn.lease.error)
             self.release()
 
-    def _on_abort(self, writer: Writer) -> None:
+    def _on_abort(self, writer: InnerWriter) -> None:
         super()._on_abort(writer)
         self.release()
 
@@ -119,11 +119,11 @@ class JobRun(Run):
             with suppress(MainstemError, asyncio.TimeoutError):
                 await asyncio.wait_for(self._recording.close(self.outcome) if self.outcome else writer.flush(), seconds)
             # After a rejected message, the writer closes the stream itself.
-            if writer.error and writer._closing:
-                await asyncio.wait([writer._closing], timeout=_times.FLUSH_SECONDS)
+            if writer.error and writer.closing:
+                await asyncio.wait([writer.closing], timeout=_times.FLUSH_SECONDS)
         finally:
-            writer._end_heartbeats()
-        return bool(writer._closing and writer._closing.done() and not writer.error)
+            writer.end_heartbeats()
+        return bool(writer.closing and writer.closing.done() and not writer.error)
 
     async def _add_end(self, has_closed: bool) -> None:
         turn, events = self.turn, self._recording.events
@@ -132,18 +132,18 @@ class JobRun(Run):
         elif self.writer and self.refusal in (None, "late"):
             await impatiently(record_end(turn.chat, turn.id))
 
-    async def _end_lease(self, lease: Writer, is_over: bool) -> None:
+    async def _end_lease(self, lease: InnerWriter, is_over: bool) -> None:
         name = self.turn.chat.name
         if self.cause and not self.refusal:
             if isinstance(self.cause, InvalidRequestError):
                 logger.error("The answer %s has failed. %s", name, self.cause)
             else:
                 logger.warning("This server leaves the answer %s. %s", name, self.cause)
-        lease._end_heartbeats()
+        lease.end_heartbeats()
         # After a failure, the lease runs out.
         with suppress(MainstemError, asyncio.TimeoutError):
             is_lost = bool(self.cause or self.outcome)
-            await asyncio.wait_for(lease._delete() if is_over else lease.close(failed=is_lost), _times.FLUSH_SECONDS)
+            await asyncio.wait_for(lease.delete() if is_over else lease.close(failed=is_lost), _times.FLUSH_SECONDS)
 
 
 async def record_end(chat: Chat, id: str) -> None:

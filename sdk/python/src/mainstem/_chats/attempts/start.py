@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from ..._connection import impatiently
 from ..._messages import decode, encode
 from ..._tasks import both
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json, present
@@ -51,7 +51,7 @@ class StartingTurn(JobTurn):
                 **settings,
             }
 
-    async def create_stream(self) -> Writer | None:
+    async def create_stream(self) -> InnerWriter | None:
         writer = None
 
         async def create() -> None:
@@ -64,7 +64,7 @@ class StartingTurn(JobTurn):
                 await self._describe(writer)
         except BaseException as error:
             if writer:
-                writer._end_heartbeats()
+                writer.end_heartbeats()
                 # A page repeats a request that has failed, with the same ID.
                 if isinstance(error, Exception):
                     with suppress(MainstemError):
@@ -78,13 +78,12 @@ class StartingTurn(JobTurn):
             self.lease = await leases.hold(ticket, self._plan.deadline_seconds)
 
     # No attempt can follow before this message, so the deadline begins with it.
-    async def _describe(self, writer: Writer) -> None:
+    async def _describe(self, writer: InnerWriter) -> None:
         head = {"mainstem": "job"} if self.format == "ai-sdk" else response_record(self.format, EVENT_HEADERS)
-        job = {"incarnation": writer._binding.get("Stream-Incarnation", ""), **self._job}
-        writer._share_producer("attempt", 0)
-        writer._lease.seconds = self._plan.deadline_seconds
+        job = {"incarnation": writer.incarnation, **self._job}
+        writer.share_producer("attempt", 0)
         try:
-            await writer._add([encode({**head, "job": job})], writer._lease.headers())
+            await writer.add_with_lease(encode({**head, "job": job}), self._plan.deadline_seconds)
         except MainstemError as error:
             # The run learns of a stop or a deletion from its writer.
             if not is_superfluous(error):

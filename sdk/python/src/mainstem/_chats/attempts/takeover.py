@@ -8,7 +8,7 @@ from ..._connection import NO_RULES, Response
 from ..._labels import label_headers
 from ..._messages import encode
 from ..._reader import batches
-from ..._writer import Lease, Writer
+from ..._writer import InnerWriter, Lease
 from ...errors import GoneError, InvalidRequestError, MainstemError
 from ..format.fields import Json
 from ..format.progress import Cause, Progress
@@ -32,7 +32,7 @@ class StoredRun:
         self.job: Json = {}
         """The description in the first message. It is empty if the stream has none."""
         self.progress = Progress()
-        self.writer: Writer | None = None
+        self.writer: InnerWriter | None = None
         """The writer of the last call of `append_attempt`."""
         self._offset = "-1"
         self._length = 0
@@ -75,13 +75,13 @@ class StoredRun:
             headers["If-Match"] = f'"{self._offset}"'
         try:
             for messages in _appends_of([record, *kept]):
-                await writer._add(messages, headers)
+                await writer.add(messages, headers)
                 headers = {}
         except BaseException as error:
-            writer._end_heartbeats()
+            writer.end_heartbeats()
             # After a rejected message, the writer closes the stream.
-            if isinstance(error, InvalidRequestError) and writer._closing:
-                await asyncio.wait([writer._closing])
+            if isinstance(error, InvalidRequestError) and writer.closing:
+                await asyncio.wait([writer.closing])
             if isinstance(error, MainstemError) and error.reason == "TAIL_MOVED":
                 self.writer = None
                 return False
@@ -89,12 +89,12 @@ class StoredRun:
         return True
 
     # It continues with the lease and the binding that the first request has got.
-    def _next_writer(self) -> Writer:
+    def _next_writer(self) -> InnerWriter:
         binding = {"Stream-Incarnation": self.job.get("incarnation", ""), "Stream-Next-Offset": self._offset}
         lease = Lease(self.job["deadline"], [encode(WILL)], self.chat.options.ttl_seconds)
-        writer = Writer(self.chat.mainstem._local.sharing, self.name, lease, Response(self.name, 201, binding))
-        writer._share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
-        writer._failure_labels = outcome_label("failed")
+        writer = InnerWriter(self.chat.mainstem._local.sharing, self.name, lease, Response(self.name, 201, binding))
+        writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
+        writer.label_rejection(outcome_label("failed"))
         return writer
 
 

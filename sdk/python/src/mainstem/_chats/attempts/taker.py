@@ -13,7 +13,7 @@ from ... import _times
 from ..._client import Mainstem
 from ..._connection import impatiently
 from ..._tasks import is_set_within
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import GoneError, InvalidRequestError, MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.declared import DeclaredFormat
@@ -181,15 +181,15 @@ class Taker:
             await record_end(stored.chat, stored.id)
         return is_open and stored.job.get("key") == ticket.key
 
-    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: Writer) -> None:
+    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: InnerWriter) -> None:
         try:
             kept = await self._begin(stored, ticket, cause)
         except BaseException:
             # The lease runs out, and a server tries again then.
-            lease._end_heartbeats()
+            lease.end_heartbeats()
             raise
         if kept is None:
-            lease._end_heartbeats()
+            lease.end_heartbeats()
             return await impatiently(self._settings.leases.delete(ticket))
         own = self._settings.format
         format = own if own and stored_format(own) == stored_format(stored.job["format"]) else None

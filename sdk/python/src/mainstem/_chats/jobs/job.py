@@ -69,7 +69,7 @@ class Job:
             self._attempt.run.release()
             await asyncio.wait([self._attempt.run.task])
         if writer := self._stored.writer:
-            writer._end_heartbeats()
+            writer.end_heartbeats()
             if self._has_model and self._attempt and self._attempt.awaits_retry and not writer.error:
                 with suppress(MainstemError):
                     await impatiently(self._chat.mainstem.set_labels(self._name, {RETRY_LABEL: "due"}))

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 
 from ..._messages import encode
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import MainstemError
 from ..format.events import Events
 from ..format.formats import has_effect
@@ -21,7 +21,7 @@ class Recording:
 
     def __init__(self, has_history: bool, *, collects: bool = True) -> None:
         """With `collects`, the messages wait for further ones, because the user gets them in another way."""
-        self.writer: Writer | None = None
+        self.writer: InnerWriter | None = None
         self.events = Events() if has_history else None
         """The events for the log. They are whole, also if the stream is not."""
         self.is_given_up = False
@@ -37,13 +37,13 @@ class Recording:
     def is_full(self) -> bool:
         return self._size > BUFFER_BYTES_MAX and not self.is_given_up
 
-    def attach(self, writer: Writer) -> None:
+    def attach(self, writer: InnerWriter) -> None:
         self.writer = writer
         if self._collects:
-            writer._collect()
-        writer._watch()
+            writer.collect()
+        writer.watch()
         for message in self._queue:
-            writer._producer.put(message)
+            writer.put(message)
         self._queue.clear()
         if self._queue_has_effect:
             self._hurry()
@@ -56,7 +56,7 @@ class Recording:
         if not self.is_given_up:
             message = encode(record)
             self._size += len(message) + MESSAGE_OVERHEAD
-            (self.writer._producer.put if self.writer else self._queue.append)(message)
+            (self.writer.put if self.writer else self._queue.append)(message)
             if has_effect(record):
                 self._hurry()
 
@@ -64,7 +64,7 @@ class Recording:
     def _hurry(self) -> None:
         if self.writer:
             # The other parts of a long event follow in this turn of the loop.
-            asyncio.get_running_loop().call_soon(self.writer._producer.hurry)
+            asyncio.get_running_loop().call_soon(self.writer.hurry)
         else:
             self._queue_has_effect = True
 
@@ -81,7 +81,7 @@ class Recording:
         self.is_given_up = True
         self._queue.clear()
         if self.writer and not self.writer.error:
-            self.writer._close([encode(WILL)], outcome_label("failed"), failed=True)
+            self.writer.begin_to_fail(encode(WILL), outcome_label("failed"))
 
     def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
         """Adds the event for an interruption, and returns the outcome. A page ignores what follows an error."""

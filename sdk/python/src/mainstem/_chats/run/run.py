@@ -22,7 +22,7 @@ from typing import Protocol
 
 from ... import _connection, _times
 from ..._tasks import both, is_set_within, keep
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import MainstemError
 from ..format.fields import Json
 from ..format.records import WILL, Outcome
@@ -354,7 +354,7 @@ class Run:
         if self._recording.writer:
             return
         if writer := await self.turn.create_stream():
-            writer._on_abort = lambda: self._on_abort(writer)
+            writer.on_abort(lambda: self._on_abort(writer))
             self._recording.attach(writer)
             self._notify()
             if writer.error:
@@ -386,10 +386,10 @@ class Run:
                 await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
         return bool(earlier)
 
-    def _on_abort(self, writer: Writer) -> None:
+    def _on_abort(self, writer: InnerWriter) -> None:
         error = writer.error
         self._recording.give_up()
-        if error and writer._is_stop(error):
+        if error and writer.is_stop(error):
             self.stop()
         elif isinstance(error, MainstemError) and is_removed(error):
             self.refuse("deleted")

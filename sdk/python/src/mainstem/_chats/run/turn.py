@@ -11,7 +11,7 @@ from typing import Literal, TypeVar
 from ... import _times
 from ..._connection import impatiently
 from ..._tasks import both
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import ConflictError
 from ..format.events import Events
 from ..format.fields import Json, present, type_of
@@ -19,7 +19,7 @@ from ..format.file_parts import files_of
 from ..format.formats import chunks_of_events
 from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
-from ..format.records import ABORT, WILL, Format, outcome_label
+from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
 from ..log.log import Log, expecting_format
 from ..log.placement import RECENT_MESSAGES, find_run, place
@@ -161,15 +161,11 @@ class Turn:
             self.context = self._window.messages
             await self.load_files()
 
-    async def create_stream(self) -> Writer | None:
+    async def create_stream(self) -> InnerWriter | None:
         """Returns the writer of the run, or None if a stop or the same request has created its stream."""
-        options, runs = self.chat.options, self.chat.runs
-        settings: Json = {"will": WILL, "lease_seconds": options.lease_seconds, "ttl_seconds": options.ttl_seconds}
+        create = self.chat.runs.create_once if self.request.answer_id else self.chat.runs.create
         try:
-            if self.request.answer_id:
-                writer = await runs.create_once(self.id, **settings)
-            else:
-                writer = await self.chat.mainstem.writer(runs.name_of(self.id), **settings)
+            writer = await create(self.id, self.chat.options)
         except ConflictError as error:
             if error.reason != "CONFIG_MISMATCH":
                 raise
@@ -177,7 +173,6 @@ class Turn:
         if isinstance(writer, str):
             self.preceded_by = writer
             return None
-        writer._failure_labels = outcome_label("failed")
         return writer
 
     async def read(self) -> Log:

@@ -3,20 +3,21 @@
 import functools
 import uuid
 from contextlib import suppress
-from typing import Any, Literal, get_args
+from typing import Literal, get_args
 
 from ... import _times
 from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request
-from ..._labels import label_headers
+from ..._labels import Labels, label_headers
 from ..._messages import array_of, encode
 from ..._names import path
 from ..._reader import StreamInfo, batches
-from ..._writer import Writer
+from ..._writer import InnerWriter
 from ...errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.events import Events, begins_message
 from ..format.fields import present
+from ..format.options import Options
 from ..format.records import ABORT, WILL, Outcome, outcome_label
 from ..log.log import Log
 from ..log.tree import drop_waiting, take_waiting
@@ -38,11 +39,21 @@ class RunStreams:
     def name_of(self, id: str) -> str:
         return self._folder + path("{}", id)
 
-    async def create_once(self, id: str, **options: Any) -> Writer | Literal["stop", "request"]:
+    async def create(
+        self, id: str, options: Options, labels: Labels | None = None, headers: dict[str, str] | None = None
+    ) -> InnerWriter:
+        """Creates the stream of a run with its lease and its will."""
+        name, lease_seconds, ttl_seconds = self.name_of(id), options.lease_seconds, options.ttl_seconds
+        create = self._mainstem._prepare_writer(InnerWriter, name, WILL, lease_seconds, ttl_seconds, labels, headers)
+        writer = await create()
+        writer.label_rejection(outcome_label("failed"))
+        return writer
+
+    async def create_once(self, id: str, options: Options) -> InnerWriter | Literal["stop", "request"]:
         """Creates the stream for one of all requests with this ID. The others get what has created it first."""
         # The label tells a repetition of the PUT after a lost response from another request.
         name, own = self.name_of(id), uuid.uuid4().hex
-        create = functools.partial(self._mainstem.writer, name, labels={"request": own}, **options)
+        create = functools.partial(self.create, id, options, {"request": own})
         try:
             return await create(headers={"If-None-Match": "*"})
         except MainstemError as error:
