@@ -2,6 +2,7 @@
 
 from ._chat_client import Chats
 from ._chats.attempts.runner import AttemptStart, Runs
+from ._chats.compat import pickles as _pickles
 from ._chats.format.views import Branch, ChatEntry, ChatList, History
 from ._chats.routes.responses import AnswerResponse
 from ._chats.run.model_call import ModelRun
@@ -72,3 +73,5 @@ __all__ = [
     "create_token",
     "path",
 ]
+
+_pickles.keep_names(__name__)

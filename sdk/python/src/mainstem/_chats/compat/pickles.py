@@ -1,0 +1,49 @@
+"""Keeps the names that version 0.3.0 has written into pickles, and into the stored errors of tasks.
+
+Frozen. `import mainstem` calls it. A cache or a queue outlives a deploy, during which both versions read and write it.
+"""
+
+import sys
+
+from .. import attempts, log
+from ..attempts import runner
+from ..format import views
+from ..log.log import DamagedError
+from ..routes import responses, wire
+from ..run import model_call
+from ..store import files
+
+# The modules of 0.3.0 with classes that an application can get, and the modules that have these classes today.
+_MODULES = {
+    "_chats.files": files,
+    "_chats.history": views,
+    "_chats.listing": views,
+    "_chats.model": model_call,
+    "_chats.wire": wire,
+    "_jobs": attempts,
+    "_jobs.runs": runner,
+    "_responses": responses,
+}
+# The values and the errors. A new pickle has their old module too, so that 0.3.0 can load it.
+_CLASSES: dict[type, str] = {
+    files.StoredFile: "_chats.files",
+    views.Branch: "_chats.history",
+    views.History: "_chats.history",
+    views.ChatEntry: "_chats.listing",
+    views.ChatList: "_chats.listing",
+    DamagedError: "_chats.log",
+    wire.BrokenResponseError: "_chats.wire",
+    runner.AttemptStart: "_jobs.runs",
+}
+
+
+def keep_names(package: str) -> None:
+    sys.modules.update({f"{package}.{name}": module for name, module in _MODULES.items()})
+    # This module has become a folder.
+    vars(log)["DamagedError"] = DamagedError
+    for kind, name in _CLASSES.items():
+        # From Python 3.13 on, a change of the module removes the line that `inspect.getsource` needs.
+        line = vars(kind).get("__firstlineno__")
+        kind.__module__ = f"{package}.{name}"
+        if line:
+            setattr(kind, "__firstlineno__", line)  # noqa: B010
