@@ -417,6 +417,11 @@ class InnerWriter(Writer):
         """Like `close` with `failed`, but it does not wait."""
         self._close([last], labels, failed=True)
 
+    def discard(self, error: Exception) -> None:
+        """Aborts the writer without a call of `on_abort`. Its waiting messages are never sent."""
+        self._on_abort = lambda: None
+        self._abort(error)
+
     def end_heartbeats(self) -> None:
         """Lets the lease run out."""
         self._end_heartbeats()

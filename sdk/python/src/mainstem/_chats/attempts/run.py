@@ -94,7 +94,7 @@ class JobRun(Run):
             has_closed = await self._end_stream()
             if self.refusal == "unavailable":
                 await self._free_id()
-            if self.refusal in ("deleted", "blocked"):
+            if self.is_deleted:
                 await self.turn.undo()
             error = self.writer.error if self.writer else None
             is_over = has_closed or not self.writer or _has_ended(error)

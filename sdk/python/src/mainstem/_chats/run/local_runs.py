@@ -43,11 +43,12 @@ class LocalRuns:
         return True
 
     async def delete(self, chat: Chat, *, erase: bool = False, block_seconds: int | None = None) -> None:
-        runs = self.of(chat).copy()
+        runs = [(run, run.turn.is_logged) for run in self.of(chat)]
         await chat.delete(erase=erase, block_seconds=block_seconds)
-        # The deletion has not reached a run outside of the log, which would bring the chat back.
-        for run in runs:
-            if not run.turn.is_logged:
+        # A run outside of the log would bring the chat back, and one in the log would send its next events. A run that
+        # has entered the log meanwhile can belong to a new chat.
+        for run, was_logged in runs:
+            if was_logged or not run.turn.is_logged:
                 run.refuse("deleted")
 
     async def settle(self, chat: Chat, seconds: float) -> None:

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from ..._messages import encode
 from ..._writer import InnerWriter
-from ...errors import MainstemError
+from ...errors import MainstemError, NotFoundError
 from ..format.events import Events
 from ..format.formats import has_effect
 from ..format.records import ABORT, WILL, Outcome, outcome_label, outcome_of_event
@@ -82,6 +82,12 @@ class Recording:
         self._queue.clear()
         if self.writer and not self.writer.error:
             self.writer.begin_to_fail(encode(WILL), outcome_label("failed"))
+
+    def discard(self) -> None:
+        """Sends nothing more, not even the messages that wait."""
+        if self.writer:
+            self.writer.discard(NotFoundError("The chat has been deleted."))
+        self.give_up()
 
     def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
         """Adds the event for an interruption, and returns the outcome. A page ignores what follows an error."""

@@ -117,6 +117,11 @@ class Run:
         return self.is_active and not self._recording.is_given_up and bool(self._recording.writer or not self.cause)
 
     @property
+    def is_deleted(self) -> bool:
+        """The chat is deleted, so the store must get no further text of this run."""
+        return self.refusal in ("deleted", "blocked")
+
+    @property
     def is_full(self) -> bool:
         """The model has to wait for `room`."""
         return self._recording.is_full
@@ -194,7 +199,11 @@ class Run:
 
     def refuse(self, refusal: Refusal) -> None:
         """Ends a request that the log does not take."""
-        self.refusal = refusal
+        # A change of the log that was on its way can report another refusal after the deletion.
+        if refusal == "blocked" or not self.is_deleted:
+            self.refusal = refusal
+        if self.is_deleted and self.state not in (State.ENTERING, State.WAITING, State.REFUSED):
+            self._recording.discard()
         if self._move(State.REFUSED):
             if self.turn.request.answer_id and refusal in ("late", "repeated", *REFUSAL_TEXTS):
                 # A repetition of the request gets only the stream.
@@ -409,14 +418,16 @@ class Run:
                 await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
         await self._recording.close(outcome)
         await self._free_id()
-        if self.refusal in ("deleted", "blocked"):
+        if self.is_deleted:
             await turn.undo()
+            return
         if not (events and outcome and self.is_accepted):
             return
         if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
             await turn.chat.change(turn.chat.runs.end)
         elif turn.is_logged:
-            await turn.end(events, outcome)
+            # A writer that has failed notices no deletion, so only the log can show one.
+            await turn.end(events, outcome, reads_log=bool(self.cause))
         elif not turn.needs_log and self.refusal in (None, "overtaken"):
             await turn.catch_up(events, outcome)
 

@@ -298,14 +298,17 @@ class Turn:
 
         return await self._change(edit)
 
-    async def end(self, events: Events, outcome: str) -> None:
-        """Adds the end, unless another run has followed. It reads the log only if another client has changed it."""
+    async def end(self, events: Events, outcome: str, *, reads_log: bool = False) -> None:
+        """Adds the end, unless another run has followed.
+
+        Without `reads_log`, it first tries the log as it has last seen it, which saves a request.
+        """
 
         async def edit(log: Log) -> None:
             if log.run.get("id") == self.id:
                 await _end(log, self.id, events, outcome)
 
-        await self._change(edit, self._log)
+        await self._change(edit, None if reads_log else self._log)
 
     async def is_stopped(self) -> bool:
         """Reports whether a run whose writer has failed was stopped, replaced or deleted."""

@@ -217,5 +217,5 @@ def is_blocked(error: object) -> bool:
 
 
 def is_removed(error: MainstemError) -> bool:
-    """Reports whether the stream was deleted. Another one can have its name."""
-    return isinstance(error, NotFoundError) or error.reason in ("STREAM_REPLACED", "FOREIGN_OFFSET")
+    """Reports whether the stream was deleted. Another one can have its name, or its folder can be blocked."""
+    return isinstance(error, NotFoundError) or error.reason in ("STREAM_REPLACED", "FOREIGN_OFFSET", "FOLDER_BLOCKED")
