@@ -90,8 +90,8 @@ func (t *transaction) eraseCopy(c stream.Copy) (size int) {
 	end := c.Pos + 1 // If a trim has removed the record, the mark only selects the copies of this copy.
 	if i := t.findRecord(c.Fork); i >= 0 && t.records[i].start == c.Pos {
 		first := &t.records[i].appends[0]
-		size = len(first.Data)
-		first.Data, end = make([]byte, size), c.Pos+uint64(size)
+		size = int(first.Len())
+		first.Data, first.Packed, end = make([]byte, size), nil, c.Pos+uint64(size)
 	}
 	span := stream.Span{Incarnation: c.Fork, From: c.Pos, To: c.Pos + 1}
 	var zeroed []byte

@@ -55,7 +55,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
-				Loaded: &LoadedBytes{sampleOffset, []byte("x")}}},
+				Loaded: &LoadedBytes{At: sampleOffset, Data: []byte("x")}}},
 		"claim":         TierCommand{ClaimStore{"c", "t"}},
 		"confirm":       TierCommand{ConfirmStore{"n", "t"}},
 		"begin-uploads": TierCommand{BeginUploads{300}},

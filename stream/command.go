@@ -54,8 +54,9 @@ type Fork struct {
 
 // LoadedBytes is data of the source that a fork carries, because it is archived or large.
 type LoadedBytes struct {
-	At   Offset // incarnation under which the data is stored, and its position
-	Data []byte
+	At     Offset // incarnation under which the data is stored, and its position
+	Data   []byte
+	Packed []byte // see Payload.Packed
 }
 
 // Append adds data to the end of a stream, closes the stream, or both (§5.2, §5.3).

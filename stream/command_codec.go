@@ -40,7 +40,7 @@ func appendFields(b []byte, c Command) []byte {
 	b = appendBytes(b, c.streamName())
 	switch c := c.(type) {
 	case Create:
-		return appendCloseReason(appendLabels(appendCreate(b, c), c.Labels), c.CloseReason)
+		return appendPackedFields(appendCloseReason(appendLabels(appendCreate(b, c), c.Labels), c.CloseReason), &c)
 	case Append:
 		return appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason)
 	case SetLabels:
@@ -197,13 +197,13 @@ func appendCreate(b []byte, c Create) []byte {
 		}
 		b = binary.AppendUvarint(b, f.SubOffset)
 		if f.Loaded != nil {
-			b = appendBytes(appendOffset(b, f.Loaded.At), f.Loaded.Data)
+			b = appendBytes(appendOffset(b, f.Loaded.At), c.loaded().unlessPacked().Data)
 		}
 	}
 	if c.Lease != nil {
 		b = appendLeaseRequest(b, c.Lease)
 	}
-	b = appendPayload(b, c.Body)
+	b = appendPayload(b, c.Body.unlessPacked())
 	if c.Checkpoint != "" { // Optional fields follow in the order of their tags.
 		b = appendBytes(append(b, tagCheckpoint), c.Checkpoint)
 	}
@@ -226,7 +226,7 @@ func (d *decoder) create(name Name) Create {
 		}
 		c.Fork.SubOffset = d.uvarint()
 		if flags&flagLoaded != 0 {
-			c.Fork.Loaded = &LoadedBytes{d.offset(), d.bytes()}
+			c.Fork.Loaded = &LoadedBytes{At: d.offset(), Data: d.bytes()}
 		}
 	} else if flags&flagLoaded != 0 {
 		d.fail()
@@ -235,12 +235,13 @@ func (d *decoder) create(name Name) Create {
 		c.Lease = d.leaseRequest()
 	}
 	c.Body = d.payload(false)
-	c.Body.Raw = flags&flagRaw != 0
 	if d.hasTag(tagCheckpoint) {
 		c.Checkpoint = d.string()
 	}
 	d.createPolicy(&c)
 	c.Labels, c.CloseReason = d.labels(), d.closeReason()
+	d.packedFields(&c)
+	c.Body.Raw = flags&flagRaw != 0
 	return c
 }
 

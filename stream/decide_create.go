@@ -57,13 +57,13 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	d.startNumbers(&s)
-	if rej := s.setCheckpoint(c.Checkpoint, s.End+uint64(len(partial.Data)), body); rej != nil {
+	if rej := s.setCheckpoint(c.Checkpoint, s.End+partial.Len(), body); rej != nil {
 		return Outcome{}, rej
 	}
-	if s.End+uint64(len(partial.Data))+uint64(len(body.Data)) > offsetMax {
+	if s.End+partial.Len()+body.Len() > offsetMax {
 		return Outcome{}, &Rejection{Code: StreamTooLong}
 	}
-	if rej := d.checkNewStream(c.Name, &s, uint64(len(partial.Data)+len(body.Data))); rej != nil {
+	if rej := d.checkNewStream(c.Name, &s, partial.Len()+body.Len()); rej != nil {
 		return Outcome{}, rej
 	}
 	// All checks have passed. The source is changed only now, so that a rejected fork leaves no
@@ -77,11 +77,11 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		d.put(s.Origin.Source, source)
 	}
 	d.change.Allocated = s.Incarnation
-	if len(partial.Data) > 0 {
+	if partial.Len() > 0 {
 		d.write(&s, partial)
 	}
 	if !body.Empty() {
-		d.write(&s, StoredAppend{Data: body.Data, Messages: body.Messages, At: d.now})
+		d.write(&s, StoredAppend{Data: body.Data, Messages: body.Messages, At: d.now, Packed: body.Packed})
 	}
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)
@@ -91,7 +91,11 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 // firstAppend returns the checked body for the new stream s.
 func (c *Create) firstAppend(s *State, level byte) (Payload, *Rejection) {
 	body := c.Body
-	if body.Raw {
+	mustFrame := body.Raw && s.ContentType.JSON()
+	if mustFrame || s.IsCompacted() { // Only these rules read the messages.
+		body = body.unpacked()
+	}
+	if mustFrame {
 		var err error
 		if body, err = frameAt(level, s.ContentType, body.Data); err != nil {
 			return body, err.(*Rejection)
@@ -235,7 +239,7 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 	}
 	s.OwnStart, s.End, s.Earliest, s.Inherited = pos, pos, source.Earliest, source.inheritedBy(pos)
 	s.Compaction, s.Aliases = source.Compaction.inherited(), source.Aliases.upTo(pos)
-	s.Checkpoints = source.Checkpoints.before(pos + uint64(len(partial.Data)))
+	s.Checkpoints = source.Checkpoints.before(pos + partial.Len())
 	if d.isBounded() {
 		s.Origin.EmptySources = source.depth() + 1 - uint64(len(s.Inherited))
 		*s = *s.SkipErased(d.view.ErasedTo) // A replica that reads the state from its database does the same.
@@ -282,12 +286,12 @@ func (d *decision) partialAppend(f *Fork, source *State, pos uint64) (StoredAppe
 	}
 	at := Offset{Incarnation: incarnation, Pos: pos}
 	mustCarry := d.isBounded() && n > forkCopyBytesMax || d.view.IsArchived(incarnation, pos)
-	if mustCarry && (f.Loaded == nil || f.Loaded.At != at || uint64(len(f.Loaded.Data)) != n) {
+	if mustCarry && (f.Loaded == nil || f.Loaded.At != at || unpackedLen(f.Loaded.Data, f.Loaded.Packed) != n) {
 		return StoredAppend{}, &Rejection{Code: NeedsBytes, Next: at, Expected: n}
 	}
 	a := d.view.Prefix(incarnation, pos, f.SubOffset)
 	if a.At = d.now; mustCarry {
-		a.Data = f.Loaded.Data
+		a.Data, a.Packed = f.Loaded.Data, f.Loaded.Packed
 	}
 	return a, nil
 }

@@ -97,6 +97,9 @@ func fieldsFeatureLevel(c Command) byte {
 	case SetLabels:
 		return LabelsFeatureLevel
 	case Create:
+		if c.Body.Packed != nil || c.loaded().Packed != nil {
+			return PackedCreateFeatureLevel
+		}
 		if c.CloseReason != NoCloseReason {
 			return c.CloseReason.featureLevel()
 		}

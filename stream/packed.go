@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// The node that receives a large append compresses its body, as one block of S2. The log contains only this
+// The node that receives a large body compresses it, as one block of S2. The log contains only this
 // packed form, and replicas can keep it there as the data of the stream. The encoding is:
 //
 //	count | count x message length | padding length | zeros | block length | block
@@ -20,7 +20,57 @@ const (
 	// packRatioMax limits the data for each byte of an entry, because the limits for batches, for the log
 	// and for the memory of a replica count the bytes of entries. Zeros fill the difference.
 	packRatioMax = 4
+	// PackedCreateFeatureLevel added the packed fields of a Create.
+	PackedCreateFeatureLevel = 10
 )
+
+// A Create has no free flag. Its packed fields therefore follow the other optional ones, and their plain forms are empty.
+const (
+	tagPackedBody   = 22
+	tagPackedLoaded = 23
+)
+
+// PackableSize returns about how many bytes the data of a command has in its plain encoding, and the feature level of its
+// packed form. The size is 0 if Pack would change nothing.
+func PackableSize(c Command) (size int, level byte) {
+	switch c := c.(type) {
+	case Append:
+		if len(c.Body.Data) >= PackedBytesMin {
+			return len(c.Body.Data) + 2*len(c.Body.Messages), PositionsFeatureLevel
+		}
+	case Create:
+		if loaded := c.loaded(); max(len(c.Body.Data), len(loaded.Data)) >= PackedBytesMin {
+			return len(c.Body.Data) + 2*len(c.Body.Messages) + len(loaded.Data), PackedCreateFeatureLevel
+		}
+	}
+	return 0, 0
+}
+
+// Pack returns a command in which each large body is packed, and by how many bytes its encoding grows at most. This number
+// is usually negative. The command can use the memory of buf.
+func Pack(c Command, buf []byte) (packed Command, growth int) {
+	pack := func(p Payload) Payload {
+		if len(p.Data) >= PackedBytesMin {
+			p, buf = p.Pack(buf), nil
+			growth += p.packedLenMax() - len(p.Data)
+		}
+		return p
+	}
+	switch c := c.(type) {
+	case Append:
+		c.Body = pack(c.Body)
+		return c, growth
+	case Create:
+		c.Body = pack(c.Body)
+		if loaded := pack(c.loaded()); loaded.Packed != nil {
+			fork := *c.Fork
+			fork.Loaded = &LoadedBytes{At: fork.Loaded.At, Data: loaded.Data, Packed: loaded.Packed}
+			c.Fork = &fork
+		}
+		return c, growth
+	}
+	return c, 0
+}
 
 // Pack returns the payload with Packed, which uses buf if that is large enough. It must not be empty.
 func (p Payload) Pack(buf []byte) Payload {
@@ -28,9 +78,9 @@ func (p Payload) Pack(buf []byte) Payload {
 	return p
 }
 
-// PackedLenMax returns the most bytes that Packed needs in a command, with its padding.
-func (p *Payload) PackedLenMax() int {
-	return len(p.Packed) + paddingBytes(len(p.Data), len(p.Packed)) + binary.MaxVarintLen64
+// packedLenMax returns the most bytes that Packed needs in a command, with its padding and its tag.
+func (p *Payload) packedLenMax() int {
+	return len(p.Packed) + paddingBytes(len(p.Data), len(p.Packed)) + 2*binary.MaxVarintLen64
 }
 
 // AppendUnpacked appends the data of a packed body to b.
@@ -95,6 +145,49 @@ func appendPackedPayload(b []byte, p Payload) []byte {
 	n := paddingBytes(int(p.Len()), len(p.Packed))
 	b = binary.AppendUvarint(appendMessageLengths(b, p.Messages), uint64(n))
 	return appendBytes(append(b, make([]byte, n)...), p.Packed)
+}
+
+// loaded returns the LoadedBytes of a fork, or an empty payload.
+func (c *Create) loaded() Payload {
+	if c.Fork == nil || c.Fork.Loaded == nil {
+		return Payload{}
+	}
+	return Payload{Data: c.Fork.Loaded.Data, Packed: c.Fork.Loaded.Packed}
+}
+
+// unlessPacked returns what the plain field of a Create contains.
+func (p Payload) unlessPacked() Payload {
+	if p.Packed != nil {
+		return Payload{}
+	}
+	return p
+}
+
+func appendPackedFields(b []byte, c *Create) []byte {
+	if c.Body.Packed != nil {
+		b = appendPackedPayload(append(b, tagPackedBody), c.Body)
+	}
+	if loaded := c.loaded(); loaded.Packed != nil {
+		b = appendPackedPayload(append(b, tagPackedLoaded), loaded)
+	}
+	return b
+}
+
+func (d *decoder) packedFields(c *Create) {
+	if d.hasTag(tagPackedBody) {
+		if !c.Body.Empty() || c.Body.Messages != nil {
+			d.fail()
+		}
+		c.Body = d.payload(true)
+	}
+	if d.hasTag(tagPackedLoaded) {
+		loaded := d.payload(true)
+		if c.Fork == nil || c.Fork.Loaded == nil || len(c.Fork.Loaded.Data) > 0 || loaded.Messages != nil {
+			d.fail()
+			return
+		}
+		c.Fork.Loaded.Data, c.Fork.Loaded.Packed = loaded.Data, loaded.Packed
+	}
 }
 
 // unpack reads the padding and the block of a packed payload.

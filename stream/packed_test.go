@@ -70,3 +70,34 @@ func TestArchivedHeaderIsArchivedRecord(t *testing.T) {
 		t.Fatalf("got %x, %v, want %x", got, err, r.Archived())
 	}
 }
+
+func TestPackedCreationNeedsItsFeatureLevel(t *testing.T) {
+	large := bytes.Repeat([]byte("x"), PackedBytesMin)
+	fork := &Fork{Source: "b", SubOffset: PackedBytesMin, Loaded: &LoadedBytes{At: Offset{Incarnation: 1, Pos: 2}, Data: large}}
+	for name, plain := range map[string]Create{
+		"body": {Name: "a", ContentType: "text/plain", Body: Payload{Data: large}, Checkpoint: "c", Closed: true,
+			CloseReason: ClosedByLease, If: &Condition{Incarnation: 1}},
+		"copy": {Name: "a", Fork: fork, Body: Payload{Data: []byte("small"), Raw: true}},
+		"both": {Name: "a", Fork: fork, Body: Payload{Data: large, Raw: true}},
+	} {
+		before := AppendToEnvelope(NewEnvelope(nil), plain)
+		size, level := PackableSize(plain)
+		c, growth := Pack(plain, make([]byte, 2*size))
+		envelope := AppendToEnvelope(NewEnvelope(nil), c)
+		if err := CheckEnvelope(envelope, nil); err != nil || EnvelopeFeatureLevel(envelope) != level || level != 10 {
+			t.Fatalf("%s: got %v at level %d", name, err, EnvelopeFeatureLevel(envelope))
+		}
+		if len(envelope) > len(before)+growth || len(envelope) > size/2 {
+			t.Fatalf("%s: got %d bytes instead of %d, with a growth of %d", name, len(envelope), len(before), growth)
+		}
+		if got, _, err := NextCommand(envelope[envelopeHeaderLen:]); err != nil || !reflect.DeepEqual(got, c) {
+			t.Fatalf("%s: got another command, or %v", name, err)
+		}
+		if !bytes.Equal(AppendToEnvelope(NewEnvelope(nil), plain), before) {
+			t.Fatalf("%s: Pack has changed its argument", name)
+		}
+		if envelope[0] = level - 1; CheckEnvelope(envelope, nil) == nil {
+			t.Fatalf("%s: accepted at level %d", name, envelope[0])
+		}
+	}
+}

@@ -11,7 +11,7 @@ type Payload struct {
 	// Raw means that Data is still the request body. Decide calls Frame when it has the content
 	// type: a fork can inherit it from its source.
 	Raw bool
-	// Packed is the compressed form of Data that the log contains, or nil. Only an Append can have it.
+	// Packed is the compressed form of Data that the log contains, or nil.
 	// NextCheckedCommand then leaves Data nil. Use Len, and unpacked if the bytes are needed.
 	Packed []byte
 }

@@ -10,7 +10,7 @@ import (
 	"mainstem/stream"
 )
 
-// scratchBytesMax is the size up to which the buffers for large appends are reused.
+// scratchBytesMax is the size up to which the buffers for large bodies are reused.
 const scratchBytesMax = 4 << 20
 
 // scratch has the memory for an envelope that is only checked, and then for its packed body.
@@ -18,11 +18,11 @@ type scratch struct{ b []byte }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// submit writes a command to the log and returns its result. It packs the body of a large append on the
+// submit writes a command to the log and returns its result. It packs each large body on the
 // goroutine of the request, so that all cores share this work. During an upgrade, it leaves the body as it is.
 func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
-	if a, ok := c.(stream.Append); ok && len(a.Body.Data) >= stream.PackedBytesMin {
-		if envelope := p.pack(a); envelope != nil {
+	if size, level := stream.PackableSize(c); size > 0 {
+		if envelope := p.pack(c, size, level); envelope != nil {
 			result, err := p.submitChecked(ctx, envelope, stage)
 			// The leader can know of an older member before this node does.
 			if !errors.Is(err, stream.ErrUpgradeUnfinished) || errors.Is(err, peer.ErrOutcomeUnknown) {
@@ -33,23 +33,22 @@ func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc
 	return p.submitPlain(ctx, c, stage)
 }
 
-// pack returns a checked envelope with the packed append, or nil if a check fails. It checks the plain
+// pack returns a checked envelope with the packed command, or nil if a check fails. It checks the plain
 // form, which saves a decompression.
-func (p *proposer) pack(a stream.Append) []byte {
+func (p *proposer) pack(c stream.Command, size int, level byte) []byte {
 	s := scratches.Get().(*scratch)
-	if len(a.Body.Data) <= scratchBytesMax {
+	if size <= scratchBytesMax {
 		defer scratches.Put(s)
 	}
 	// Each buffer is allocated once. Garbage of this size starts a collection, which delays all other requests.
-	s.b = slices.Grow(s.b[:0], len(a.Body.Data)+2*len(a.Body.Messages)+envelopeCapacity)
-	plain := stream.AppendToEnvelope(stream.NewEnvelope(s.b), a)
-	stream.RaiseFeatureLevel(plain, stream.PositionsFeatureLevel)
+	s.b = slices.Grow(s.b[:0], size+envelopeCapacity)
+	plain := stream.AppendToEnvelope(stream.NewEnvelope(s.b), c)
+	stream.RaiseFeatureLevel(plain, level)
 	if len(plain) > entryBytesMax || p.membership.CheckCommands(plain) != nil || p.machine.CheckEnvelope(plain) != nil {
 		return nil
 	}
-	a.Body = a.Body.Pack(plain)
-	size := len(plain) - len(a.Body.Data) + a.Body.PackedLenMax()
-	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, size)), a)
+	packed, growth := stream.Pack(c, plain)
+	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, len(plain)+growth)), packed)
 	if len(envelope) > entryBytesMax {
 		return nil
 	}

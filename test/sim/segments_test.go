@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -141,6 +142,39 @@ func TestLargeAppendsStayInTheSegmentsOfTheLog(t *testing.T) {
 		wantContent(t, c, "kept", want["kept"])
 		c.WaitEqual()
 	})
+}
+
+func TestLargeBodiesOfCreationsStayInTheSegmentsOfTheLog(t *testing.T) {
+	for level, want := range map[byte]bool{stream.PackedCreateFeatureLevel - 1: false, stream.PackedCreateFeatureLevel: true} {
+		inBubble(t, func(t *testing.T, dir string) {
+			c := New(t, Options{Dir: dir, OnDisk: true, Nodes: 1, Cluster: func(cfg *cluster.Config) { cfg.Level = &level }})
+			n := c.WaitLeader()
+			time.Sleep(5 * time.Second) // for the feature level
+			const size = 2 * stream.PackedBytesMin
+			photo, erased, own := randomText(1, size), randomText(2, size), randomText(3, size)
+			fork := func(name, source, body string) {
+				request(t, n, "PUT", name, Headers{"Stream-Forked-From": Base + source,
+					"Stream-Fork-Offset": stream.Offset{}.String(), "Stream-Fork-Sub-Offset": strconv.Itoa(size - 1)}, body, 201)
+			}
+			request(t, n, "PUT", "photo", text, photo, 201)
+			request(t, n, "PUT", "users/4/photo", text, erased, 201)
+			fork("fork", "photo", own)
+			fork("fork-of-erased", "users/4/photo", "own")
+			eraseAndWait(t, n)
+			content, _ := keptSegments(t, c)
+			count := func(data string) int { return bytes.Count(content, []byte(data[:size-1])) }
+			if got := count(own) > 0; got != want || count(photo) != 2*count(own) || count(erased) > 0 {
+				t.Errorf("level %d: the segments have the photo %d times, the body of its fork %d times, and the erased photo %d times",
+					level, count(photo), count(own), count(erased))
+			}
+			c.Crash(n.ID)
+			c.Start(n.ID)
+			c.WaitReady()
+			wantContent(t, c, "photo", photo)
+			wantContent(t, c, "fork", photo[:size-1]+own)
+			wantContent(t, c, "fork-of-erased", "own")
+		})
+	}
 }
 
 func TestArchivedLargeAppendsLeaveTheirSegments(t *testing.T) {
