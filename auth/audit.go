@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+
+	"mainstem/internal/logname"
 )
 
 // LogChange logs which client has requested a change. p is nil without access control. A status from 400 to 499
@@ -25,6 +27,6 @@ func LogChange(log *slog.Logger, r *http.Request, p *Principal, action string, s
 	if err != nil {
 		address = r.RemoteAddr
 	}
-	log.Info("change requested", append([]any{"action", action, "path", r.URL.EscapedPath(), "client", client,
-		"address", address, "status", status}, attrs...)...)
+	log.Info("change requested", append([]any{"action", action, "path", logname.WithoutHashes(r.URL.EscapedPath()),
+		"client", client, "address", address, "status", status}, attrs...)...)
 }

@@ -16,6 +16,7 @@ import (
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
 	"mainstem/httpapi/request"
+	"mainstem/internal/logname"
 	"mainstem/stream"
 )
 
@@ -285,7 +286,7 @@ func deletionError(err error) error {
 // AuditDelete names a deletion for the log.
 func (a *API) AuditDelete(c *request.Context) (action string, attrs []any) {
 	d, err := a.parseFolderDeletion(c.Request())
-	attrs = []any{"prefix", d.prefix}
+	attrs = []any{"prefix", logname.WithoutHashes(d.prefix)}
 	if d.blockSeconds > 0 {
 		attrs = append(attrs, "block_seconds", d.blockSeconds)
 	}

@@ -9,6 +9,7 @@ import (
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/request"
 	"mainstem/httpapi/stall"
+	"mainstem/internal/logname"
 	"mainstem/stream"
 )
 
@@ -53,7 +54,7 @@ func (c *fanOutConn) serve(ctx context.Context, forced error) (next connState) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.readers.cfg.Log.Error("handler panicked",
-				"method", http.MethodGet, "stream", string(c.stream.name), "panic", p, "stack", string(debug.Stack()))
+				"method", http.MethodGet, "stream", logname.WithoutHashes(string(c.stream.name)), "panic", p, "stack", string(debug.Stack()))
 			next = c.disconnect(nil)
 		}
 	}()

@@ -12,6 +12,7 @@ import (
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
+	"mainstem/internal/logname"
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
@@ -77,7 +78,8 @@ func (c *Context) refusalOf(err error) *problem.Error {
 	case refusal == nil && c.Ctx().Err() != nil:
 		refusal = problem.Cancelled.Wrap(err)
 	case refusal == nil:
-		log.Error("request failed", "method", c.request.Method, "path", c.path(), "err", err)
+		log.Error("request failed", "method", c.request.Method, "path", logname.WithoutHashes(c.path()),
+			"err", logname.WithoutHashes(err.Error()))
 		refusal = problem.Internal.Wrap(err)
 	case refusal.Err != nil:
 		log.Debug("request failed", "reason", refusal.Kind.Reason, "err", refusal.Err)
@@ -204,5 +206,5 @@ func (c *Context) recoverPanic(p any) {
 
 func (c *Context) logPanic(p any) {
 	c.pipeline.cfg.Log.Error("handler panicked",
-		"method", c.request.Method, "path", c.path(), "panic", p, "stack", string(debug.Stack()))
+		"method", c.request.Method, "path", logname.WithoutHashes(c.path()), "panic", p, "stack", string(debug.Stack()))
 }
