@@ -233,7 +233,7 @@ func (r *reporter) ownReport() report {
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady,
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
-		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
+		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(), LateSince: r.cfg.Local.LateSince(),
 		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
 	}
 }

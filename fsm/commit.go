@@ -84,6 +84,7 @@ func (m *Machine) stage() {
 	t, c := m.txn, &m.staged
 	changed := t.stage()
 	m.removedBytes.Add(t.removedBytes)
+	m.late.hasBlocks.Store(t.HasBlocks())
 	if t.hasLeftovers || t.tier.state.RecalledIndex > m.leftovers.lastCause.Load() {
 		m.leftovers.lastCause.Store(t.globals.Applied)
 	}

@@ -55,6 +55,7 @@ type Machine struct {
 	log           *slog.Logger
 	fatal         func(error)
 	leftovers     leftovers
+	late          lateWrites
 	removedBytes  atomic.Uint64
 	folders       namewatch.Registry
 	tallies       folderTallies
@@ -113,11 +114,12 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 // load begins a transaction on the current database.
 func (m *Machine) load(cachedStreams int) error {
 	t, err := newTransaction(m.engine.After(m.staged.writing.Wait), cachedStreams)
-	if err == nil {
-		m.txn, m.staged.batch = t, t.engine.NewBatch()
-		m.leftovers.lastCause.Store(t.globals.Applied)
+	if err != nil {
+		return err
 	}
-	return err
+	m.txn, m.staged.batch = t, t.engine.NewBatch()
+	m.leftovers.lastCause.Store(t.globals.Applied)
+	return m.loadLateWrites()
 }
 
 // databaseError is the value with which must ends a command.
@@ -239,6 +241,9 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 	t := m.txn
 	t.beginEnvelope(header)
 	status, results := t.sessions.status(header)
+	if status == stream.BatchRepeated || status == stream.BatchUnknown {
+		m.noteRepeated(rest)
+	}
 	if status == stream.BatchRepeated {
 		return results, nil
 	}
@@ -265,9 +270,16 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 func (m *Machine) applyCommand(c stream.Command) (stream.Result, error) {
 	t := m.txn
 	t.group.add(c)
+	erasures := t.erasures
 	result, err := t.execute(c)
 	if _, ok := c.(stream.ExpireLease); ok && result.Outcome.Closed && len(t.change.Streams) > 0 {
 		m.leases.expiries.Add(1)
+	}
+	if _, isPurge := c.(stream.Purge); isPurge || t.erasures > erasures {
+		m.late.erasedAt.Store(int64(t.globals.Now))
+	}
+	if result.Rejection != nil {
+		m.noteIfLate(c)
 	}
 	return result, err
 }

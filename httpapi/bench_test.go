@@ -39,6 +39,9 @@ func (immediateBackend) FolderUsage(stream.Name) (stream.Usage, error) { return 
 func (immediateBackend) EachBlock(*stream.Digest, func(stream.Digest, stream.Block) bool) error {
 	return nil
 }
+func (immediateBackend) RejectLate(stream.Command, func() stream.Time) (*stream.Rejection, bool, error) {
+	return nil, false, nil
+}
 func (immediateBackend) KnownFolderUsage(stream.Name) (stream.Usage, bool) {
 	return stream.Usage{}, true
 }

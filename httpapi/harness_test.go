@@ -185,6 +185,10 @@ func (n *testNode) EachBlock(after *stream.Digest, visit func(stream.Digest, str
 	return n.database().EachBlock(after, visit)
 }
 
+func (n *testNode) RejectLate(c stream.Command, now func() stream.Time) (*stream.Rejection, bool, error) {
+	return n.database().RejectLate(c, now)
+}
+
 func (n *testNode) KnownFolderUsage(folder stream.Name) (stream.Usage, bool) {
 	return n.database().KnownFolderUsage(folder)
 }

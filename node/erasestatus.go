@@ -70,8 +70,8 @@ func (n eraseProgress) EraseStatus(ctx context.Context, id uint64) (status httpa
 	status = httpapi.EraseStatus{ID: id, RequestedAt: time.UnixMilli(int64(p.At)).UTC(), Holds: []string{},
 		TierComplete: p.TierIndex != 0 || tier.Owner == ""}
 	for _, m := range n.Cluster.Status(ctx).Members {
-		status.Members = append(status.Members,
-			httpapi.EraseMember{NodeID: m.NodeID, Reachable: m.Reachable, Complete: max(m.Purged, recorded) >= id})
+		isComplete := max(m.Purged, recorded) >= id && !n.hasLateWrite(m, p)
+		status.Members = append(status.Members, httpapi.EraseMember{NodeID: m.NodeID, Reachable: m.Reachable, Complete: isComplete})
 		if m.HasQuarantine { // Also a later one can have the data, because the member may have missed the erase.
 			status.Quarantines = append(status.Quarantines, m.NodeID)
 		}

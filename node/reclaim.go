@@ -121,6 +121,7 @@ type reclaimer struct {
 	tables    storage.Reclaimer
 	erases    *rate.Limiter
 	budget    eraseBudget
+	late      latePace
 	turn      turn
 	notices   loglimit.Limiter
 	startedAt time.Time
@@ -189,6 +190,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	if kind == eraseRound && r.lackedRoom && r.Space != nil { // An erase cannot wait until the disk is full or has room.
 		defer r.Space.Borrow()()
 	}
+	began, isLate := time.Now(), kind == eraseRound && r.tables.Backlog().LateSince != 0
 	compacted, err = r.round(ctx, kind, purge)
 	r.endedAt, r.lackedRoom = time.Now(), errors.Is(err, storage.ErrNoRoom)
 	r.endTurn(ctx, err == nil)
@@ -198,6 +200,9 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 		return compacted, err
 	}
 	r.rounds.finished.Add(1)
+	if isLate {
+		r.late.spend(began)
+	}
 	r.removedAtLast = r.removed
 	if kind != largeRound {
 		r.removedAtFull = r.removed
@@ -229,7 +234,8 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 	}
 	claim := logClaim{end: max(g.Applied, 1) - 1}
 	return backlog{
-		hasErase: tables.HasErase || purge > tables.Purged, isEraseEarly: r.erases.Tokens() < 1, isEraseCostly: r.budget.isSpent(),
+		hasErase:     tables.HasErase || purge > tables.Purged || tables.LateSince != 0 && r.late.isRested(),
+		isEraseEarly: r.erases.Tokens() < 1, isEraseCostly: r.budget.isSpent(),
 		stored: stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
 		canDropLog: r.keptLog && (r.appendsNeedLog() || !slices.ContainsFunc(r.members(ctx), claim.isHeldBy)),
 		disk:       r.diskLevel(), rested: rested, isIdle: time.Since(r.changedAt) >= idleTime,
@@ -267,6 +273,11 @@ func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (co
 	round, err := r.tables.Begin(kind == largeRound)
 	if err != nil {
 		return 0, err
+	}
+	if kind == eraseRound && round.HasLateWrite() {
+		if err := r.purgeForOlderMembers(ctx); err != nil {
+			return 0, err
+		}
 	}
 	if err := r.waitForViews(ctx, round); err != nil {
 		return 0, err

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/internal/durable"
+	"mainstem/stream"
 )
 
 // These files are in the directory of a database, and have numbers of 8 bytes. They describe one node, so they must
@@ -25,6 +26,10 @@ const (
 	owedFile = "OWED"
 )
 
+// lateBit marks a number in pendingFile that has the time of Batch.NoteLateWrite in its other bits. Release 0.3.0 takes
+// it for an incarnation without data, and also runs a round.
+const lateBit = 1 << 63
+
 // eraseFiles keeps the progress of erases through a restart.
 type eraseFiles struct {
 	fs        vfs.FS
@@ -35,6 +40,9 @@ type eraseFiles struct {
 	mu           sync.Mutex // guards the following fields and the files
 	incarnations []uint64   // only appended to, or replaced
 	isSaved      bool       // This process has written pendingFile, which has exactly these incarnations.
+	// lateSince is the earliest late write that was added since the start of the last Round. The next Round covers all
+	// later ones too, so they need no number and no sync.
+	lateSince stream.Time
 }
 
 // load reads the files. Without pendingFile, the data of all erased incarnations can still be in the tables.
@@ -65,10 +73,36 @@ func (f *eraseFiles) pending() []uint64 {
 	return f.incarnations
 }
 
-// add adds incarnations. After an error, they are only in memory until the next change.
-func (f *eraseFiles) add(incarnations []uint64) error {
+// take returns the numbers that a new Round covers.
+func (f *eraseFiles) take() []uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.lateSince = 0
+	return f.incarnations
+}
+
+// backlog returns Backlog.HasErase and Backlog.LateSince.
+func (f *eraseFiles) backlog() (hasErase bool, lateSince stream.Time) {
+	for _, n := range f.pending() {
+		if n&lateBit == 0 {
+			hasErase = true
+		} else {
+			lateSince = earlier(lateSince, stream.Time(n&^lateBit))
+		}
+	}
+	return hasErase, lateSince
+}
+
+// add adds incarnations, and a late write unless lateSince is 0. After an error, they are only in memory until the next change.
+func (f *eraseFiles) add(incarnations []uint64, lateSince stream.Time) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if earlier(f.lateSince, lateSince) != f.lateSince {
+		f.lateSince, incarnations = lateSince, append(slices.Clip(incarnations), lateBit|uint64(lateSince))
+	}
+	if len(incarnations) == 0 {
+		return nil
+	}
 	at := 8 * int64(len(f.incarnations))
 	if f.incarnations = append(f.incarnations, incarnations...); !f.isSaved {
 		return f.save()

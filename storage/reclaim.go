@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"mainstem/internal/tasks"
+	"mainstem/stream"
 )
 
 const (
@@ -42,12 +43,15 @@ type Backlog struct {
 	Purged          uint64 // ID of the last stream.Purge that is complete on this node
 	ReplacedBytes   uint64 // of the records that Batch.ReplaceRecords has received since Open
 	SupersededBytes int64  // of the tables that compactions have replaced since the last checkpoint, which can keep them
+	// LateSince is the earliest time of Batch.NoteLateWrite that no finished Round covers, or 0.
+	LateSince stream.Time
 }
 
 // Backlog returns the zero value after Close.
 func (r Reclaimer) Backlog() (b Backlog) {
 	if in := r.engine.current.Load(); in != nil {
-		b = Backlog{len(in.erases.pending()) > 0, in.erases.purged.Load(), r.engine.replaced.Load(), r.engine.superseded.Load()}
+		hasErase, lateSince := in.erases.backlog()
+		b = Backlog{hasErase, in.erases.purged.Load(), r.engine.replaced.Load(), r.engine.superseded.Load(), lateSince}
 	}
 	return b
 }
@@ -107,7 +111,7 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 	defer in.release()
 	round := &Round{engine: r.engine, survey: survey{in: in, onlyLarge: onlyLarge, repeated: map[string]bool{}}}
 	in.committing.Lock()
-	round.erases, round.dropped = in.erases.pending(), len(in.erased.dropped)
+	round.erases, round.dropped = in.erases.take(), len(in.erased.dropped)
 	in.committing.Unlock()
 	if err := in.flush(); err != nil {
 		return nil, err
@@ -120,6 +124,11 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 	defer in.committing.Unlock()
 	round.Index = in.globals.Load().Applied
 	return round, wrapError("list tables", in.dir, err)
+}
+
+// HasLateWrite reports whether Finish will cover a Batch.NoteLateWrite.
+func (r *Round) HasLateWrite() bool {
+	return slices.ContainsFunc(r.erases, func(n uint64) bool { return n&lateBit != 0 })
 }
 
 // IsPinned reports whether a view or a read can still see the removed data. No compaction drops it until then.

@@ -134,21 +134,27 @@ func (d *decision) unblockFolder(c UnblockFolder) (out Outcome) {
 	return out
 }
 
-// checkBlocks rejects a new stream in a blocked folder. Of several blocks, the rejection names the one that ends last.
-func (d *decision) checkBlocks(name Name) (rej *Rejection) {
+// checkBlocks rejects a new stream in a blocked folder.
+func (d *decision) checkBlocks(name Name) *Rejection {
 	if !d.view.HasBlocks() {
 		return nil
 	}
 	if s := d.stream(name); s != nil && !s.SoftDeleted && !s.expired(d.now) {
 		return nil
 	}
-	latest := d.now
+	_, rej := BlockOver(name, d.now, d.view.Block)
+	return rej
+}
+
+// BlockOver returns the block that applies to a name at a time, and the rejection of a new stream. Of several blocks, it
+// selects the one that ends last. It returns zero values if there is none.
+func BlockOver(name Name, now Time, blockOf func(folder Digest) Block) (last Block, rej *Rejection) {
 	for length, folder := range foldersOf(string(name)) {
-		if end := d.view.Block(folder).End(); end > latest {
-			latest, rej = end, &Rejection{Code: FolderBlocked, Expected: uint64(end), Received: uint64(length)}
+		if block := blockOf(folder); block.End() > max(now, last.End()) {
+			last, rej = block, &Rejection{Code: FolderBlocked, Expected: uint64(block.End()), Received: uint64(length)}
 		}
 	}
-	return rej
+	return last, rej
 }
 
 // foldersOf yields the lengths and the digests of the folders whose blocks apply to a name.

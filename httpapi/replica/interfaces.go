@@ -72,6 +72,11 @@ type Database interface {
 	// Blocks that have ended can be included.
 	EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error
 
+	// RejectLate returns the rejection that the log would give a write to a blocked folder or an erased stream, and then
+	// isErased. For some time after an erase, it also rejects the writes to other missing streams. It returns nil for
+	// all other commands. now returns a time that the log has not passed.
+	RejectLate(c stream.Command, now func() stream.Time) (rej *stream.Rejection, isErased bool, err error)
+
 	// FolderUsage returns the usage of the stream with a name and of all streams below it, with their data. It can
 	// need a scan, like List. KnownFolderUsage needs none; ok is false if it has no result.
 	FolderUsage(folder stream.Name) (stream.Usage, error)

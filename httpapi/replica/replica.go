@@ -40,6 +40,8 @@ type Config struct {
 type Replica struct {
 	cfg     Config
 	metrics metrics
+	// latestLogTime is the method LatestLogTime. Its value would otherwise be allocated for each write.
+	latestLogTime func() stream.Time
 
 	ttlRenewals, leaseRenewals *renewals
 	writtenFolders             lru.Cache[stream.Name, *folderWrites]
@@ -48,6 +50,7 @@ type Replica struct {
 // New returns a Replica. Run must be called for the time in which it serves requests.
 func New(cfg Config) *Replica {
 	r := &Replica{cfg: cfg, metrics: newMetrics(cfg.Metrics)}
+	r.latestLogTime = r.LatestLogTime
 	r.writtenFolders.BytesMax = writtenFoldersBytesMax
 	r.ttlRenewals = newRenewals(r.renewTTL, cfg.TTLRenewalInterval, cfg.Log)
 	r.leaseRenewals = newRenewals(r.renewLease, LeaseRenewalInterval, cfg.Log)

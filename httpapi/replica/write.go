@@ -120,6 +120,9 @@ func (r *Replica) Erase(ctx context.Context, name stream.Name) (stream.Outcome, 
 // propose sends a command to the log, as soon as the client has its share of the log.
 func (w *write) propose(ctx context.Context, cmd stream.Command, dataBytes uint64) (stream.Outcome, error) {
 	return admit.Submit(ctx, w.Permit, int64(dataBytes), func(ctx context.Context) (stream.Outcome, error) {
+		if err := w.rejectLate(ctx, cmd); err != nil {
+			return stream.Outcome{}, err
+		}
 		w.IsAnnounced = false
 		if w.Timing == nil {
 			return w.replica.Submit(ctx, cmd)

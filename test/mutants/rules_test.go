@@ -20,6 +20,30 @@ var ruleMutants = []mutant{
 		caught: []catcher{inUnit("fsm", "TestAnEraseRemovesTheCopiesOfForks")},
 	},
 	{
+		name:   "late write proposed",
+		breaks: "the body of a write to a blocked folder is refused, and reaches the disks",
+		edits:  []edit{{"httpapi/replica/write.go", "w.rejectLate(ctx, cmd); err != nil", "w.rejectLate(ctx, cmd); err != nil && false"}},
+		caught: []catcher{inUnit("test/sim", "TestRefusedWritesOfAnErasedFolderReachNoDisk")},
+	},
+	{
+		name:   "stale replica rejects a write",
+		breaks: "a follower refuses a stream after the block of its folder was lifted",
+		edits:  []edit{{"httpapi/replica/late.go", "\tif rejection, _ = r.lateRejection(cmd); rejection == nil {", "\tif rejection == nil {"}},
+		caught: []catcher{inUnit("httpapi", "TestAReplicaThatHasMissedTheEndOfABlockRefusesNothing")},
+	},
+	{
+		name:   "late write causes no round",
+		breaks: "a refused write of an erased user stays in the Raft log",
+		edits:  []edit{{"fsm/late.go", "\t\tt.batch.NoteLateWrite(since)\n", ""}},
+		caught: []catcher{inUnit("test/sim", "TestALateWriteInTheLogCausesAnotherRound")},
+	},
+	{
+		name:   "body of a creation copied",
+		breaks: "an erase writes the attachments of all other users again",
+		edits:  []edit{{"stream/packed.go", "\t\tc.Body = pack(c.Body)\n\t\tif loaded", "\t\tif loaded"}},
+		caught: []catcher{inUnit("test/sim", "TestLargeBodiesOfCreationsStayInTheSegmentsOfTheLog")},
+	},
+	{
 		name:   "rejected fork counted",
 		breaks: "a rejected fork keeps its deleted source forever",
 		edits: []edit{{"stream/decide_create.go", "\tpos, rej := d.forkPoint(c.Fork, source)\n",

@@ -8,6 +8,8 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -191,11 +193,35 @@ func folderRequests(s *session) {
 	} {
 		s.get("list "+query, "/v1/streams?"+query)
 	}
+	tracesOfRequests(s)
 	s.send("try to delete a folder", "DELETE /v1/streams?prefix=users/1/&dry_run=true", "", "")
 	s.send("delete a folder", "DELETE /v1/streams?prefix=users/2/", "", "")
 	s.send("erase a folder", "DELETE /v1/streams?prefix=users/1/&erase=true", "", "")
 	s.prepare("DELETE /v1/streams?prefix=users/&block=3600", "", "")
 	s.get("list the blocks", "/v1/streams?blocks=true")
+}
+
+// tracesOfRequests notes what the node keeps of a refused upload and of a deleted attachment. No erase may run meanwhile.
+func tracesOfRequests(s *session) {
+	const upload = "a refused upload"
+	s.prepare("DELETE /v1/streams?prefix=late/&block=3600", "", "")
+	s.fetch("PUT late/a", asText, upload)
+	s.prepare("DELETE /v1/streams?unblock=late/", "", "")
+	isStored := false
+	_ = filepath.WalkDir(s.node.Dir, func(path string, _ fs.DirEntry, _ error) error {
+		content, _ := os.ReadFile(path) // Directories and removed files have none.
+		isStored = isStored || bytes.Contains(content, []byte(upload))
+		return nil
+	})
+	s.note("disk after a refused upload", []string{fmt.Sprint("has the body: ", isStored)})
+
+	hash := strings.Repeat("0a", sha256.Size)
+	s.prepare("PUT files/"+hash, "", "")
+	s.prepare("DELETE files/"+hash, "", "")
+	for began := time.Now(); !strings.Contains(s.node.Log(), "/files/") && time.Since(began) < harness.Limit(5*time.Second); {
+		time.Sleep(10 * time.Millisecond) // The line can follow the response.
+	}
+	s.note("log after the delete of an attachment", []string{fmt.Sprint("has the hash: ", strings.Contains(s.node.Log(), hash))})
 }
 
 func subscriptionRequests(s *session) {

@@ -1,0 +1,217 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/cluster"
+	"mainstem/httpapi"
+	"mainstem/stream"
+)
+
+const lateMark = "a-late-secret"
+
+// filesWithLateMark returns the files of all nodes that contain lateMark.
+func filesWithLateMark(dir string) (paths []string) {
+	eachFile(dir, func(path string) {
+		if content, _ := os.ReadFile(path); bytes.Contains(content, []byte(lateMark)) {
+			paths = append(paths, path)
+		}
+	})
+	return paths
+}
+
+func deleteFolder(t *testing.T, n *Node, query string) {
+	t.Helper()
+	w := httptest.NewRecorder()
+	if n.Streams.ServeHTTP(w, httptest.NewRequest("DELETE", "/v1/streams?"+query, nil)); w.Code != 200 {
+		t.Fatal(w.Body)
+	}
+}
+
+func waitForErase(t *testing.T, n *Node, id string) httpapi.EraseStatus {
+	t.Helper()
+	for range 3000 {
+		if status, _ := eraseStatus(t, n, id); status.Complete {
+			return status
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	t.Fatalf("the erase %s does not complete", id)
+	return httpapi.EraseStatus{}
+}
+
+// eraseUser erases the folder users/4/ with a query, and returns the ID of the complete erase.
+func eraseUser(t *testing.T, c *Cluster, query string) string {
+	t.Helper()
+	n := c.WaitLeader()
+	time.Sleep(5 * time.Second) // for the feature level
+	request(t, n, "PUT", "users/4/log", text, "x", 201)
+	deleteFolder(t, n, "prefix=users/4/&erase=true"+query)
+	id := strconv.FormatUint(waitForErase(t, n, "last").ID, 10)
+	time.Sleep(5 * time.Second) // The log records that all members have completed it.
+	return id
+}
+
+// proposeLate sends an append as a node does that checks nothing.
+func proposeLate(t *testing.T, n *Node) {
+	t.Helper()
+	late := stream.Append{Name: "users/4/log", ContentType: "text/plain", Body: stream.Payload{Data: []byte(lateMark)}}
+	if result, err := n.Cluster.Submit(t.Context(), late); err != nil || result.Rejection == nil {
+		t.Fatalf("got %+v, %v", result, err)
+	}
+}
+
+func TestRefusedWritesOfAnErasedFolderReachNoDisk(t *testing.T) {
+	for _, block := range []string{"&block=3600", ""} {
+		inBubble(t, func(t *testing.T, dir string) {
+			c := New(t, Options{Dir: dir, OnDisk: true, HTTP: func(cfg *httpapi.Config) {
+				cfg.Rules = []httpapi.StreamRule{{Pattern: "users/*/made", CreateOnAppend: true}}
+			}})
+			eraseUser(t, c, block)
+			request(t, c.WaitLeader(), "PUT", "source", text, "x", 201)
+			c.Stop("n3")
+			c.Start("n3")
+			c.WaitReady()
+			labels := Headers{"Stream-Labels": "title=" + lateMark}
+			for _, n := range c.Running() {
+				request(t, n, "POST", "users/4/log", text, lateMark, 404)
+				request(t, n, "POST", "users/4/log", Headers{"Stream-Closed": "true", "Stream-Labels": labels["Stream-Labels"]}, "", 404)
+				request(t, n, "PATCH", "users/4/log", labels, "", 404)
+				if block != "" {
+					request(t, n, "PUT", "users/4/file", text, lateMark+strings.Repeat("x", stream.PackedBytesMin), 409)
+					request(t, n, "PUT", "users/4/fork", Headers{"Stream-Forked-From": Base + "source"}, lateMark, 409)
+					request(t, n, "POST", "users/4/made", text, lateMark, 409)
+				}
+			}
+			if paths := filesWithLateMark(dir); paths != nil {
+				t.Errorf("%q: the refused bytes are in %v", block, paths)
+			}
+		})
+	}
+}
+
+func TestAStaleReplicaRefusesNoWrite(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir})
+		eraseUser(t, c, "&block=3600")
+		leader := c.WaitLeader()
+		stale := c.Node(c.Others(leader.ID)[0])
+		c.isolate(stale.ID)
+		deleteFolder(t, leader, "unblock=users/4/")
+		request(t, leader, "PUT", "users/4/log", text, "a", 201)
+		request(t, stale, "PUT", "users/4/new", text, "", 503)
+		c.Net.Heal()
+		request(t, stale, "POST", "users/4/log", text, "b", 204)
+		request(t, stale, "PUT", "users/4/new", text, "", 201)
+
+		deleteFolder(t, leader, "prefix=users/4/&block=10")
+		time.Sleep(9 * time.Second)
+		request(t, stale, "PUT", "users/4/new", text, "", 409)
+		time.Sleep(time.Second)
+		request(t, stale, "PUT", "users/4/new", text, "", 201)
+	})
+}
+
+func TestALateWriteInTheLogCausesAnotherRound(t *testing.T) {
+	for _, crashes := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, dir string) {
+			c := New(t, Options{Dir: dir, OnDisk: true})
+			id := eraseUser(t, c, "&block=3600")
+			var views []io.Closer // They hold up the rounds.
+			for _, n := range c.Running() {
+				view, err := n.View()
+				if err != nil {
+					t.Fatal(err)
+				}
+				views = append(views, view)
+			}
+			proposeLate(t, c.WaitLeader())
+			for range 2 {
+				for _, n := range c.Running() {
+					if _, missing := eraseStatus(t, n, id); len(missing) != 3 || len(filesWithLateMark(dir)) < 2 {
+						t.Fatalf("%s waits only for %v, and the bytes are in %v", n.ID, missing, filesWithLateMark(dir))
+					}
+				}
+				time.Sleep(5 * time.Second)
+			}
+			for _, view := range views {
+				view.Close()
+			}
+			if crashes { // The round has flushed the database, so no node applies the entry again.
+				c.Crash(c.IDs...)
+				for _, id := range c.IDs {
+					c.Start(id)
+				}
+				c.WaitReady()
+			}
+			waitForErase(t, c.WaitLeader(), id)
+			if paths := filesWithLateMark(dir); paths != nil {
+				t.Errorf("the erase is complete, and the bytes are in %v", paths)
+			}
+			if last := waitForErase(t, c.WaitLeader(), "last").ID; fmt.Sprint(last) != id {
+				t.Errorf("the last erase is %d instead of %s", last, id)
+			}
+			c.WaitEqual()
+		})
+	}
+}
+
+func TestALateWriteCausesAPurgeForOlderMembers(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir, Cluster: func(cfg *cluster.Config) {
+			if strings.HasPrefix(cfg.AdvertiseHTTP, "n3") {
+				cfg.Level = new(byte(stream.BlocksFeatureLevel))
+			}
+		}})
+		id := eraseUser(t, c, "&block=3600")
+		n := c.Node("n1")
+		proposeLate(t, c.Node("n3"))
+		if err := n.Cluster.WaitCurrent(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		waitForErase(t, n, id)
+		if got, late := c.Node("n3").Engine.Reclaimer().Backlog().Purged, n.Machine.LastLateWrite().Index; got <= late {
+			t.Errorf("the last purge of the older member is %d, and the late write has the index %d", got, late)
+		}
+		time.Sleep(time.Minute)
+		if purges, err := n.Engine.Tier().Purges(); err != nil || len(purges) > 3 {
+			t.Errorf("got %d purges, %v, want at most one more for each newer member", len(purges), err)
+		}
+	})
+}
+
+func TestLateWritesCauseFewRoundsAndSpareEarlierErases(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		c := New(t, Options{Dir: dir, OnDisk: true, Nodes: 1, Log: slog.New(slog.NewTextHandler(log, nil))})
+		earlier := eraseUser(t, c, "")
+		id, n := eraseUser(t, c, "&block=3600"), c.WaitLeader()
+		for range 100 {
+			proposeLate(t, n)
+			if _, missing := eraseStatus(t, n, earlier); missing != nil {
+				t.Fatalf("an erase from before the block waits for %v", missing)
+			}
+			time.Sleep(2 * time.Second)
+		}
+		waitForErase(t, n, id)
+		lines, _ := os.ReadFile(log.Name())
+		rounds := bytes.Count(lines, []byte("erased data removed")) - 2
+		if paths := filesWithLateMark(dir); rounds > 7 || paths != nil {
+			t.Errorf("after %d further rounds, the bytes are in %v", rounds, paths)
+		}
+	})
+}
