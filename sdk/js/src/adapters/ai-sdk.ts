@@ -30,8 +30,9 @@ import {
 } from "../chats/routes/responses.ts"
 import { follow, resume } from "../chats/routes/resume.ts"
 import { handle, type HandleOptions } from "../chats/routes/serve.ts"
+import { runsOf, settleRuns, stop } from "../chats/run/local-runs.ts"
 import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
-import { Run, type RunOptions, runsOf, settleRuns } from "../chats/run/run.ts"
+import { Run, type RunOptions } from "../chats/run/run.ts"
 import type { Steering } from "../chats/run/steering.ts"
 import { Chat } from "../chats/store/chat.ts"
 import {
@@ -47,9 +48,7 @@ import {
 import { type ListChatsOptions, Listing } from "../chats/store/listing.ts"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
-import { within } from "../streams.ts"
-import { answerTimes, times } from "../times.ts"
-import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
+import { blockedText, guarded, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "../chats/browser/chat-list.ts"
@@ -232,9 +231,10 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   const chats: Chats = {
     ...answerMethods(mainstem, prefix, options, () => chats),
     resume: guarded(options, async (chatId, { ended, request } = {}) => resume(chatOf(chatId), !!ended, request)),
-    stop: guarded(options, async (chatId, { answerId, answer } = {}) =>
-      stop(chatOf(chatId), answerId || answer || undefined),
-    ),
+    stop: guarded(options, async (chatId, { answerId, answer } = {}) => {
+      await stop(chatOf(chatId), answerId || answer || undefined)
+      return new Response(null, { status: 204 })
+    }),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
       if (asksForFile(request) && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
@@ -423,18 +423,4 @@ async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPa
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()
   return page
-}
-
-// If this client runs the answer, the stop does not depend on the store.
-async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
-  const local = runsOf(chat).filter((run) => (answer === undefined ? run.isCurrent : run.id === answer))
-  for (const run of local) run.stop()
-  if (local.length) {
-    const settled = () => Promise.all(local.map((run) => run.settled()))
-    // The close of the run goes first, because it has the last tokens.
-    const stopped = chat.stop(answer, within(answerTimes.closeMs, settled())).then(settled)
-    inBackground(stopped, chat.options)
-    await within(times.patienceMs, stopped)
-  } else await chat.stop(answer)
-  return new Response(null, { status: 204 })
 }

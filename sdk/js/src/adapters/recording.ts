@@ -1,16 +1,18 @@
+// Stores one answer in the background. A stop of its stream aborts the signal that the model has.
 import { ClosedError, ConflictError, isBlocked, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
-import { answerTimes, times } from "../times.ts"
+import { times } from "../times.ts"
 import type { CloseOptions, Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
-import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
+import { Register, settleAll, stopAll } from "./register.ts"
+import { type BackgroundOptions, type DeliveryOptions, report } from "./shared.ts"
 
 export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOptions, "onError"> {
-  /** The name under which other requests of this process find the recording. */
-  key: string
+  /** The name under which other requests of this process find the recording. A chat registers its run instead. */
+  key?: string
   /** Creates the stream. Without a writer, nothing is stored. */
   open: () => Promise<Writer | undefined>
   /** No writer means that a stop has preceded the stream. */
@@ -35,35 +37,21 @@ export const bufferMax = 4 * 1024 * 1024
 /** A waiting message also needs memory for its promises, which counts as this number of characters. */
 export const messageOverhead = 256
 
-interface Running {
-  stop: () => void
-  settled: () => Promise<unknown>
-}
-
-// Each client has its own, so a client with another token cannot stop them without the nodes.
-const running = new WeakMap<Mainstem, Map<string, Running>>()
+const recordings = /* @__PURE__ */ new Register()
 
 /** Waits until the store shows that the answer of this client, if any, has begun or has ended. */
-export async function settleHere(mainstem: Mainstem, key: string): Promise<void> {
-  const answer = running.get(mainstem)?.get(key)
-  if (answer) await within(times.patienceMs, answer.settled())
+export function settleHere(mainstem: Mainstem, key: string): Promise<void> {
+  return settleAll(recordings.get(mainstem, key))
 }
 
 /** Stops an answer through the store. If this client is recording it, the stop does not depend on the store. */
-export async function stopAnswer(
+export function stopAnswer(
   mainstem: Mainstem,
   key: string,
   options: BackgroundOptions,
   stopStored: () => Promise<unknown>,
 ): Promise<void> {
-  const answer = running.get(mainstem)?.get(key)
-  if (!answer) return void (await stopStored())
-  answer.stop()
-  // The close of the recording goes first, because it has the collected messages.
-  const closed = Promise.resolve().then(answer.settled)
-  const stopped = within(answerTimes.closeMs, closed).then(stopStored).then(answer.settled)
-  inBackground(stopped, options)
-  await within(times.patienceMs, stopped)
+  return stopAll(recordings.get(mainstem, key), options, (ready) => (ready ? ready.then(stopStored) : stopStored()))
 }
 
 /**
@@ -82,9 +70,11 @@ export class Recording<T> {
   isDeleted = false
   /** The writer has found its stream missing, or its folder blocked. */
   isGone = false
+  /** Calls `stop` in the next microtask. Other requests of this process must use it. */
+  stopSoon!: () => void
   readonly #aborted = new AbortController()
   readonly #options: RecordingOptions<T>
-  readonly #unregister: () => void
+  readonly #unregister: () => void = noop
   #hasStored = false
   #backlog = 0
   #progressAt = 0
@@ -107,12 +97,12 @@ export class Recording<T> {
     )
 
     // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
-    let stop!: () => void
-    void new Promise<void>((resolve) => (stop = resolve)).then(() => this.stop())
-    const entry = { stop, settled: () => this.#closed ?? this.opened.catch(noop) }
-    const answers = running.get(mainstem) ?? new Map<string, Running>()
-    running.set(mainstem, answers.set(options.key, entry))
-    this.#unregister = () => answers.get(options.key) === entry && answers.delete(options.key)
+    void new Promise<void>((resolve) => (this.stopSoon = resolve)).then(() => this.stop())
+    const { key } = options
+    if (key === undefined) return
+    const entry = { stop: this.stopSoon, settled: () => this.#closed ?? this.opened.catch(noop) }
+    recordings.set(mainstem, key, [entry])
+    this.#unregister = () => recordings.remove(mainstem, key, entry)
   }
 
   /** The answer is complete or stopped, or is no longer stored. */

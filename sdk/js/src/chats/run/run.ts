@@ -2,9 +2,9 @@
 // gets its end. A stop aborts the signal of its recording, which the model has.
 import type { UIMessageChunk } from "ai"
 import { Delivery } from "../../adapters/delivery.ts"
+import { settleAll } from "../../adapters/register.ts"
 import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
-import type { Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { answerTimes, times } from "../../times.ts"
@@ -18,6 +18,7 @@ import { errorTextOf, type Refusal } from "../format/refusals.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
+import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
 import { type Generate, modelCall } from "./model-call.ts"
 import { SteeringMessages } from "./steering.ts"
 import { Turn } from "./turn.ts"
@@ -61,20 +62,7 @@ const successors: Record<RunState, RunState[]> = {
   refused: [],
 }
 
-// The runs of each client by the folder of their chat. A client with another token cannot stop them without the nodes.
-const localRuns = new WeakMap<Mainstem, Map<string, Run[]>>()
-
-/** Returns the runs of a chat that this client has started, and whose end is not yet stored. */
-export function runsOf({ mainstem, folder }: Chat): Run[] {
-  return localRuns.get(mainstem)?.get(folder) ?? []
-}
-
-/** Waits until the log shows the runs of this client, but not for long. */
-export async function settleRuns(chat: Chat): Promise<void> {
-  await within(times.patienceMs, Promise.all(runsOf(chat).map((run) => run.settled())))
-}
-
-export class Run {
+export class Run implements LocalRun {
   readonly id: string
   readonly name: string
   readonly delivery: Delivery<UIMessageChunk>
@@ -91,8 +79,7 @@ export class Run {
   #outcome: Outcome | undefined
   // When the model was started, or has returned its last chunk.
   #heardAt: number | undefined
-  // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
-  readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
+  readonly #steps = { waits: deferred(), retries: deferred(), done: deferred() }
   // Why the first attempt to enter the log has failed. It is reported at once, and only then.
   #outage: unknown
   // The stream of the run, or its entry in the log, was missing after its writer had failed.
@@ -107,7 +94,7 @@ export class Run {
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id), attempt)
+    this.#turn = new Turn(chat, request, overlap, attempt)
     this.id = this.#turn.id
     this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
@@ -124,7 +111,6 @@ export class Run {
     if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
-      key: this.name,
       firstIndex: attempt ? 1 : 0,
       flushesEffects: !!attempt,
       isUnattended: !!attempt?.taken,
@@ -150,10 +136,8 @@ export class Run {
     this.#outcome = attempt?.taken?.kept.isComplete
       ? attempt.taken.kept.events.reduce(outcomeAfter, "finished")
       : undefined
-    const { recording } = this.delivery
-    recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
-    void this.#steps.stopped.promise.then(() => recording.stop())
-    this.#setLocalRuns([...earlier, this])
+    this.delivery.recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
+    addRun(chat, this)
   }
 
   get request(): ChatRequest {
@@ -164,12 +148,14 @@ export class Run {
     return this.#options.attempt
   }
 
-  /** A stop without an ID means this run. */
   get isCurrent(): boolean {
     return this.#state === "entering" || this.#state === "running" || this.#state === "unlogged"
   }
 
-  /** The model has not yet returned a chunk. */
+  get isRunning(): boolean {
+    return this.#state === "running"
+  }
+
   get isStarting(): boolean {
     return !this.#outcome
   }
@@ -177,12 +163,16 @@ export class Run {
   /** Stops the model without the store. After the deletion of the chat, the log does not catch up. */
   stop({ isDeleted = false } = {}): void {
     if (isDeleted) this.refusal ??= "deleted"
-    this.#steps.stopped.resolve()
+    this.delivery.recording.stopSoon()
+  }
+
+  logged(): Promise<unknown> {
+    return Promise.race([this.#steps.waits.promise, this.delivery.recording.opened])
   }
 
   /** Waits until the log shows that the run has begun, or that it has ended if it is about to. */
   async settled(): Promise<void> {
-    await this.#logged().catch(noop)
+    await this.logged().catch(noop)
     // A model that is starting can read the history itself.
     if (this.#state === "ending" && !this.isStarting) await this.#steps.done.promise
   }
@@ -196,8 +186,8 @@ export class Run {
         this.#chat.options,
       )
     try {
-      if (this.#needsLog) await this.#logged().catch(throwToHandler)
-      else await within(answerTimes.logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
+      if (this.#needsLog) await this.logged().catch(throwToHandler)
+      else await within(answerTimes.logWaitMs, Promise.race([this.logged(), this.#steps.retries.promise]))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
       const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
@@ -237,13 +227,8 @@ export class Run {
     if (state === "waiting" || state === "running") this.attempt?.onEntered()
   }
 
-  // Waits until the log has the request or has refused it. It throws a failure of the store.
-  #logged(): Promise<unknown> {
-    return Promise.race([this.#steps.waits.promise, this.delivery.recording.opened])
-  }
-
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
-  async #open(earlier: Run[]): Promise<Writer | undefined> {
+  async #open(earlier: LocalRun[]): Promise<Writer | undefined> {
     const { mainstem, options, runs } = this.#chat
     const { attempt, overlap } = this.#options
     const put = (
@@ -256,8 +241,8 @@ export class Run {
       if (earlier.length) {
         if (this.#needsLog) await creating // Its user waits, so it must fail sooner than an unlogged run.
         // The requests of one client enter the log in their order, also after an outage.
-        await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
-        await within(times.patienceMs, Promise.all(earlier.map((run) => run.settled())))
+        await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.logged())))
+        await settleAll(earlier)
       }
       while (
         !(await this.#enter(creating).then(
@@ -302,14 +287,6 @@ export class Run {
     if (refusal) return this.#refuse(refusal)
     this.delivery.recording.stop()
     this.#moveTo("running") // This leads on to "ending".
-  }
-
-  // A run of this client closes its own stream, because it has the last tokens.
-  async #replace(id: string): Promise<void> {
-    const local = runsOf(this.#chat).filter((run) => run.id === id && run.#state === "running")
-    for (const run of local) run.stop()
-    await within(answerTimes.closeMs, Promise.all(local.map((run) => run.settled())))
-    await this.#chat.runs.close(id, "stopped")
   }
 
   // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
@@ -441,7 +418,7 @@ export class Run {
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
       this.#moveTo("ended")
-      this.#setLocalRuns(runsOf(this.#chat).filter((run) => run !== this))
+      removeRun(this.#chat, this)
       if (this.attempt) await this.attempt.end()
       this.#steps.done.resolve()
     }
@@ -497,13 +474,6 @@ export class Run {
     if (stop === "stopped") return true
     this.#isGone = stop === "deleted" || (await this.#chat.lastRunId()) !== this.id
     return this.#isGone
-  }
-
-  #setLocalRuns(runs: Run[]): void {
-    const { mainstem, folder } = this.#chat
-    const folders = localRuns.get(mainstem) ?? new Map<string, Run[]>()
-    if (runs.length) localRuns.set(mainstem, folders.set(folder, runs))
-    else folders.delete(folder)
   }
 }
 

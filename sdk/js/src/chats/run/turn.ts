@@ -29,6 +29,7 @@ import type { Chat } from "../store/chat.ts"
 import { Context, openingOf } from "../store/context.ts"
 import { addMessages } from "../store/history.ts"
 import { addEnd } from "../store/run-streams.ts"
+import { stopReplaced } from "./local-runs.ts"
 
 type Entrance = "running" | "waiting" | Refusal
 
@@ -45,7 +46,6 @@ export class Turn {
   offset: string | undefined
   readonly #chat: Chat
   readonly #overlap: Overlap
-  readonly #stop: (id: string) => Promise<unknown>
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
   readonly #attempt: Attempt | undefined
@@ -54,17 +54,15 @@ export class Turn {
   #hasSentStart = false
   #idleSince: number | undefined
 
-  /** `stop` ends the run that this one replaces. */
   constructor(
     chat: Chat,
     request: ChatRequest,
     overlap: Overlap,
-    stop: (id: string) => Promise<unknown>,
+
     attempt?: Attempt,
   ) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
-    this.#stop = stop
     this.#chat = chat
     this.request = request
     this.#overlap = isQuestion(request) ? overlap : "replace"
@@ -223,7 +221,7 @@ export class Turn {
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
     if (!isIdle && hasApproval(this.request)) return "waiting"
-    if (!isIdle || unrecorded) await this.#stop(last!)
+    if (!isIdle || unrecorded) await stopReplaced(this.#chat, last!)
     return isIdle ? "running" : this.#addMessages(log)
   }
 
