@@ -54,7 +54,7 @@ export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "../chats/browser/chat-list.ts"
 export type { ChatListOptions, ChatListState } from "../chats/browser/chat-list.ts"
 export type { ListChatsOptions } from "../chats/store/listing.ts"
-export type { Prepared, PrepareOptions } from "../chats/attempts/prepare.ts"
+export type { Prepared, PrepareOptions } from "../chats/run/prepare.ts"
 export type { InterruptedCall } from "../chats/format/progress.ts"
 export type { AttemptInfo, RunsOptions } from "../chats/attempts/runner.ts"
 export type { ChatListPage, ChatState, ListedChat, Metadata, Versions } from "../chats/format/views.ts"
@@ -414,7 +414,7 @@ function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions)
       ? responseOfRun(mainstem, { stream: run.name, continues }, options)
       : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
   withAnswerId(response, run.id)
-  return attempt ? cutAt(response, (cut) => attempt.onRelease(cut), !!(request.mainstem ?? request.seen)) : response
+  return attempt ? cutAt(response, (cut) => onAbort(attempt.left, cut), !!(request.mainstem ?? request.seen)) : response
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {
@@ -423,4 +423,11 @@ async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPa
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()
   return page
+}
+
+// Calls a function when a signal is aborted. The result cancels this.
+function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  if (signal.aborted) listener()
+  signal.addEventListener("abort", listener)
+  return () => signal.removeEventListener("abort", listener)
 }

@@ -101,8 +101,8 @@ export class Delivery<T> {
   }
 
   /** Ends the part of this process without a last message. The stream remains open. */
-  release(): void {
-    this.recording.release()
+  leave(): void {
+    this.recording.leave()
     void this.end()
   }
 

@@ -29,7 +29,7 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
    * With it, the answer does not go on without the store. It gets each error of the writer, and returns `true` if it
    * has left the answer to another writer.
    */
-  releases?: ((error: unknown) => boolean) | undefined
+  leavesAfter?: ((error: unknown) => boolean) | undefined
 }
 
 /** The characters of an answer that can wait for the store, and as many for the user who asks. */
@@ -128,7 +128,7 @@ export class Recording<T> {
       const progress = new Promise<void>((resolve) => (this.#onProgress = resolve))
       // The answer continues without a store that takes nothing.
       const restMs = Math.max(0, this.#progressAt + times.patienceMs - Date.now())
-      if (this.#options.storedOnly || this.#options.releases) await progress
+      if (this.#options.storedOnly || this.#options.leavesAfter) await progress
       else if (!(await within(restMs, progress))) this.#fail(bufferFull())
     }
   }
@@ -154,7 +154,7 @@ export class Recording<T> {
   }
 
   /** Stores the waiting messages, leaves the stream open for another writer, and aborts the signal. */
-  release(): void {
+  leave(): void {
     void this.#close((writer) => writer.leave())
     this.#aborted.abort()
   }
@@ -181,14 +181,14 @@ export class Recording<T> {
       await write(writer)
       this.#hasStored = true
     } catch (error) {
-      if (this.#releases(error)) return
+      if (this.#leavesAfter(error)) return
       this.#noteDeletion(error)
       if (!isStop(error)) this.#fail(error as Error)
     }
   }
 
-  #releases(error: unknown): boolean {
-    return !this.failure && !!this.#options.releases?.(error)
+  #leavesAfter(error: unknown): boolean {
+    return !this.failure && !!this.#options.leavesAfter?.(error)
   }
 
   // A stream that has failed can also be deleted by a stop.
@@ -198,7 +198,7 @@ export class Recording<T> {
   }
 
   #interrupt(error: Error): void {
-    if (this.#releases(error)) return
+    if (this.#leavesAfter(error)) return
     this.#noteDeletion(error)
     if (!isStop(error)) return this.#fail(error)
     if (this.#closed && !this.failure) return

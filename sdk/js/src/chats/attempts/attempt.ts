@@ -1,6 +1,5 @@
-// What a run that can continue has beyond another one: the record from which a server continues it, its lease stream,
-// and its hand-over. One object is one attempt. It ends with the run, or it is released, and then changes nothing more.
-import type { UIMessageChunk } from "ai"
+// One attempt at a run: the record from which a server continues the run, its lease stream, and its hand-over.
+import type { ToolSet, UIMessageChunk } from "ai"
 import type { Delivery } from "../../adapters/delivery.ts"
 import { lacksRoom, report, ttlOf } from "../../adapters/shared.ts"
 import {
@@ -17,18 +16,18 @@ import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
 import { format, type Job, will } from "../format/records.ts"
 import { hasApproval } from "../format/request.ts"
-import type { Turn } from "../run/turn.ts"
+import type { Attempt, CreateWriter } from "../run/attempt.ts"
+import type { Prepared, PrepareOptions } from "../run/prepare.ts"
+import type { Taken, Turn } from "../run/turn.ts"
 import type { Chat } from "../store/chat.ts"
 import type { LeaseId, Leases } from "./leases.ts"
+import { prepare } from "./prepare.ts"
 import { Steps } from "./steps.ts"
 
-/** What an attempt has after a takeover. */
-export interface Taken {
-  runId: string
-  job: Job
+/** What a takeover gives an attempt. */
+export interface Held extends Taken {
   writer: Writer
   lease: Writer
-  kept: Kept
 }
 
 type Settings = CreateOptions & LeaseOptions
@@ -36,12 +35,6 @@ type Settings = CreateOptions & LeaseOptions
 const nothingKept: Kept = { events: [], interrupted: [], isComplete: false }
 // The folders whose function has got the warning about its tools.
 const warned = new WeakSet<Leases>()
-
-/** Reports whether an error leaves the run to another attempt. A stop, a full store and a refused event end it. */
-export function isForAnother(error: unknown): boolean {
-  const types = [UnavailableError, WrongUrlError, AuthenticationError, PermissionError]
-  return isFenced(error) || (types.some((type) => error instanceof type) && !lacksRoom(error))
-}
 
 /** Returns the options for the writer of an attempt. */
 export function writerOptions(chat: Chat, runId: string, number: number, epoch: number, deadline: number): Settings {
@@ -55,15 +48,13 @@ export function writerOptions(chat: Chat, runId: string, number: number, epoch: 
   return { ...ttlOf(chat.options), leaseSeconds: deadline, will, attempt: { epoch, explain } }
 }
 
-export class Attempt {
+export class LeasedAttempt implements Attempt {
   readonly number: number
   readonly data: unknown
-  readonly taken: Taken | undefined
-  /** Is aborted when the attempt leaves its run to another one. */
-  readonly released: AbortSignal
-  /** It exists from `bind` on. */
+  readonly taken: Held | undefined
+  readonly left: AbortSignal
   steps!: Steps
-  readonly #released = new AbortController()
+  readonly #left = new AbortController()
   readonly #leases: Leases
   readonly #id: LeaseId
   readonly #deadline: number
@@ -78,33 +69,29 @@ export class Attempt {
   constructor(
     leases: Leases,
     id: LeaseId,
-    source: { data: unknown; deadline: number; taken?: Taken },
+    source: { data: unknown; deadline: number; taken?: Held },
     onEnd: () => void,
   ) {
     this.number = id.number
     this.data = source.data
     this.taken = source.taken
-    this.released = this.#released.signal
+    this.left = this.#left.signal
     this.#leases = leases
     this.#id = id
     this.#deadline = source.deadline
     this.#onEnd = onEnd
   }
 
-  /** Connects the attempt with its run. */
   bind(chat: Chat, delivery: Delivery<UIMessageChunk>): void {
     this.#chat = chat
     this.#delivery = delivery
-    this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, () => this.#releaseIfDue())
+    this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, {
+      onIdle: () => this.#leaveIfDue(),
+      onUnprepared: () => this.#warnOfUnprepared(),
+    })
   }
 
-  /** Returns the writer of the run. The first attempt creates it with `create`, and stores what a later one needs. */
-  async open(
-    chat: Chat,
-    turn: Turn,
-    overlap: Overlap,
-    create: (settings: Settings) => Promise<Writer>,
-  ): Promise<Writer> {
+  async open(chat: Chat, turn: Turn, overlap: Overlap, create: CreateWriter): Promise<Writer> {
     if (this.taken) {
       this.#hold(Promise.resolve(this.taken.lease))
       return this.taken.writer
@@ -129,56 +116,39 @@ export class Attempt {
     return writer
   }
 
-  /** Takes note that a framework runs the tools. The first result of one that `prepare` has not got is then reported. */
-  expectPrepared(): void {
-    this.steps.onUnprepared = () => {
-      if (warned.has(this.#leases)) return
-      warned.add(this.#leases)
-      const text =
-        "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
-      report(new Error(text), this.#chat.options)
-    }
+  prepare<T extends ToolSet>(plain: Prepared<T>, options: PrepareOptions<T>): Promise<Prepared<T>> {
+    return prepare(this.steps, plain, options, (error) => report(error, this.#chat.options))
   }
 
-  /** Takes note that the log has the request, as a run or as a waiting one. */
   onEntered(): void {
     if (this.#state === "entering") this.#state = "entered"
-    this.#releaseIfDue()
+    this.#leaveIfDue()
   }
 
-  /** Releases the attempt as soon as it has no running call, and at the latest after the grace. */
+  /** Leaves the run as soon as it has no running call, and at the latest after the grace. */
   handOver(graceMs: number): void {
     if (this.#state === "ended" || this.#handOver) return
     const expire = () => {
       this.#handOver!.isOverdue = true
-      this.#releaseIfDue()
+      this.#leaveIfDue()
     }
     this.#handOver = { timer: setTimeout(expire, graceMs), isOverdue: false }
-    this.#releaseIfDue()
+    this.#leaveIfDue()
   }
 
-  /** Aborts the model, and leaves the stream open. `error` is the cause, unless it is a hand-over. */
-  release(error?: unknown): void {
-    if (this.released.aborted || this.#state === "ended") return
-    if (error && !isFenced(error)) report(error, this.#chat.options)
-    this.#released.abort(error)
-    this.#delivery.release()
+  leaveAfter(error: unknown): boolean {
+    if (!isForAnother(error)) return false
+    this.#leave(error)
+    return true
   }
 
-  /** Calls a function when the attempt is released. The result cancels this. */
-  onRelease(listener: () => void): () => void {
-    if (this.released.aborted) listener()
-    this.released.addEventListener("abort", listener)
-    return () => this.released.removeEventListener("abort", listener)
-  }
-
-  /** Deletes the lease stream of a run that has ended, and closes that of a released attempt. */
+  /** Deletes the lease stream of a run that has ended, and closes that of an attempt that has left its run. */
   async end(): Promise<void> {
     this.#state = "ended"
     clearTimeout(this.#handOver?.timer)
     const lease = await this.#lease?.catch(noop)
     try {
-      if (this.released.aborted) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
+      if (this.left.aborted) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
       else if (lease)
         await lease
           .leave()
@@ -191,9 +161,25 @@ export class Attempt {
     }
   }
 
+  // Aborts the model, and leaves the stream open. `error` is the cause, unless it is a hand-over.
+  #leave(error?: unknown): void {
+    if (this.left.aborted || this.#state === "ended") return
+    if (error && !isFenced(error)) report(error, this.#chat.options)
+    this.#left.abort(error)
+    this.#delivery.leave()
+  }
+
+  #warnOfUnprepared(): void {
+    if (warned.has(this.#leases)) return
+    warned.add(this.#leases)
+    const text =
+      "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
+    report(new Error(text), this.#chat.options)
+  }
+
   #hold(lease: Promise<Writer | undefined>): void {
     this.#lease = lease
-    const onLoss = ({ signal }: Writer) => !this.#delivery.recording.hasEnded && this.release(signal.reason)
+    const onLoss = ({ signal }: Writer) => !this.#delivery.recording.hasEnded && this.#leave(signal.reason)
     lease.then(
       (writer) =>
         writer?.signal.aborted ? onLoss(writer) : writer?.signal.addEventListener("abort", () => onLoss(writer)),
@@ -201,12 +187,12 @@ export class Attempt {
     )
   }
 
-  #releaseIfDue(): void {
+  #leaveIfDue(): void {
     if (!this.#handOver || this.#state !== "entered" || this.#delivery.recording.hasEnded) return
-    if (this.#handOver.isOverdue || !this.steps.hasRunningCall) this.release()
+    if (this.#handOver.isOverdue || !this.steps.hasRunningCall) this.#leave()
   }
 
-  #jobOf({ options }: Chat, { request, continues, isNamed }: Turn, overlap: Overlap, { incarnation }: Writer): Job {
+  #jobOf({ options }: Chat, { request, continues, storesFiles }: Turn, overlap: Overlap, { incarnation }: Writer): Job {
     const { messages, trigger, messageId, seen, mainstem } = request
     const body = { ...request, messages: undefined, message: undefined }
     const last = {
@@ -220,7 +206,7 @@ export class Attempt {
       overlap !== "replace" || hasApproval(request)
         ? { overlap, context: options.context ?? "page", request: last }
         : undefined
-    const files = isNamed || undefined
+    const files = storesFiles || undefined
     return {
       incarnation,
       deadline: this.#deadline,
@@ -234,6 +220,12 @@ export class Attempt {
       waits,
     }
   }
+}
+
+// Reports whether an error leaves the run to another attempt. A stop, a full store and a refused event end it.
+function isForAnother(error: unknown): boolean {
+  const types = [UnavailableError, WrongUrlError, AuthenticationError, PermissionError]
+  return isFenced(error) || (types.some((type) => error instanceof type) && !lacksRoom(error))
 }
 
 function isFenced(error: unknown): boolean {

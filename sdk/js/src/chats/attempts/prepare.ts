@@ -1,62 +1,24 @@
-// `run.prepare`: the options with which `streamText` keeps the order of steps.ts.
-import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
-import { InvalidRequestError } from "../../errors.ts"
+// `run.prepare` for an attempt: the options with which `streamText` keeps the order of steps.ts.
+import type { ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
-import { nameOf, type ToolPart } from "../format/results.ts"
+import type { Prepared, PrepareOptions } from "../run/prepare.ts"
 import { Repetition } from "./repetition.ts"
 import type { Steps } from "./steps.ts"
 
-export interface PrepareOptions<T extends ToolSet> {
-  tools?: T
-  /**
-   * The tools that may run again after an interruption. The repetition has the same `toolCallId`, so use it as the key
-   * for the service behind the tool.
-   */
-  idempotent?: readonly (keyof T & string)[]
-  /** Your own function of this name. The result has one that first waits until the store has the last step. */
-  prepareStep?: PrepareStepFunction<NoInfer<T>>
-}
-
-/** Options for `streamText`. */
-export interface Prepared<T extends ToolSet> {
-  tools: T
-  messages: ModelMessage[]
-  abortSignal: AbortSignal
-  prepareStep: PrepareStepFunction<T>
-}
-
-interface Preparation {
-  /** A run that cannot continue has none. */
-  steps: Steps | undefined
-  abortSignal: AbortSignal
-  messages: UIMessage[]
-  /** Returns the messages with the results of the calls that were repeated so far. */
-  reload: () => Promise<UIMessage[]>
-  onError: (error: unknown) => void
-}
-
 type Execute = (input: unknown, options: { toolCallId: string }) => unknown
 
-export async function prepare<T extends ToolSet>(run: Preparation, options: PrepareOptions<T>): Promise<Prepared<T>> {
-  const { tools = {} as T, idempotent = [], prepareStep } = options
-  const { steps, abortSignal } = run
-  const unknown = idempotent.find((name) => !tools[name]?.execute)
-  if (unknown !== undefined)
-    throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
-  const stored = steps?.kept.interrupted.length ? await run.reload() : run.messages
-  const messages = await convertToModelMessages(
-    stored.map((message) => withoutMalformedInput(message, tools)),
-    { tools },
-  )
-  if (!steps) return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
-
+export async function prepare<T extends ToolSet>(
+  steps: Steps,
+  { tools, messages, abortSignal }: Prepared<T>,
+  { idempotent = [], prepareStep }: PrepareOptions<T>,
+  onError: (error: unknown) => void,
+): Promise<Prepared<T>> {
   steps.isPrepared = true
-  const repetition = new Repetition(steps, messages, run.onError)
+  const repetition = new Repetition(steps, messages, onError)
   for (const call of steps.kept.interrupted) {
     const tool = Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
     // A tool without execute runs in the browser, so the end of a server has not interrupted it.
-    if (tool && (!tool.execute || idempotent.includes(call.toolName)))
-      await repetition.add(call, tool).catch(run.onError)
+    if (tool && (!tool.execute || idempotent.includes(call.toolName))) await repetition.add(call, tool).catch(onError)
   }
   const start = async (call: Call) => {
     repetition.check(call)
@@ -77,19 +39,6 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
       if (repeating) hidden = 1
       return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repeating }
     },
-  }
-}
-
-// Within one call of `streamText`, the provider gets an empty object for an input that is no JSON. Some refuse a text.
-// Only the provider's own tools can have a text as their input.
-function withoutMalformedInput(message: UIMessage, tools: ToolSet): UIMessage {
-  const isMalformed = (part: ToolPart) => {
-    const input = part.input ?? (part as { rawInput?: unknown }).rawInput
-    return part.state === "output-error" && typeof input === "string" && tools[nameOf(part)]?.type !== "provider"
-  }
-  return {
-    ...message,
-    parts: message.parts.map((part) => ("toolCallId" in part && isMalformed(part) ? { ...part, input: {} } : part)),
   }
 }
 

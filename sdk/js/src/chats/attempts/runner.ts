@@ -12,10 +12,11 @@ import type { InterruptedCall } from "../format/progress.ts"
 import type { Job } from "../format/records.ts"
 import type { ChatRequest } from "../format/request.ts"
 import { cutAt } from "../routes/responses.ts"
+import type { Attempt, FirstAttempts } from "../run/attempt.ts"
 import type { Generate } from "../run/model-call.ts"
 import { Run } from "../run/run.ts"
 import { Chat } from "../store/chat.ts"
-import { Attempt } from "./attempt.ts"
+import { LeasedAttempt } from "./attempt.ts"
 import { type LeaseId, Leases } from "./leases.ts"
 import { takeOver, type Takeover } from "./takeover.ts"
 
@@ -86,13 +87,13 @@ export function runnerOf(generate: object): Runner | undefined {
   return runners.get(generate)
 }
 
-class Runner implements RunsControls {
+class Runner implements RunsControls, FirstAttempts {
   readonly #generate: Generate
   readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<
     RunsOptions,
     "onAttempt"
   >
-  readonly #attempts = new Map<Attempt, Promise<void>>()
+  readonly #attempts = new Map<LeasedAttempt, Promise<void>>()
   readonly #takeovers = new Set<Promise<unknown>>()
   // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due again.
   readonly #closed = new Map<string, { id: LeaseId; isDue: boolean; failures: number }>()
@@ -193,8 +194,7 @@ class Runner implements RunsControls {
       await Promise.allSettled([...this.#attempts.values(), ...this.#takeovers])
   }
 
-  /** Starts the first attempt of a run. `create` returns its `Run`. */
-  begin(data: unknown, create: (attempt: Attempt) => Run): Run {
+  begin<R>(data: unknown, create: (attempt: Attempt) => R): R {
     const text = JSON.stringify(data) as string | undefined
     if (new TextEncoder().encode(text).length > dataBytesMax) {
       // This is no mistake of the page, so `handle` throws it.
@@ -203,7 +203,7 @@ class Runner implements RunsControls {
       )
     }
     const source = { data: text && (JSON.parse(text) as unknown), deadline: this.#settings.deadline }
-    return this.#add({ key: crypto.randomUUID().replaceAll("-", ""), number: 1 }, source, create)
+    return this.#add({ key: crypto.randomUUID().replaceAll("-", ""), number: 1 }, source, create).run
   }
 
   /** Ends the response to a GET with the hand-over, so that its page asks another server. */
@@ -222,17 +222,17 @@ class Runner implements RunsControls {
     return () => this.#responses.delete(listener)
   }
 
-  #add(id: LeaseId, source: ConstructorParameters<typeof Attempt>[2], create: (attempt: Attempt) => Run): Run {
+  #add<R>(id: LeaseId, source: ConstructorParameters<typeof LeasedAttempt>[2], create: (attempt: Attempt) => R) {
     let onEnd!: () => void
     const ended = new Promise<void>((resolve) => (onEnd = resolve))
-    const attempt = new Attempt(this.#settings.leases, id, source, () => {
+    const attempt = new LeasedAttempt(this.#settings.leases, id, source, () => {
       this.#attempts.delete(attempt)
       onEnd()
     })
     const run = create(attempt)
     this.#attempts.set(attempt, ended)
     if (this.#leaving.signal.aborted) attempt.handOver(this.#graceMs)
-    return run
+    return { run, ended }
   }
 
   async #follow(): Promise<void> {
@@ -300,16 +300,17 @@ class Runner implements RunsControls {
     const { id, cause, job, runId } = taken
     const { options, onAttempt } = this.#settings
     const { context = "page", overlap = "replace" } = job.waits ?? {}
-    const silenceSeconds = options.silenceSeconds ?? (job.files ? handleSilenceSeconds : 0)
     const request = requestOf(job, taken.chat.id)
+    // The hook names its runs, and asks through `handle`.
+    const silenceSeconds = options.silenceSeconds ?? (request.mainstem?.answerId === runId ? handleSilenceSeconds : 0)
     const chat = taken.chat.with({
       context: request.mainstem ? "store" : job.waits ? context : options.context,
       silenceSeconds,
     })
     const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
     const source = { data: job.data, deadline: job.deadline, taken }
-    const run = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
-    inBackground(this.#attempts.get(run.attempt!)!, options)
+    const { run, ended } = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
+    inBackground(ended, options)
     run.start(this.#generate).catch(noop) // The run has reported its error.
     const info = {
       chat: chat.name,

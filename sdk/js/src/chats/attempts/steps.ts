@@ -11,6 +11,7 @@ import type { Puller } from "../../writer.ts"
 import { replay } from "../format/messages.ts"
 import { type Call, endedCallOf, type InterruptedCall, type Kept } from "../format/progress.ts"
 import { nameOf, toolsOf } from "../format/results.ts"
+import type { StepOrder } from "../run/attempt.ts"
 
 export const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
 const savedRecord = { mainstem: "saved" } as unknown as UIMessageChunk
@@ -31,14 +32,21 @@ export function approvedCalls(message: UIMessage | undefined): Call[] {
     })
 }
 
-export class Steps {
+interface Owner {
+  /** Is called after each stored event that leaves no call running. */
+  onIdle: () => void
+  /** Is called for each result of a tool that a framework has run, and that `prepare` has not got. */
+  onUnprepared: () => void
+}
+
+export class Steps implements StepOrder {
   /** The tools wait for the store by themselves. */
   isPrepared = false
-  /** Is called for each result of a tool on the server, if the tools are not prepared. */
-  onUnprepared: (() => void) | undefined
   readonly kept: Kept
   readonly #delivery: Delivery<UIMessageChunk>
-  readonly #onIdle: () => void
+  readonly #owner: Owner
+  // A framework runs the tools.
+  #isOfFramework = false
   // The interrupted calls for which the stream has no result yet.
   readonly #unknown: Map<string, Call>
   // Those of them that the AI SDK gets again, until it has decided.
@@ -57,11 +65,10 @@ export class Steps {
   // The number of events so far, and whether the last one is on its way to the store.
   readonly #pump = { count: 0, isBusy: false }
 
-  /** `onIdle` is called after each stored event that leaves no call running. */
-  constructor(delivery: Delivery<UIMessageChunk>, kept: Kept, onIdle: () => void) {
+  constructor(delivery: Delivery<UIMessageChunk>, kept: Kept, owner: Owner) {
     this.kept = kept
     this.#delivery = delivery
-    this.#onIdle = onIdle
+    this.#owner = owner
     this.#unknown = new Map(kept.interrupted.map((call) => [call.toolCallId, call]))
     this.#hasStart = kept.events.some(({ type }) => type === "start")
     delivery.recording.signal.addEventListener("abort", () => this.#wake())
@@ -75,16 +82,6 @@ export class Steps {
     return this.kept.interrupted.map(({ toolCallId, toolName, input }) => ({ toolCallId, toolName, input }))
   }
 
-  /** The events that end a run which needs no model. */
-  get lastEvents(): UIMessageChunk[] {
-    const { events } = this.kept
-    if (events.some(({ type }) => ["finish", "error", "abort"].includes(type))) return []
-    const isInStep =
-      events.findLast(({ type }) => type === "start-step" || type === "finish-step")?.type === "start-step"
-    return [...(isInStep ? [{ type: "finish-step" } as const] : []), { type: "finish", finishReason: "tool-calls" }]
-  }
-
-  /** Returns the messages of the log with the answer so far. */
   async messagesAfter(messages: UIMessage[], runId: string, continues: string | undefined): Promise<UIMessage[]> {
     const results = this.kept.interrupted.map((call) => this.#repeated.get(call.toolCallId) ?? unknownResult(call))
     const events = [...this.kept.events, ...results]
@@ -107,7 +104,8 @@ export class Steps {
   }
 
   /** Returns the events that this attempt adds. It pulls the next one only when the store has each effect. */
-  follow({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+  follow({ next, cancel }: Puller<UIMessageChunk>, isOfFramework = false): Puller<UIMessageChunk> {
+    this.#isOfFramework = isOfFramework
     const events = this.#events(next)
     return { next: () => events.next(), cancel }
   }
@@ -224,7 +222,8 @@ export class Steps {
     if (event.type === "tool-input-available" || event.type === "tool-input-error")
       this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
-    if (event.type === "tool-output-available" && !event.providerExecuted && !this.isPrepared) this.onUnprepared?.()
+    const isOwnResult = event.type === "tool-output-available" && !event.providerExecuted
+    if (isOwnResult && this.#isOfFramework && !this.isPrepared) this.#owner.onUnprepared()
     if (event.type === "reset-step")
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type !== "start") return [event]
@@ -244,7 +243,7 @@ export class Steps {
     if (approved !== undefined) this.#calls.set(approved, "stored")
     this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
     this.#wake()
-    if (!this.hasRunningCall) this.#onIdle()
+    if (!this.hasRunningCall) this.#owner.onIdle()
     this.#throwIfEnded()
   }
 

@@ -11,11 +11,11 @@ import { controlOf, type Job } from "../format/records.ts"
 import { isDamage } from "../log/log.ts"
 import { Chat } from "../store/chat.ts"
 import { continuedBy } from "../store/history.ts"
-import { type Taken, writerOptions } from "./attempt.ts"
+import { type Held, writerOptions } from "./attempt.ts"
 import type { LeaseId, Leases, RunName } from "./leases.ts"
 import { approvedCalls } from "./steps.ts"
 
-export interface Takeover extends Taken {
+export interface Takeover extends Held {
   chat: Chat
   id: LeaseId
   cause: "lost" | "handover"

@@ -86,6 +86,13 @@ export class Progress {
   }
 }
 
+/** Returns the events that end a run whose kept events are complete. */
+export function lastEventsOf({ events }: Kept): UIMessageChunk[] {
+  if (events.some(({ type }) => endTypes.includes(type))) return []
+  const isInStep = events.findLast(({ type }) => type === "start-step" || type === "finish-step")?.type === "start-step"
+  return [...(isInStep ? [{ type: "finish-step" } as const] : []), { type: "finish", finishReason: "tool-calls" }]
+}
+
 /** Returns the events that close the texts which these events leave open. */
 export function endsOfOpenText(events: UIMessageChunk[]): UIMessageChunk[] {
   const ends = new Map<string, UIMessageChunk>()

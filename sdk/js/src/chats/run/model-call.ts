@@ -1,15 +1,16 @@
 // The function of the application that answers, and its arguments.
 import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
 import type { Recording } from "../../adapters/recording.ts"
-import { guarded, report } from "../../adapters/shared.ts"
+import { guarded, report, throwToHandler } from "../../adapters/shared.ts"
 import { noop } from "../../streams.ts"
-import type { Source } from "../../writer.ts"
-import type { Attempt } from "../attempts/attempt.ts"
-import { prepare, type Prepared, type PrepareOptions } from "../attempts/prepare.ts"
+import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
 import type { InterruptedCall } from "../format/progress.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
+import type { Attempt } from "./attempt.ts"
+import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
+import { sourceOf, withoutFiles, withStart } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
 import type { Turn } from "./turn.ts"
 
@@ -58,18 +59,32 @@ interface Parts {
   recording: Recording<UIMessageChunk>
   attempt: Attempt | undefined
   data: unknown
+  /** Reports whether the run has not begun to end. */
+  isCurrent: () => boolean
+  /** Is called just before `generate`. */
+  onCall: () => void
 }
 
-/** Returns the messages and the run for `generate`. */
-export async function modelCall({
-  chat,
-  turn,
-  steering,
-  pass,
-  recording,
-  attempt,
-  data,
-}: Parts): Promise<[UIMessage[], ModelRun]> {
+/** Calls `generate`, and returns its chunks. Its `abortSignal` is the signal of the recording, which a stop aborts. */
+export async function callModel(generate: Generate, parts: Parts): Promise<Puller<UIMessageChunk>> {
+  const { chat, turn, attempt, isCurrent, onCall } = parts
+  const { signal } = parts.recording
+  const [messages, run] = await argumentsOf(parts).catch((error: unknown) =>
+    signal.aborted ? [] : throwToHandler(error),
+  )
+  if (!messages || !run || signal.aborted) return sourceOf([])
+  onCall()
+  const answer = await generate(signal, messages, run)
+  const isOfFramework = "toUIMessageStream" in answer
+  const source = pullerOf(isOfFramework ? answer.toUIMessageStream() : answer)
+  if (!chat.options.history) return source
+  const whole = withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
+  return attempt?.steps.follow(whole, isOfFramework) ?? whole
+}
+
+// Returns the messages and the run for `generate`.
+async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
+  const { chat, turn, steering, pass, recording, attempt, data } = parts
   const { id, request, continues, context = new Context(chat, request.messages) } = turn
   const { files, options } = chat
   const steps = attempt?.steps
@@ -102,7 +117,12 @@ export async function modelCall({
       return target
     },
     save: () => steps?.save() ?? recording.stored().catch(noop),
-    prepare: (more = {}) => prepare({ steps, abortSignal: recording.signal, messages, reload: prompt, onError }, more),
+    async prepare(more = {}) {
+      // A call that was repeated meanwhile has a result in place of its error.
+      const load = () => (steps?.interrupted.length ? prompt() : messages)
+      const plain = await plainOptions(load, recording.signal, more)
+      return attempt ? attempt.prepare(plain, more) : plain
+    },
   }
   return [messages, run]
 }

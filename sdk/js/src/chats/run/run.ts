@@ -8,18 +8,20 @@ import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongU
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { answerTimes, times } from "../../times.ts"
-import { type CreateOptions, type LeaseOptions, type Puller, pullerOf, type Writer } from "../../writer.ts"
-import { type Attempt, isForAnother } from "../attempts/attempt.ts"
+import type { CreateOptions, LeaseOptions, Puller, Writer } from "../../writer.ts"
 import type { Outcome } from "../format/entries.ts"
 import { Events } from "../format/events.ts"
 import type { Overlap } from "../format/options.ts"
+import { lastEventsOf } from "../format/progress.ts"
 import { abortChunk, will } from "../format/records.ts"
 import { errorTextOf, type Refusal } from "../format/refusals.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
+import type { Attempt } from "./attempt.ts"
 import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
-import { type Generate, modelCall } from "./model-call.ts"
+import { callModel, type Generate } from "./model-call.ts"
+import { lazily, sourceOf } from "./sources.ts"
 import { SteeringMessages } from "./steering.ts"
 import { Turn } from "./turn.ts"
 
@@ -114,13 +116,7 @@ export class Run implements LocalRun {
       firstIndex: attempt ? 1 : 0,
       flushesEffects: !!attempt,
       isUnattended: !!attempt?.taken,
-      releases:
-        attempt &&
-        ((error) => {
-          if (!isForAnother(error)) return false
-          attempt.release(error)
-          return true
-        }),
+      leavesAfter: attempt && ((error) => attempt.leaveAfter(error)),
       open: () => this.#open(earlier),
       stopMessage: abortChunk,
       labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
@@ -255,10 +251,7 @@ export class Run implements LocalRun {
       }
       return await creating
     } catch (error) {
-      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error)) {
-        attempt.release(error)
-        return creating
-      }
+      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return creating
       await creating.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
@@ -307,8 +300,9 @@ export class Run implements LocalRun {
     let entrance
     while ((entrance = await turn.enter(creating)) === "waiting") {
       this.#moveTo("waiting")
-      await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.released) // No change of the log shows that a writer has died.
-      if (this.attempt?.released.aborted) return
+      // No change of the log shows that a writer has died.
+      await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.left)
+      if (this.attempt?.left.aborted) return
     }
     // If the page already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
@@ -339,41 +333,19 @@ export class Run implements LocalRun {
       return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
     const { attempt, data } = this.#options
-    const { options } = this.#chat
+    if (attempt?.taken?.kept.isComplete) return attempt.steps.follow(sourceOf(lastEventsOf(attempt.taken.kept)))
     const { recording } = this.delivery
-    const { signal } = recording
-    if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
-    const pass = {
-      isLogged: () => recording.opened.catch(noop).then(() => this.#state === "running"),
-      signal: this.#modelEnd.signal,
-    }
-    const call = modelCall({
+    return callModel(generate, {
       chat: this.#chat,
       turn: this.#turn,
       steering: this.#steering,
-      pass,
+      pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.#modelEnd.signal },
       recording,
       attempt,
       data,
+      isCurrent: () => this.isCurrent,
+      onCall: () => (this.#heardAt = performance.now()),
     })
-    const [messages, run] = await call.catch((error: unknown) => (signal.aborted ? [] : throwToHandler(error)))
-    if (!messages || !run || signal.aborted) return sourceOf([])
-    this.#heardAt = performance.now()
-    const answer = await generate(signal, messages, run)
-    if ("toUIMessageStream" in answer) attempt?.expectPrepared()
-    const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
-    if (!options.history) return source
-    const whole = withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
-    return attempt?.steps.follow(whole) ?? whole
-  }
-
-  // Only a page that names its run knows references. Other programs expect the data URLs of their model.
-  #withoutFiles({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
-    const pull = async (): ReturnType<typeof next> => {
-      const result = await next()
-      return result.done || !this.isCurrent ? result : { value: await this.#chat.files.extract(result.value) }
-    }
-    return { next: pull, cancel }
   }
 
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
@@ -401,7 +373,7 @@ export class Run implements LocalRun {
     this.#moveTo("ending")
     try {
       await closed
-      if (this.attempt?.released.aborted) return
+      if (this.attempt?.left.aborted) return
       if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
         // The deletion of the chat has come between the creation of the stream and that of the log.
         this.refusal = "deleted"
@@ -488,36 +460,12 @@ function deferred(): { promise: Promise<void>; resolve: () => void } {
   return { promise: new Promise((settle) => (resolve = settle)), resolve }
 }
 
-function sourceOf(chunks: UIMessageChunk[]): Puller<UIMessageChunk> {
-  const values = chunks.values()
-  return { next: () => Promise.resolve(values.next()), cancel: () => Promise.resolve() }
-}
-
 // `generate` can search or connect before it returns. After a stop, it may throw or go on, and the answer is stopped.
 function unlessStopped<T>(starting: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   return unlessAborted(starting, signal).catch((error: unknown) => {
     if (!signal.aborted) throw error
     return undefined
   })
-}
-
-function lazily(source: Promise<Puller<UIMessageChunk>>): Puller<UIMessageChunk> {
-  return { next: async () => (await source).next(), cancel: async (reason) => (await source).cancel(reason) }
-}
-
-// Without the chunk start, the page would choose its own ID for the answer.
-function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
-  let pull = async (): ReturnType<typeof next> => {
-    const first = await next()
-    pull = next
-    if (first.done || first.value.type === "start") return first
-    pull = () => {
-      pull = next
-      return Promise.resolve(first)
-    }
-    return { value: { type: "start" } }
-  }
-  return { next: () => pull(), cancel }
 }
 
 function isUnreachable(error: unknown): boolean {

@@ -3,13 +3,13 @@ import type { UIMessageChunk } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { answerTimes } from "../../times.ts"
-import type { Attempt, Taken } from "../attempts/attempt.ts"
 import type { Outcome, Step } from "../format/entries.ts"
 import { Events } from "../format/events.ts"
 import { chunksOfEvents } from "../format/formats.ts"
 import { build } from "../format/messages.ts"
 import type { Overlap } from "../format/options.ts"
-import { abortChunk, format, will } from "../format/records.ts"
+import type { Kept } from "../format/progress.ts"
+import { abortChunk, format, type Job, will } from "../format/records.ts"
 import type { Refusal } from "../format/refusals.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
 import type { Log } from "../log/log.ts"
@@ -31,6 +31,19 @@ import { addMessages } from "../store/history.ts"
 import { addEnd } from "../store/run-streams.ts"
 import { stopReplaced } from "./local-runs.ts"
 
+/** What the earlier attempts at a run have stored. */
+export interface Taken {
+  runId: string
+  job: Job
+  kept: Kept
+}
+
+/** What a turn needs of the attempt at its run. */
+interface OfAttempt {
+  number: number
+  taken: Taken | undefined
+}
+
 type Entrance = "running" | "waiting" | Refusal
 
 const recentMessages = 16
@@ -48,7 +61,7 @@ export class Turn {
   readonly #overlap: Overlap
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
-  readonly #attempt: Attempt | undefined
+  readonly #attempt: OfAttempt | undefined
   #hasWaited = false
   // The log can have the start, although the attempt seems to have failed.
   #hasSentStart = false
@@ -59,7 +72,7 @@ export class Turn {
     request: ChatRequest,
     overlap: Overlap,
 
-    attempt?: Attempt,
+    attempt?: OfAttempt,
   ) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
@@ -70,7 +83,12 @@ export class Turn {
 
   /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
   get isNamed(): boolean {
-    return this.#taken ? !!this.#taken.job.files : this.id === this.request.mainstem?.answerId
+    return this.id === this.request.mainstem?.answerId
+  }
+
+  /** The files of the model become references. Only a tab that names its run knows these; others expect data URLs. */
+  get storesFiles(): boolean {
+    return this.#taken ? !!this.#taken.job.files : this.isNamed
   }
 
   /** The ID of the message that the run continues. */
