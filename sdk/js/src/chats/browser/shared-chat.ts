@@ -1,3 +1,4 @@
+// `SharedChat`. Unlike the hook, it imports the package `ai` at once.
 import { readUIMessageStream, type UIMessage } from "ai"
 import { ChatHandle } from "./chat-handle.ts"
 import type { SharedChatOptions } from "./interface.ts"

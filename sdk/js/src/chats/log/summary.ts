@@ -1,10 +1,6 @@
 // What the list of chats shows of one chat. Each change copies it to the labels of the log, so that a listing has it.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
-import type { Mainstem } from "../../mainstem.ts"
-import type { StreamEntry } from "../../reader.ts"
-import { noop } from "../../streams.ts"
-import { answerTimes } from "../../times.ts"
 import { typeOf } from "../format/fields.ts"
 import { filesOf } from "../format/file-parts.ts"
 import { chunksOfEvents } from "../format/formats.ts"
@@ -30,34 +26,10 @@ export async function addTitle(log: Log): Promise<void> {
   }
 }
 
-/** Gives a chat that an earlier release has changed last the time that the list shows, before a write replaces it. */
-export async function keepTime(log: Log, mainstem: Mainstem, folder: string): Promise<void> {
-  const { state } = log
-  if (state.head === undefined || (state.time && state.timeRun === state.run?.id)) return
-  const streams = new Map<string | undefined, StreamEntry>()
-  const list = async () => {
-    for await (const entry of mainstem.list(folder, { shallow: true })) streams.set(entry.name.split("/").at(-1), entry)
-  }
-  await list().catch(noop) // A proxy can permit only the paths of streams. The application then has no list either.
-  if (!streams.has("log") && !streams.has("messages")) return
-  state.time = timeOf(streams.get("log"), streams.get("messages"))
-  state.timeRun = state.run?.id
-}
-
-/** Returns the time of the last message from the entries of a listing. `messages` is the history of 0ad1fcd. */
-export function timeOf(log: StreamEntry | undefined, messages: StreamEntry | undefined): string {
-  const { time = "", timeRun, run, imported, importedRun } = log?.labels ?? {}
+/** Returns the time of the last message from the labels of a log, unless they lack it or are out of date. */
+export function timeOf({ time = "", timeRun, run }: Record<string, string> = {}): string | undefined {
   const isCurrent = timeRun === run && /^\d{4}-[\d\-T:.]+Z$/.test(time) && Date.parse(time) >= 0
-  if (isCurrent && (!messages || messages.next_offset === imported)) return new Date(time).toISOString()
-  // Earlier releases stored no time, so the last write stands for it. The import of an old chat is no message. Without
-  // labels, a log that has not grown since its creation counts as an import.
-  const writtenAt = (entry: StreamEntry | undefined) =>
-    entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0
-  const isImport = run
-    ? run === importedRun
-    : !log || writtenAt(log) - Date.parse(log.created_at) < answerTimes.importMs
-  const ofLog = isCurrent ? Date.parse(time) : messages && isImport ? 0 : writtenAt(log)
-  return new Date(Math.max(writtenAt(messages), ofLog)).toISOString()
+  return isCurrent ? new Date(time).toISOString() : undefined
 }
 
 /** Returns a title that the application has chosen, without the white space at its ends. */

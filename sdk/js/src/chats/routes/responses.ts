@@ -1,3 +1,4 @@
+// The forms of a response: the events of a run as SSE, the name of its stream, a view as JSON, and a mistake.
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { readForUser } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"

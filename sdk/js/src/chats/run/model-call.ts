@@ -10,7 +10,7 @@ import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import type { Attempt } from "./attempt.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
-import { sourceOf, withoutFiles, withStart } from "./sources.ts"
+import { sourceOf, withoutFiles } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
 import type { Turn } from "./turn.ts"
 
@@ -77,8 +77,7 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
   const answer = await generate(signal, messages, run)
   const isOfFramework = "toUIMessageStream" in answer
   const source = pullerOf(isOfFramework ? answer.toUIMessageStream() : answer)
-  if (!chat.options.history) return source
-  const whole = withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
+  const whole = turn.withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
   return attempt?.steps.follow(whole, isOfFramework) ?? whole
 }
 

@@ -4,21 +4,22 @@ import type { UIMessageChunk } from "ai"
 import { Delivery } from "../../adapters/delivery.ts"
 import { settleAll } from "../../adapters/register.ts"
 import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
-import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
+import { ConflictError, InvalidRequestError, isBlocked } from "../../errors.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { answerTimes, times } from "../../times.ts"
 import type { CreateOptions, LeaseOptions, Puller, Writer } from "../../writer.ts"
 import type { Outcome } from "../format/entries.ts"
-import { Events } from "../format/events.ts"
 import type { Overlap } from "../format/options.ts"
 import { lastEventsOf } from "../format/progress.ts"
 import { abortChunk, will } from "../format/records.ts"
 import { errorTextOf, type Refusal } from "../format/refusals.ts"
-import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
+import type { ChatRequest } from "../format/request.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
 import type { Attempt } from "./attempt.ts"
+import { hasEarlyStop, stopAtOnce, type Unlogged, unloggedWay } from "./compat/unlogged.ts"
+import { UnrecordedTurn } from "./compat/unrecorded.ts"
 import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
 import { callModel, type Generate } from "./model-call.ts"
 import { lazily, sourceOf } from "./sources.ts"
@@ -42,7 +43,7 @@ export type RunState =
   | "waiting"
   /** The log has the run, and the model runs. */
   | "running"
-  /** The store has failed, or has not responded within a beat. The model runs, and the log catches up. */
+  /** Only with an older interface: the store has failed or is slow. The model runs, and the log catches up. */
   | "unlogged"
   /** The model has ended or was stopped, and the end is on its way into the log. */
   | "ending"
@@ -52,8 +53,7 @@ export type RunState =
   | "refused"
 
 // A stopped request still takes its place in the log, so "ending" cannot follow "entering" or "waiting". If the store
-// fails in these states, the request ends without a model. Python differs here: it enters the log in a task that
-// outlasts these states, and the route of the application can withdraw a request.
+// fails in these states, the request ends without a model.
 const successors: Record<RunState, RunState[]> = {
   entering: ["waiting", "running", "unlogged", "refused", "ended"],
   waiting: ["running", "refused", "ended"],
@@ -73,17 +73,14 @@ export class Run implements LocalRun {
   readonly #chat: Chat
   readonly #turn: Turn
   readonly #options: RunOptions
-  // The request cannot be "unlogged".
-  readonly #needsLog: boolean
+  // Only a request of an older interface has it.
+  readonly #unlogged: Unlogged | undefined
   #state: RunState = "entering"
-  // What the model has returned. Before its first chunk, it has no outcome.
-  readonly #events = new Events()
+  // Before its first chunk, the model has no outcome.
   #outcome: Outcome | undefined
   // When the model was started, or has returned its last chunk.
   #heardAt: number | undefined
-  readonly #steps = { waits: deferred(), retries: deferred(), done: deferred() }
-  // Why the first attempt to enter the log has failed. It is reported at once, and only then.
-  #outage: unknown
+  readonly #steps = { waits: deferred(), done: deferred() }
   // The stream of the run, or its entry in the log, was missing after its writer had failed.
   #isGone = false
   readonly #steering: SteeringMessages
@@ -92,11 +89,9 @@ export class Run implements LocalRun {
 
   constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
     const { overlap, storedOnly, attempt } = options
-    const { history, context } = chat.options
     const earlier = runsOf(chat)
-    const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#turn = new Turn(chat, request, overlap, attempt)
+    this.#turn = new (chat.options.history ? Turn : UnrecordedTurn)(chat, request, overlap, attempt)
     this.id = this.#turn.id
     this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
@@ -104,13 +99,10 @@ export class Run implements LocalRun {
     if (isTooLong(this.name)) {
       throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
     }
-    const { isNamed } = this.#turn
     this.#options = options
-    this.#needsLog =
-      storedOnly || isNamed || !!attempt || (!!history && (mayWait || context === "store" || hasApproval(request)))
-    // Only the store can refuse a request, and it refuses no question, unless this is a repetition.
-    const replaces = !isNamed && !attempt && (!history || (isQuestion(request) && !mayWait))
-    if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
+    const owner = { isCurrent: () => this.isCurrent, modelEnd: this.#modelEnd.signal }
+    this.#unlogged = unloggedWay(chat, this.#turn, options, owner)
+    stopAtOnce(earlier, chat, this.#turn, options)
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
       firstIndex: attempt ? 1 : 0,
@@ -127,8 +119,6 @@ export class Run implements LocalRun {
       onError: (error) => this.#onError(error),
     })
     attempt?.bind(chat, this.delivery)
-    this.#events.attempts = attempt?.number ?? 1
-    for (const event of attempt?.taken?.kept.events ?? []) this.#events.add(event)
     this.#outcome = attempt?.taken?.kept.isComplete
       ? attempt.taken.kept.events.reduce(outcomeAfter, "finished")
       : undefined
@@ -176,14 +166,12 @@ export class Run implements LocalRun {
   /** Waits for the log, starts the model, and leaves the rest to the background. */
   async start(generate: Generate): Promise<void> {
     const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
-    const finish = (work: Promise<void>) =>
-      inBackground(
-        work.finally(() => Promise.all(rest)),
-        this.#chat.options,
-      )
+    const finish = (work: Promise<void>) => {
+      const finished = work.finally(() => Promise.all(rest))
+      inBackground(finished, this.#chat.options)
+    }
     try {
-      if (this.#needsLog) await this.logged().catch(throwToHandler)
-      else await within(answerTimes.logWaitMs, Promise.race([this.logged(), this.#steps.retries.promise]))
+      await (this.#unlogged?.waitFor(this.logged()) ?? this.logged().catch(throwToHandler))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
       const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
@@ -200,11 +188,11 @@ export class Run implements LocalRun {
   #note(chunk: UIMessageChunk, json: string): void {
     this.#outcome = outcomeAfter(this.#outcome, chunk)
     this.#heardAt = performance.now()
-    if (this.#chat.options.history) this.#events.add(JSON.parse(json))
+    this.#turn.note(json)
   }
 
   #onError(error: unknown): void {
-    if (error !== this.#outage) report(error, this.#chat.options)
+    if (error !== this.#unlogged?.outage) report(error, this.#chat.options)
     if (this.attempt && this.delivery.recording.failure && this.#state === "running") this.#fail(will)
   }
 
@@ -231,67 +219,42 @@ export class Run implements LocalRun {
       settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will },
     ) => (this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings))
     const create = () => (attempt ? attempt.open(this.#chat, this.#turn, overlap, put) : put())
-    let creating = create()
-    creating.catch(noop)
+    const stream = { create, writer: create() }
+    stream.writer.catch(noop)
     try {
       if (earlier.length) {
-        if (this.#needsLog) await creating // Its user waits, so it must fail sooner than an unlogged run.
+        if (!this.#unlogged) await stream.writer // Its user waits, so it must fail soon.
         // The requests of one client enter the log in their order, also after an outage.
         await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.logged())))
         await settleAll(earlier)
       }
-      while (
-        !(await this.#enter(creating).then(
-          () => true,
-          (error: unknown) => this.#awaitRetry(error),
-        ))
-      ) {
-        creating = creating.catch(create)
-        creating.catch(noop)
-      }
-      return await creating
+      const enter = () => this.#enter(stream.writer)
+      await (this.#unlogged?.enter(stream, enter) ?? enter())
+      return await stream.writer
     } catch (error) {
-      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return creating
-      await creating.then((writer) => this.#giveUp(writer), noop)
+      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return stream.writer
+      await stream.writer.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
-      else if (error instanceof ConflictError && (await this.#hasEarlyStop())) this.delivery.recording.stop()
-      else throw this.#outage ?? error
+      else if (error instanceof ConflictError && (await hasEarlyStop(this.#chat, this.#turn)))
+        this.delivery.recording.stop()
+      else throw this.#unlogged?.outage ?? error
     }
-  }
-
-  // An unlogged run has sent its ID to the page before its stream exists.
-  async #hasEarlyStop(): Promise<boolean> {
-    return !this.#turn.isNamed && !!(await this.#chat.runs.findStop(this.id))
   }
 
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
     if (!this.#turn.isNamed || this.#state !== "entering") return
-    await within(
-      times.patienceMs,
-      failed.then(() => this.#chat.runs.release(this.id)),
-    )
+    const freed = failed.then(() => this.#chat.runs.release(this.id))
+    await within(times.patienceMs, freed)
   }
 
   async #yieldTo(first: "stop" | "request"): Promise<void> {
     if (first === "request") return this.#refuse("repeated")
-    const refusal = this.#chat.options.history ? await this.#turn.enterStopped() : undefined
+    const refusal = await this.#turn.enterStopped()
     if (refusal) return this.#refuse(refusal)
     this.delivery.recording.stop()
     this.#moveTo("running") // This leads on to "ending".
-  }
-
-  // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
-  async #awaitRetry(error: unknown): Promise<void> {
-    if (this.#needsLog || !isUnreachable(error)) throw error
-    if (!this.#outage) {
-      this.#outage = error
-      report(error, this.#chat.options)
-    }
-    this.#steps.retries.resolve()
-    await sleep(times.beatMs, this.#modelEnd.signal)
-    if (!this.isCurrent) throw error
   }
 
   async #enter(creating: Promise<Writer>): Promise<void> {
@@ -349,12 +312,8 @@ export class Run implements LocalRun {
   }
 
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
-    let messageId = this.#turn.continues
     const convert = (chunk: UIMessageChunk) => {
-      // The answer keeps its first ID. With a second one, the page would show its beginning twice.
-      if (this.#chat.options.history && chunk.type === "start") {
-        return { ...chunk, messageId: (messageId ??= chunk.messageId ?? this.id) }
-      }
+      if (chunk.type === "start") return this.#turn.withMessageId(chunk)
       if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
@@ -383,7 +342,7 @@ export class Run implements LocalRun {
         // Without room for the will, the stream is still open. The next question would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
-      if (options.history && !this.refusal) await this.#addEnd()
+      if (!this.refusal) await this.#addEnd()
     } catch (error) {
       if (this.#turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.#chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
@@ -401,15 +360,10 @@ export class Run implements LocalRun {
     const turn = this.#turn
     const outcome = this.#outcome ?? "finished"
     const isGone = this.#isGone || this.delivery.recording.isGone
-    if (!turn.isLogged) {
-      const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
-      if (mayCatchUp) await persist(() => turn.catchUp(this.#events, outcome))
-    } else if (this.#options.storedOnly && signal.aborted) {
-      // The user has only the events of the stream.
-      const stored = await this.#chat.runs.read(this.id)
-      if (stored.outcome)
-        await turn.end(stored.events, failure ? stored.outcome : outcome, isGone || stored.outcome === "lost")
-    } else await turn.end(this.#events, outcome, isGone)
+    if (!turn.isLogged) await this.#unlogged?.catchUp(outcome, failure)
+    // The user has only the events of the stream.
+    else if (this.#options.storedOnly && signal.aborted) await turn.endAsStored(failure ? undefined : outcome, isGone)
+    else await turn.end(outcome, isGone)
   }
 
   // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
@@ -466,25 +420,4 @@ function unlessStopped<T>(starting: Promise<T>, signal: AbortSignal): Promise<T 
     if (!signal.aborted) throw error
     return undefined
   })
-}
-
-function isUnreachable(error: unknown): boolean {
-  return error instanceof UnavailableError || error instanceof WrongUrlError
-}
-
-function isTemporary(error: unknown): boolean {
-  return isUnreachable(error) || lacksRoom(error)
-}
-
-// A new client gives up sooner than a node can restart.
-async function persist(work: () => Promise<void>): Promise<void> {
-  for (const end = performance.now() + 2 * times.silenceMs; performance.now() < end;) {
-    try {
-      return await work()
-    } catch (error) {
-      if (!(error instanceof WrongUrlError)) throw error
-      await sleep(times.beatMs)
-    }
-  }
-  return work()
 }

@@ -12,7 +12,7 @@ export function lazily(source: Promise<Puller<UIMessageChunk>>): Puller<UIMessag
   return { next: async () => (await source).next(), cancel: async (reason) => (await source).cancel(reason) }
 }
 
-// Without the chunk start, the page would choose its own ID for the answer.
+/** Adds the chunk start if the source does not begin with it. */
 export function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
   let pull = async (): ReturnType<typeof next> => {
     const first = await next()

@@ -3,6 +3,7 @@ import type { UIMessageChunk } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { answerTimes } from "../../times.ts"
+import type { Puller } from "../../writer.ts"
 import type { Outcome, Step } from "../format/entries.ts"
 import { Events } from "../format/events.ts"
 import { chunksOfEvents } from "../format/formats.ts"
@@ -19,7 +20,6 @@ import {
   dropWaiting,
   isSame,
   lastNodes,
-  moveHead,
   type Node,
   nodesFrom,
   takeWaiting,
@@ -30,6 +30,7 @@ import { Context, openingOf } from "../store/context.ts"
 import { addMessages } from "../store/history.ts"
 import { addEnd } from "../store/run-streams.ts"
 import { stopReplaced } from "./local-runs.ts"
+import { withStart } from "./sources.ts"
 
 /** What the earlier attempts at a run have stored. */
 export interface Taken {
@@ -44,9 +45,12 @@ interface OfAttempt {
   taken: Taken | undefined
 }
 
-type Entrance = "running" | "waiting" | Refusal
+export type Entrance = "running" | "waiting" | Refusal
 
-const recentMessages = 16
+export type StartChunk = Extract<UIMessageChunk, { type: "start" }>
+
+/** The number of the last messages among which a request looks for its own. */
+export const recentMessages = 16
 
 export class Turn {
   readonly id: string
@@ -57,7 +61,9 @@ export class Turn {
   earlierAnswer: UIMessageChunk[] | undefined
   /** The end of the log that an attempt to enter has last seen. */
   offset: string | undefined
-  readonly #chat: Chat
+  /** What the model has returned, with the events that the earlier attempts have kept. */
+  readonly events = new Events()
+  protected readonly chat: Chat
   readonly #overlap: Overlap
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
@@ -66,6 +72,7 @@ export class Turn {
   // The log can have the start, although the attempt seems to have failed.
   #hasSentStart = false
   #idleSince: number | undefined
+  #messageId: string | undefined
 
   constructor(
     chat: Chat,
@@ -76,9 +83,12 @@ export class Turn {
   ) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
-    this.#chat = chat
+    this.chat = chat
     this.request = request
     this.#overlap = isQuestion(request) ? overlap : "replace"
+    this.#messageId = this.continues
+    this.events.attempts = attempt?.number ?? 1
+    for (const event of attempt?.taken?.kept.events ?? []) this.events.add(event)
   }
 
   /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
@@ -107,10 +117,26 @@ export class Turn {
     return this.isLogged && this.offset === undefined
   }
 
+  /** Returns a source that begins with the chunk start. Without it, the tab would choose its own ID for the answer. */
+  withStart(source: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+    return withStart(source)
+  }
+
+  /** The answer keeps its first ID. With a second one, the tab would show its beginning twice. */
+  withMessageId(start: StartChunk): StartChunk {
+    this.#messageId ??= start.messageId ?? this.id
+    return { ...start, messageId: this.#messageId }
+  }
+
+  /** Takes the JSON of the next chunk of the answer. */
+  note(json: string): void {
+    this.events.add(JSON.parse(json))
+  }
+
   /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
   async enter(created: Promise<unknown>): Promise<Entrance> {
-    const { log, entrance } = await this.#chat.change(async (log) => {
-      const isDeleted = this.#isDeleted(log)
+    const { log, entrance } = await this.chat.change(async (log) => {
+      const isDeleted = this.isDeleted(log)
       this.offset = log.offset ?? this.offset
       await created
       if (isDeleted) return { log, entrance: "deleted" as const }
@@ -124,13 +150,8 @@ export class Turn {
       }
       // An earlier attempt has succeeded without a response.
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
-      this.context = undefined
-      if (!this.#chat.options.history) await this.#chat.runs.replace(log)
-      const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
-      if (entrance !== "running") return { log, entrance }
-      if (this.#chat.options.history) this.context ??= await this.#contextOf(log)
-      await this.#addStart(log)
-      this.#hasSentStart = true
+      const entrance = await this.addRun(log)
+      this.#hasSentStart ||= entrance === "running"
       return { log, entrance }
     })
     this.#hasWaited ||= entrance === "waiting"
@@ -140,25 +161,25 @@ export class Turn {
 
   /** Adds a request whose stop was first, with an empty answer. It stops no other run. */
   async enterStopped(): Promise<Refusal | undefined> {
-    return this.#chat.change(async (log) => {
+    return this.chat.change(async (log) => {
       if (await findRun(log, this.request, this.id)) return "repeated"
-      const isIdle = await this.#chat.runs.end(log)
+      const isIdle = await this.chat.runs.end(log)
       if (isQuestion(this.request) && (!isIdle || log.state.waiting)) {
-        return void (await addMessages(this.#chat, log, this.request.messages.slice(-1)))
+        return void (await addMessages(this.chat, log, this.request.messages.slice(-1)))
       }
-      const placement = isIdle ? await place(log, this.request, this.#chat.options) : "stale"
+      const placement = isIdle ? await place(log, this.request, this.chat.options) : "stale"
       if (placement !== "placed") return placement
       const events = new Events()
       events.add(abortChunk)
-      await this.#addStart(log)
+      await this.addStart(log)
       await addEnd(log, events, "stopped")
     })
   }
 
   /** Removes what this run has created after the deletion of the chat. */
   async undo(): Promise<void> {
-    const { mainstem, logName, runs } = this.#chat
-    if (this.hasCreatedLog && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
+    const { mainstem, logName, runs } = this.chat
+    if (this.hasCreatedLog && (await this.chat.lastRunId()) === this.id) await mainstem.delete(logName)
     await mainstem.delete(runs.nameOf(this.id))
   }
 
@@ -166,35 +187,57 @@ export class Turn {
    * Adds the end of the run, unless a later run has begun. With `mayBeDeleted`, it reads the log first. The nodes would
    * refuse the end of a deleted chat, but its text and the title would reach them after the erase.
    */
-  async end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
-    const end = (log: Log) => (log.state.run?.id === this.id ? this.#addEnd(log, events, outcome) : undefined)
-    await this.#chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
+  async end(outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
+    await this.#end(this.events, outcome, mayBeDeleted)
   }
 
-  /** Adds the whole turn, if it could not enter the log while it was running. It stops no other run. */
-  async catchUp(events: Events, outcome: Outcome): Promise<void> {
-    const message = this.request.messages.at(-1)!
-    await this.#chat.change(async (log) => {
-      if (this.#isDeleted(log)) return
-      if (log.state.run?.id === this.id) return this.#addEnd(log, events, outcome)
-      const isIdle = await this.#chat.runs.end(log)
-      // The next request of the page can have brought the answer.
-      if ((await lastNodes(log, recentMessages)).some(({ id }) => id === events.messageId && id !== this.continues))
-        return
-      if (isIdle) {
-        if ((await place(log, this.request, this.#chat.options)) !== "placed") return
-        await this.#addStart(log)
-        return addEnd(log, events, outcome)
-      }
-      if (!isQuestion(this.request)) return
-      // The turn becomes a branch beside the running one.
-      const { head } = log.state
-      log.state.head = (await lastNodes(log, 2)).at(-1)?.parent
-      log.extend({ type: "message", message })
-      log.extend({ type: "run", id: this.id, format })
-      await addEnd(log, events, outcome)
-      moveHead(log, head)
-    })
+  /** The same with the events of the stream, if it is closed. Without an outcome, the stream decides. */
+  async endAsStored(outcome: Outcome | undefined, mayBeDeleted: boolean): Promise<void> {
+    const stored = await this.chat.runs.read(this.id)
+    if (!stored.outcome) return
+    await this.#end(stored.events, outcome ?? stored.outcome, mayBeDeleted || stored.outcome === "lost")
+  }
+
+  /** Reports whether the log has gone since the last try to enter. The request would bring the chat back. */
+  isDeleted(log: Log): boolean {
+    return this.offset !== undefined && log.offset === undefined
+  }
+
+  async addStart(log: Log): Promise<void> {
+    await openingOf(log)
+    const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
+    const start = {
+      type: "run",
+      id: this.id,
+      format,
+      continues: this.continues,
+      isVersion,
+      window: this.context?.start,
+    } as const
+    const entry = log.extend(start)
+    log.state.run = { id: this.id, entry }
+  }
+
+  async addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
+    if (log.state.run!.entry === undefined) {
+      // A reader has taken the end from the stream, which can lack tokens that the user has got.
+      const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
+      if (end?.type !== "end") return
+      if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
+      if (end.outcome === outcome && JSON.stringify(end.events) === JSON.stringify(events.list)) return
+      log.state.head = end.parent
+    }
+    await addEnd(log, events, outcome)
+  }
+
+  /** Adds the messages of the request and the start of its run, unless the request has to wait or is refused. */
+  protected async addRun(log: Log): Promise<Entrance> {
+    this.context = undefined
+    const entrance = await this.#addMessages(log)
+    if (entrance !== "running") return entrance
+    this.context ??= await this.#contextOf(log)
+    await this.addStart(log)
+    return entrance
   }
 
   // An earlier attempt has begun the turn.
@@ -202,16 +245,16 @@ export class Turn {
     return this.#attempt?.taken
   }
 
-  // The request would bring the chat back, with all messages of its page.
-  #isDeleted(log: Log): boolean {
-    return this.offset !== undefined && log.offset === undefined
+  async #end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
+    const end = (log: Log) => (log.state.run?.id === this.id ? this.addEnd(log, events, outcome) : undefined)
+    await this.chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
   }
 
   // Has no result if the request still has to be placed.
   async #findTaken(log: Log): Promise<Entrance | undefined> {
     const { run, waiting } = log.state
     if (run?.id === this.id && run.entry !== undefined) {
-      this.context = await Context.ofStore(this.#chat, log)
+      this.context = await Context.ofStore(this.chat, log)
       return "running"
     }
     const message = this.request.messages.at(-1)
@@ -223,7 +266,7 @@ export class Turn {
   }
 
   async #addMessages(log: Log): Promise<Entrance> {
-    const { runs, options } = this.#chat
+    const { runs, options } = this.chat
     if (this.#overlap !== "replace") {
       const entrance = await this.#wait(log, this.#overlap)
       if (entrance) return entrance
@@ -239,14 +282,14 @@ export class Turn {
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
     if (!isIdle && hasApproval(this.request)) return "waiting"
-    if (!isIdle || unrecorded) await stopReplaced(this.#chat, last!)
+    if (!isIdle || unrecorded) await stopReplaced(this.chat, last!)
     return isIdle ? "running" : this.#addMessages(log)
   }
 
   // Returns no result if the question has nothing to wait for.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
     const message = this.request.messages.at(-1)!
-    const isIdle = await this.#chat.runs.end(log)
+    const isIdle = await this.chat.runs.end(log)
     if (!log.state.waiting?.some(({ id }) => id === message.id)) {
       // The run has taken the question as a part of its answer, or a later request has taken it along.
       if (this.#hasWaited) return "late"
@@ -266,46 +309,18 @@ export class Turn {
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
     dropWaiting(log, [message.id])
     log.extend({ type: "message", message, time: own?.time })
-    this.context = await Context.ofStore(this.#chat, log)
+    this.context = await Context.ofStore(this.chat, log)
     return "running"
   }
 
   async #contextOf(log: Log): Promise<Context> {
-    if (this.#chat.options.context === "store") return Context.ofStore(this.#chat, log)
+    if (this.chat.options.context === "store") return Context.ofStore(this.chat, log)
     // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what
     // the answer has gained while the approval was waiting.
     const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
-    const stored = node && (await build(node.id, node.steps, (error) => report(error, this.#chat.options)))
+    const stored = node && (await build(node.id, node.steps, (error) => report(error, this.chat.options)))
     const { messages } = this.request
-    return Context.ofPage(this.#chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
-  }
-
-  async #addStart(log: Log): Promise<void> {
-    const { history } = this.#chat.options
-    if (history) await openingOf(log)
-    const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
-    const start = {
-      type: "run",
-      id: this.id,
-      format,
-      continues: this.continues,
-      isVersion,
-      window: this.context?.start,
-    } as const
-    const entry = history ? log.extend(start) : undefined
-    log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
-  }
-
-  async #addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
-    if (log.state.run!.entry === undefined) {
-      // A reader has taken the end from the stream, which can lack tokens that the user has got.
-      const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
-      if (end?.type !== "end") return
-      if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
-      if (end.outcome === outcome && JSON.stringify(end.events) === JSON.stringify(events.list)) return
-      log.state.head = end.parent
-    }
-    await addEnd(log, events, outcome)
+    return Context.ofPage(this.chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
   }
 }
 

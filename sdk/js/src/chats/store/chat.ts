@@ -1,3 +1,4 @@
+// The streams of one chat: the atomic change of its log, the reads, and the search for the run that a stop means.
 import { inBackground, report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
 import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, UnavailableError } from "../../errors.ts"
 import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
@@ -6,23 +7,20 @@ import { childOf, sleep } from "../../streams.ts"
 import { answerTimes, backoffMs, times } from "../../times.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { isDamage, Log } from "../log/log.ts"
-import { addTitle, keepTime, labelsOf } from "../log/summary.ts"
-import { addOldFormat, type OldStream } from "./compat/old-format.ts"
+import { addTitle, labelsOf } from "../log/summary.ts"
+import { type OldLookup, withOldFormat } from "./compat/old-format.ts"
+import { keepTime } from "./compat/old-times.ts"
 import { Files } from "./files.ts"
 import { RunStreams } from "./run-streams.ts"
-
-interface LoadOptions {
-  /** The number of the last entries that the first request reads. */
-  entries?: number
-  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
-  oldStream?: OldStream
-  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
-  expectsOld?: boolean
-}
 
 // The last turn and the state fit into this number of entries.
 const tailEntries = 16
 const attemptsMax = 100
+
+interface LoadOptions extends OldLookup {
+  /** The number of the last entries that the first request reads. */
+  entries?: number
+}
 
 /** The streams of one chat. */
 export class Chat {
@@ -147,15 +145,8 @@ export class Chat {
     await this.mainstem.deletePrefix(this.folder, options)
   }
 
-  // Returns the log with all that servers of 0ad1fcd have added to their own streams.
-  async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
-    const findOld = () =>
-      this.mainstem.info(this.folder + (oldStream ?? (this.options.history ? "messages" : "answers")))
-    const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
-    if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
-      await addOldFormat(log, this.mainstem, this.folder, this.runs)
-      await addTitle(log)
-    }
+  async #load({ entries = tailEntries, ...lookup }: LoadOptions): Promise<Log> {
+    const log = await withOldFormat(this, Log.read(this.mainstem, this.logName, entries), lookup)
     if (log.state.files && this.files.isDue) inBackground(this.files.renew(), this.options)
     return log
   }

@@ -10,6 +10,8 @@ import type { ChatListPage, ListedChat } from "../format/views.ts"
 import { isDamage } from "../log/log.ts"
 import { labelsOf, summaryOf, timeOf } from "../log/summary.ts"
 import { Chat } from "./chat.ts"
+import { isImported } from "./compat/old-format.ts"
+import { timeOfOldChat } from "./compat/old-times.ts"
 import { fileLabel } from "./files.ts"
 
 export interface ListChatsOptions {
@@ -106,9 +108,9 @@ export class Listing {
   }
 
   async #summaryOf({ id, log, messages, open }: Row): Promise<Summary> {
-    const { state, run, imported } = log?.labels ?? {}
+    const { state, run } = log?.labels ?? {}
     const hasEnded = state === "running" && !open.includes(run)
-    if (state && !hasEnded && (!messages || messages.next_offset === imported)) return summaryOf(log!.labels!)
+    if (state && !hasEnded && (!messages || isImported(log, messages))) return summaryOf(log!.labels!)
     const version = JSON.stringify([log?.next_offset, messages?.next_offset, open])
     if (this.#read.get(id)?.version !== version) this.#read.set(id, { version, summary: await this.#readChat(id) })
     return this.#read.get(id)!.summary
@@ -159,8 +161,12 @@ function rowsOf(streams: StreamEntry[], prefix: string): Row[] {
   }
   return [...folders.values()]
     .filter(({ log, messages }) => log ?? messages)
-    .map((folder) => ({ ...folder, time: timeOf(folder.log, folder.messages) }))
+    .map((folder) => ({ ...folder, time: timeOfFolder(folder) }))
     .sort(newestFirst)
+}
+
+function timeOfFolder({ log, messages }: Folder): string {
+  return (!messages && timeOf(log?.labels)) || timeOfOldChat(log, messages)
 }
 
 function newestFirst(a: { time: string; id: string }, b: { time: string; id: string }): number {

@@ -1,4 +1,5 @@
-// Copies what a follower has into the messages of `useChat`, for `SharedChatTransport`.
+// Copies what a follower has into the messages of `useChat`. Programs for 0.2.0 and earlier need it, through
+// transport.ts. It gets corrections, but no features.
 import type { ChatOnToolCallCallback, UIMessage } from "ai"
 import { noop } from "../../../streams.ts"
 import { showFiles } from "../../format/file-parts.ts"

@@ -1,5 +1,8 @@
 // Shows a follower in a page with `useChat`. There, `useChat` owns the messages, builds its own answers and runs the
 // tools. The follower writes the messages only while no request of the page is changing them.
+//
+// Programs for 0.2.0 and earlier need `SharedChatTransport`, because they have no hook. Only the entry point imports this
+// file, which gets corrections, but no features.
 import {
   type ChatTransport,
   DefaultChatTransport,

@@ -3,16 +3,36 @@
 //
 // The stream `answers` lists the IDs of the runs, whose streams have today's names and events. The stream `messages` of
 // 0ad1fcd has the history.
+//
+// 0ad1fcd is the last release that writes them. chat.ts, history.ts and listing.ts call this file, which gets
+// corrections, but no features.
 import type { UIMessage } from "ai"
 import { unlessRefused } from "../../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError, NotFoundError } from "../../../errors.ts"
 import type { Mainstem } from "../../../mainstem.ts"
+import type { StreamEntry } from "../../../reader.ts"
+import type { ChatsOptions } from "../../format/options.ts"
 import { format } from "../../format/records.ts"
 import type { Log } from "../../log/log.ts"
+import { addTitle } from "../../log/summary.ts"
 import { isSame, lastNodes, moveHead, type Node, nodesFrom } from "../../log/tree.ts"
 import type { RunStreams } from "../run-streams.ts"
 
-export type OldStream = "messages" | "answers"
+/** How a read of the log looks for the old streams. */
+export interface OldLookup {
+  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
+  oldStream?: "messages" | "answers"
+  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
+  expectsOld?: boolean
+}
+
+/** The chat that can have old streams. */
+interface Owner {
+  mainstem: Mainstem
+  folder: string
+  runs: RunStreams
+  options: ChatsOptions
+}
 
 /** The start of a run. Its message is a question, or an answer that the page has continued with tool results. */
 interface Turn {
@@ -35,8 +55,26 @@ const recentMessages = 50
 // The time of the import is not that of a message.
 const noTime = { time: undefined }
 
-/** Brings a log up to date with the old streams. */
-export async function addOldFormat(log: Log, mainstem: Mainstem, folder: string, runs: RunStreams): Promise<void> {
+/** Returns a log with all that the old servers have added to their own streams. */
+export async function withOldFormat(chat: Owner, reading: Promise<Log>, lookup: OldLookup): Promise<Log> {
+  const { mainstem, folder, runs, options } = chat
+  const { oldStream = options.history ? "messages" : "answers", expectsOld } = lookup
+  const findOld = () => mainstem.info(folder + oldStream)
+  const [log, old] = await Promise.all([reading, expectsOld && findOld()])
+  if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
+    await addOldFormat(log, mainstem, folder, runs)
+    await addTitle(log)
+  }
+  return log
+}
+
+/** Reports whether the log of a listing has all that the old history has. */
+export function isImported(log: StreamEntry | undefined, messages: StreamEntry): boolean {
+  return messages.next_offset === log?.labels?.imported
+}
+
+// Brings a log up to date with the old streams.
+async function addOldFormat(log: Log, mainstem: Mainstem, folder: string, runs: RunStreams): Promise<void> {
   const name = `${folder}messages`
   const lastListed = async () =>
     (await mainstem.page<string>(`${folder}answers`, { limit: 1 }).catch(ignore(NotFoundError)))?.messages.at(-1)
