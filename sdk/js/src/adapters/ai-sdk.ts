@@ -1,40 +1,28 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
-import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
+import type { FileUIPart, UIMessage } from "ai"
 import { runnerOf, type RunsControls, type RunsOptions, withRunner } from "../chats/attempts/runner.ts"
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
-import { filesOf, partOf, referToFiles } from "../chats/format/file-parts.ts"
+import { partOf, referToFiles } from "../chats/format/file-parts.ts"
 import {
   type ChatsOptions,
   checkOptions,
   checkPollSeconds,
-  handleSilenceSeconds,
   needHistory,
   type Overlap,
 } from "../chats/format/options.ts"
-import { errorTextOf } from "../chats/format/refusals.ts"
 import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
 import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.ts"
-import { asksForFile, type CheckFile, serveFile } from "../chats/routes/file-routes.ts"
-import { forAsker } from "../chats/routes/joining.ts"
-import { missingText, patchChat, patchListed } from "../chats/routes/patches.ts"
-import { areMessages, optionsFor, requestOf } from "../chats/routes/request.ts"
-import {
-  cutAt,
-  responseOf,
-  responseOfMistake,
-  responseOfRun,
-  responseOfView,
-  withAnswerId,
-} from "../chats/routes/responses.ts"
-import { follow, resume } from "../chats/routes/resume.ts"
-import { handle, type HandleOptions } from "../chats/routes/serve.ts"
+import { conflictOf, responseToSender, startRun } from "../chats/routes/answering.ts"
+import { areMessages } from "../chats/routes/request.ts"
+import { resume } from "../chats/routes/resume.ts"
+import { ChatScope } from "../chats/routes/scope.ts"
+import { handle, type HandleOptions, missingText, serveChat, serveList } from "../chats/routes/serve.ts"
 import { runsOf, settleRuns, stop } from "../chats/run/local-runs.ts"
 import type { Answer, ModelRun, RunningAnswer } from "../chats/run/model-call.ts"
-import { Run, type RunOptions } from "../chats/run/run.ts"
 import type { Steering } from "../chats/run/steering.ts"
-import { Chat } from "../chats/store/chat.ts"
+import type { Chat } from "../chats/store/chat.ts"
 import {
   addMessages,
   type Branch,
@@ -45,10 +33,10 @@ import {
   type PageOptions,
   readPage,
 } from "../chats/store/history.ts"
-import { type ListChatsOptions, Listing } from "../chats/store/listing.ts"
+import type { ListChatsOptions } from "../chats/store/listing.ts"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
-import { blockedText, guarded, prefixOf } from "./shared.ts"
+import { guarded } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "../chats/browser/chat-list.ts"
@@ -216,40 +204,19 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
   checkOptions(options)
   checkPollSeconds(options)
-  const prefix = prefixOf(options, "chats/")
-  const chatOf = (id: string) => new Chat(mainstem, prefix, id, options)
-
-  /** Returns a method for chats with a history. */
-  const withHistory = <A extends unknown[], R>(method: (chat: Chat, ...args: A) => Promise<R>) =>
-    guarded(options, async (chatId: string, ...args: A) => {
-      needHistory(options)
-      const chat = chatOf(chatId)
-      await settleRuns(chat)
-      return method(chat, ...args)
-    })
+  const scope = new ChatScope(mainstem, options)
+  const withHistory = scope.withHistory.bind(scope)
 
   const chats: Chats = {
-    ...answerMethods(mainstem, prefix, options, () => chats),
-    resume: guarded(options, async (chatId, { ended, request } = {}) => resume(chatOf(chatId), !!ended, request)),
+    ...answerMethods(scope, () => chats),
+    resume: guarded(options, async (chatId, { ended, request } = {}) => resume(scope.chat(chatId), !!ended, request)),
     stop: guarded(options, async (chatId, { answerId, answer } = {}) => {
-      await stop(chatOf(chatId), answerId || answer || undefined)
+      await stop(scope.chat(chatId), answerId || answer || undefined)
       return new Response(null, { status: 204 })
     }),
-    async serve(chatId, request) {
-      const query = new URL(request.url).searchParams
-      if (asksForFile(request) && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
-      if (request.method === "DELETE")
-        return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
-      if (request.method === "PATCH" && options.history)
-        return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
-      if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
-      if (!["answer", "after", "before"].some((name) => query.has(name)))
-        return chats.resume(chatId, { ended: true, request })
-      needHistory(options)
-      return withHistory(follow)(chatId, request).catch(responseOfMistake)
-    },
+    serve: (chatId, request) => serveChat({ scope, methods: chats }, chatId, request),
     lastAnswer: guarded(options, async (chatId) => {
-      const chat = chatOf(chatId)
+      const chat = scope.chat(chatId)
       await settleRuns(chat)
       const id = await chat.lastRunId()
       return id && chat.runs.nameOf(id)
@@ -270,10 +237,11 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       if (!areTexts(ids)) throw new InvalidRequestError("Pass a list with the IDs of the messages.")
       await chat.change((log) => deleteMessages(log, ids))
     }),
-    ...fileMethods(chatOf, options),
-    ...listMethods(mainstem, prefix, options, () => chats),
+    ...fileMethods(scope),
+    ...listMethods(scope),
+    serveList: (request) => serveList({ scope, methods: chats }, request),
     delete: guarded(options, async (chatId, { erase, blockSeconds } = {}) => {
-      const chat = chatOf(chatId)
+      const chat = scope.chat(chatId)
       for (const run of runsOf(chat)) run.stop({ isDeleted: true })
       await chat.delete(() => stop(chat, undefined), { erase, blockSeconds })
       return new Response(null, { status: 204 })
@@ -283,60 +251,31 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   return chats
 }
 
-function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
-  async function run<M extends UIMessage, D>(
-    chat: string | ChatRequest<M>,
-    generate: GenerateRun<M, D>,
-    { overlap = options.overlap ?? "replace", data }: RequestOptions = {},
-    { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false }: Partial<RunOptions> = {},
-  ) {
-    const runs = runnerOf(generate)
-    if (runs) needHistory(options)
-    const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
-    const own = { ...optionsFor(chat, options), silenceSeconds }
-    checkOptions({ ...own, overlap })
-    const request = requestOf(chat, own)
-    const target = new Chat(mainstem, prefix, request.id, own)
-    const last = request.messages.at(-1)
-    if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
-    const create = (attempt?: RunOptions["attempt"]) =>
-      new Run(target, request, { overlap, storedOnly, respondsEarly, attempt, data })
-    const run = runs ? runs.begin(data, create) : create()
-    await run.start(generate as unknown as GenerateRun)
-    return run
-  }
-
+function answerMethods(scope: ChatScope, chats: () => Chats) {
+  const answererOf = (generate: object) => ({ generate: generate as GenerateRun, attempts: runnerOf(generate) })
   return {
     async handle(request, generate, more = {}) {
-      needHistory(options)
-      const { serve, serveList } = chats()
-      const validate = (body: ChatRequest) => void requestOf(body, optionsFor(body, options))
-      const answer = async (body: ChatBody, overlap: Overlap | undefined) => {
-        const data =
-          typeof more.data === "function" ? await (more.data as (body: ChatBody) => unknown)(body) : more.data
-        const started = await run(body, generate as unknown as GenerateRun, { overlap, data }, { respondsEarly: true })
-        return responseToQuestion(mainstem, started, options)
-      }
-      const serveFileOf = (id: string, request: Request, check: CheckFile) =>
-        guarded(options, serveFile)(new Chat(mainstem, prefix, id, options), request, check)
-      const respond = (request: Request) =>
-        handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
+      needHistory(scope.options)
+      const respond = (request: Request) => handle({ scope, methods: chats() }, request, answererOf(generate), more)
       return runnerOf(generate)?.serve(request, respond) ?? respond(request)
     },
-    answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
-    async start(chat, generate, more) {
-      const started = await run(chat, generate, more, { storedOnly: true })
-      const conflict = conflictOf(started)
+    async answer(chat, generate, { overlap, data } = {}) {
+      return responseToSender(scope, await startRun(scope, chat, answererOf(generate), { overlap, data }))
+    },
+    async start(chat, generate, { overlap, data } = {}) {
+      const run = await startRun(scope, chat, answererOf(generate), { overlap, data, storedOnly: true })
+      const conflict = conflictOf(run)
       if (conflict) throw new ConflictError(conflict)
-      return started.name
+      return run.name
     },
   } satisfies Partial<Chats>
 }
 
-function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
+function fileMethods(scope: ChatScope) {
+  const { options } = scope
   const filesOfChat = (id: string) => {
     needHistory(options)
-    return chatOf(id).files
+    return scope.chat(id).files
   }
   return {
     addFile: guarded(options, async (chatId: string, file: Blob) => {
@@ -353,68 +292,17 @@ function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
   }
 }
 
-function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
-  const listing = (more: ListChatsOptions) => {
-    needHistory(options)
-    return new Listing(mainstem, prefix, options, more)
-  }
-
-  const withChat = <T, R>(method: (chat: Chat, argument: T) => Promise<R>) =>
-    guarded(options, async (chatId: string, argument: T) => {
-      needHistory(options)
-      const chat = new Chat(mainstem, prefix, chatId, options)
-      await settleRuns(chat)
-      return method(chat, argument)
-    })
-
+function listMethods(scope: ChatScope) {
   async function change(chatId: string, changes: Parameters<typeof describe>[1]): Promise<void> {
-    if (!(await withChat(describe)(chatId, changes))) throw new NotFoundError(missingText)
-  }
-
-  async function serve(request: Request): Promise<Response> {
-    const query = new URL(request.url).searchParams
-    const id = query.get("id") ?? ""
-    if (request.method === "DELETE") return chats().delete(id)
-    if (request.method === "PATCH") return withChat(patchListed)(id, request)
-    if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
-    const more = { before: query.get("before"), limit: query.has("limit") ? Number(query.get("limit")) : undefined }
-    return responseOfView(await guarded(options, () => listing(more).poll(query, request.signal))())
+    if (!(await scope.withHistory(describe)(chatId, changes))) throw new NotFoundError(missingText)
   }
 
   return {
-    list: guarded(options, async (more: ListChatsOptions = {}) => listing(more).read()),
+    list: guarded(scope.options, async (more: ListChatsOptions = {}) => scope.listing(more).read()),
     rename: (chatId: string, title: string) => change(chatId, { title }),
     setMetadata: async (chatId: string, metadata: Metadata, more?: { messageId?: string | undefined }) =>
       change(chatId, { metadata, messageId: more?.messageId }),
-    serveList: async (request: Request) => {
-      needHistory(options)
-      return serve(request).catch(responseOfMistake)
-    },
   }
-}
-
-function conflictOf({ refusal }: Run): string | undefined {
-  return refusal === "blocked" ? blockedText : errorTextOf(refusal)
-}
-
-function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions): Response {
-  const conflict = conflictOf(run)
-  if (conflict) return new Response(conflict, { status: 409 })
-  const { attempt, request } = run
-  const continues = (attempt && request.messages.at(-1)?.role === "assistant") || undefined
-  async function* records(signal: AbortSignal) {
-    if (attempt) yield { mainstem: "job" } as unknown as UIMessageChunk
-    let last: UIMessageChunk | undefined
-    for await ([, last] of run.delivery.entries(signal)) yield last
-    const errorText = errorTextOf(run.refusal)
-    if (errorText && last?.type !== "error") yield { type: "error", errorText } as const
-  }
-  const response =
-    options.storedOnly || options.direct || run.refusal === "repeated"
-      ? responseOfRun(mainstem, { stream: run.name, continues }, options)
-      : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
-  withAnswerId(response, run.id)
-  return attempt ? cutAt(response, (cut) => onAbort(attempt.left, cut), !!(request.mainstem ?? request.seen)) : response
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {
@@ -423,11 +311,4 @@ async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPa
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()
   return page
-}
-
-// Calls a function when a signal is aborted. The result cancels this.
-function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  if (signal.aborted) listener()
-  signal.addEventListener("abort", listener)
-  return () => signal.removeEventListener("abort", listener)
 }

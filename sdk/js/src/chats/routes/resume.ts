@@ -27,18 +27,40 @@ export async function resume(chat: Chat, ended: boolean, request?: Request): Pro
   return id && info && (ended || !info.closed) ? replay(chat, id, request) : new Response(null, { status: 204 })
 }
 
-/** Responds to a GET of `SharedChatTransport`. */
-export async function follow(chat: Chat, request: Request): Promise<Response> {
+/** Returns the records of a run from a number on. */
+export function responseOfEvents(chat: Chat, id: string, from: string, request: Request): Response {
+  const { mainstem, runs, options } = chat
+  if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
+  const name = runs.nameOf(id)
+  const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
+  // The page counts the records, so it gets those that are no events too.
+  async function* records(signal: AbortSignal) {
+    const firstOf = async ({ labels }: StreamMetadata) =>
+      labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined
+    for await (const [, record] of entriesFrom(mainstem, name, +from, {
+      signal,
+      isInterruption,
+      firstOf,
+      isRestart: isAttempt,
+    })) {
+      // The field job has the data of the application.
+      yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
+    }
+  }
+  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
+}
+
+/** Returns the page of the history before a cursor. */
+export async function responseOfOlder(chat: Chat, before: string, request: Request): Promise<Response> {
+  return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
+}
+
+/** Waits for a change since a position, and returns the change or the last page. */
+export async function responseOfChanges(chat: Chat, after: string, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams
-  const { signal } = request
-  const answer = query.get("answer")
-  const after = query.get("after")
-  const before = query.get("before")
-  if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0", request)
-  if (before !== null) return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
   const waitMs = waitMsOf(query, chat.options)
-  if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, signal)
-  if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after ?? "", waitMs > 0))
+  if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, request.signal)
+  if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after, waitMs > 0))
   const { page, offset: position = "none" } = await readPage(chat, {})
   return responseOfView(position === after ? undefined : ({ ...withFileUrls(page, request), position } satisfies View))
 }
@@ -70,26 +92,4 @@ async function lastAttempt(
     if (isAttempt(record)) indexes.push(index)
   }
   return indexes[0]! < from ? indexes.at(-1) : undefined
-}
-
-function eventsOf(chat: Chat, id: string, from: string, request: Request): Response {
-  const { mainstem, runs, options } = chat
-  if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
-  const name = runs.nameOf(id)
-  const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
-  // The page counts the records, so it gets those that are no events too.
-  async function* records(signal: AbortSignal) {
-    const firstOf = async ({ labels }: StreamMetadata) =>
-      labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined
-    for await (const [, record] of entriesFrom(mainstem, name, +from, {
-      signal,
-      isInterruption,
-      firstOf,
-      isRestart: isAttempt,
-    })) {
-      // The field job has the data of the application.
-      yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
-    }
-  }
-  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
 }

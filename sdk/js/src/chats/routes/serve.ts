@@ -1,12 +1,22 @@
-// One handler for all routes of chats. docs/chat-routes.md describes them.
+// Routes each request of a browser: `handle` by its path, and `serveChat` and `serveList` by its method and query.
+// docs/chat-routes.md describes them.
 import type { UIMessage } from "ai"
-import { forUser, lacksRoom } from "../../adapters/shared.ts"
+import { forUser, guarded, lacksRoom } from "../../adapters/shared.ts"
 import { ConflictError, InvalidRequestError, MainstemError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
 import { isFields } from "../format/fields.ts"
-import type { Overlap } from "../format/options.ts"
+import { needHistory, type Overlap } from "../format/options.ts"
 import type { ChatBody } from "../format/request.ts"
-import { asksForFile, type CheckFile } from "./file-routes.ts"
+import { parseObject } from "../log/metadata.ts"
+import type { Chat } from "../store/chat.ts"
+import { claim } from "../store/claims.ts"
+import { describe, openBranch } from "../store/history.ts"
+import { type Answerer, responseToSender, startRun } from "./answering.ts"
+import { asksForFile, serveFile } from "./file-routes.ts"
+import { optionsFor, requestOf } from "./request.ts"
+import { responseOfMistake, responseOfView } from "./responses.ts"
+import { responseOfChanges, responseOfEvents, responseOfOlder } from "./resume.ts"
+import type { ChatScope } from "./scope.ts"
 
 export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**
@@ -26,20 +36,31 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   maxBodyBytes?: number
 }
 
-/** The methods of `Chats` behind the routes. */
-export interface Routes<M extends UIMessage> {
-  /** Throws if the body is no valid request. */
-  validate: (body: ChatBody<M>) => void
-  answer: (body: ChatBody<M>, overlap: Overlap | undefined) => Promise<Response>
-  serve: (chatId: string, request: Request) => Promise<Response>
-  serveFile: (chatId: string, request: Request, check: CheckFile) => Promise<Response>
-  serveList: (request: Request) => Promise<Response>
+/** The result of `createChats`. The routes call its methods, so they see those that an application has wrapped. */
+interface Served {
+  scope: ChatScope
+  methods: {
+    serve: (chatId: string, request: Request) => Promise<Response>
+    serveList: (request: Request) => Promise<Response>
+    resume: (chatId: string, options: { ended: boolean; request: Request }) => Promise<Response>
+    stop: (chatId: string, options: { answer: string | null }) => Promise<Response>
+    delete: (chatId: string) => Promise<Response>
+  }
 }
 
+export const missingText = "The chat does not exist."
+
 const defaultBodyBytes = 32 * 1024 * 1024
+const patchBytesMax = 64 * 1024
 
 /** Responds to each mistake of a page and each failure of the store. It throws only the errors of the application. */
-export async function handle<M extends UIMessage>(request: Request, routes: Routes<M>, options: HandleOptions<M>) {
+export async function handle<M extends UIMessage>(
+  { scope, methods }: Served,
+  request: Request,
+  answerer: Answerer,
+  options: HandleOptions<M>,
+): Promise<Response> {
+  const { serve, serveList } = methods
   const { maxBodyBytes = defaultBodyBytes, api } = options
   if (!(maxBodyBytes >= 1)) throw new InvalidRequestError("maxBodyBytes is invalid. Pass a number of at least 1.")
   if (request.bodyUsed) throw new InvalidRequestError("The body of the request has been read. Use the option check.")
@@ -48,33 +69,121 @@ export async function handle<M extends UIMessage>(request: Request, routes: Rout
   const base = api?.replace(/\/$/, "")
   const [, parent = path, segment] = (path !== base && /^(.*)\/([^/]+)\/stream$/.exec(path)) || []
   if (base !== undefined && parent !== base) return refusal(404, `The chats at ${api} have no such route.`)
-  if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) {
-    return new Response(null, { status: 405, headers: { Allow: "GET, POST, PATCH, DELETE" } })
-  }
+  if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) return wrongMethod("GET, POST, PATCH, DELETE")
   try {
     if (segment && asksForFile(request)) {
       const id = idOf(segment)
-      return await routes.serveFile(id, request, (file) => options.checkFile?.(file, id))
+      return await guarded(scope.options, serveFile)(scope.chat(id), request, (file) => options.checkFile?.(file, id))
     }
     if (method === "POST" || method === "PATCH") {
       const body = await readBody(request, maxBodyBytes)
       if (body instanceof Response) return body
-      if (method === "POST" && !segment) return await ask(body, routes, options)
+      if (method === "POST" && !segment) return await ask(scope, body, answerer, options)
       request = new Request(url, { method, headers, body, signal })
     }
-    return await (segment ? routes.serve(idOf(segment), request) : routes.serveList(request))
+    return await (segment ? serve(idOf(segment), request) : serveList(request))
   } catch (error) {
     return responseOfError(error)
   }
 }
 
-async function ask<M extends UIMessage>(text: string, routes: Routes<M>, { check, overlap }: HandleOptions<M>) {
+/** Responds to a request at the path of one chat. */
+export async function serveChat({ scope, methods }: Served, chatId: string, request: Request): Promise<Response> {
+  const { options } = scope
+  const { method } = request
+  const query = new URL(request.url).searchParams
+  if (asksForFile(request) && options.history) return guarded(options, serveFile)(scope.chat(chatId), request)
+  if (method === "DELETE") return methods.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
+  if (method === "PATCH" && options.history)
+    return scope.withHistory(patchChat)(chatId, request).catch(responseOfMistake)
+  if (method !== "GET") return wrongMethod("GET, PATCH, DELETE")
+  const read = readOf(query, request)
+  if (!read) return methods.resume(chatId, { ended: true, request })
+  needHistory(options)
+  return scope
+    .withHistory(async (chat) => read(chat))(chatId)
+    .catch(responseOfMistake)
+}
+
+/** Responds to a request at the path of the list. */
+export async function serveList({ scope, methods }: Served, request: Request): Promise<Response> {
+  needHistory(scope.options)
+  const { method, signal } = request
+  const query = new URL(request.url).searchParams
+  const id = query.get("id") ?? ""
+  try {
+    if (method === "DELETE") return await methods.delete(id)
+    if (method === "PATCH") return await scope.withHistory(patchListed)(id, request)
+    if (method !== "GET") return wrongMethod("GET, PATCH, DELETE")
+    const more = { before: query.get("before"), limit: query.has("limit") ? Number(query.get("limit")) : undefined }
+    return responseOfView(await guarded(scope.options, () => scope.listing(more).poll(query, signal))())
+  } catch (error) {
+    return responseOfMistake(error)
+  }
+}
+
+// Returns the function that responds to a GET of a tab. A GET without these parameters is a resume.
+function readOf(query: URLSearchParams, request: Request): ((chat: Chat) => Response | Promise<Response>) | undefined {
+  const answer = query.get("answer")
+  if (answer !== null) return (chat) => responseOfEvents(chat, answer, query.get("from") ?? "0", request)
+  const before = query.get("before")
+  if (before !== null) return (chat) => responseOfOlder(chat, before, request)
+  const after = query.get("after")
+  if (after !== null) return (chat) => responseOfChanges(chat, after, request)
+  return undefined
+}
+
+async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer: Answerer, options: HandleOptions<M>) {
+  const { check, overlap: chosen } = options
   const body = parse(text) as ChatBody<M>
   if (!isFields(body) || typeof body.id !== "string" || !body.id) {
     return refusal(400, "The body is invalid. Send a JSON object with the id of the chat and its messages.")
   }
-  routes.validate(body)
-  return (await check?.(body)) ?? routes.answer(body, typeof overlap === "function" ? overlap(body) : overlap)
+  requestOf(body, optionsFor(body, scope.options)) // `check` gets only valid requests.
+  const refused = await check?.(body)
+  if (refused != null) return refused
+  const overlap = typeof chosen === "function" ? chosen(body) : chosen
+  const data: unknown =
+    typeof options.data === "function" ? await (options.data as (body: ChatBody) => unknown)(body) : options.data
+  return responseToSender(scope, await startRun(scope, body, answerer, { overlap, data, respondsEarly: true }))
+}
+
+// Responds to a PATCH at the path of a chat.
+async function patchChat(chat: Chat, request: Request): Promise<Response> {
+  const body = await fieldsOf(request)
+  if (["branch", "metadata", "claim"].filter((key) => key in body).length !== 1) {
+    throw new InvalidRequestError("The body is invalid. Send a JSON object with one of branch, metadata and claim.")
+  }
+  if ("metadata" in body)
+    return responseOfPatch(await describe(chat, { metadata: body.metadata, messageId: body.messageId }))
+  try {
+    if ("claim" in body) await claim(chat, body.claim, body.page)
+    else await chat.change((log) => openBranch(chat, log, typeof body.branch === "string" ? body.branch : ""))
+  } catch (error) {
+    if (!(error instanceof ConflictError) || error.status) throw error
+    return new Response(error.message, { status: 409 })
+  }
+  return responseOfView(undefined)
+}
+
+// Responds to a PATCH at the path of the list.
+async function patchListed(chat: Chat, request: Request): Promise<Response> {
+  const { title, metadata } = await fieldsOf(request)
+  const changes = {
+    ...(metadata !== undefined && { metadata }),
+    ...((title !== undefined || metadata === undefined) && { title }),
+  }
+  return responseOfPatch(await describe(chat, changes))
+}
+
+function responseOfPatch(exists: boolean): Response {
+  return exists ? responseOfView(undefined) : new Response(missingText, { status: 404 })
+}
+
+// A body that is too large or no JSON object has no fields.
+async function fieldsOf({ body }: Request): Promise<Record<string, unknown>> {
+  const text = (await textWithin(body, patchBytesMax)) ?? ""
+  return parseObject(() => text) ?? {}
 }
 
 async function readBody({ method, headers, body }: Request, bytesMax: number): Promise<string | Response> {
@@ -103,6 +212,10 @@ function responseOfError(error: unknown): Response {
 
 function refusal(status: number, text: string): Response {
   return new Response(text, { status, headers: { "Cache-Control": "no-store" } })
+}
+
+function wrongMethod(allowed: string): Response {
+  return new Response(null, { status: 405, headers: { Allow: allowed } })
 }
 
 function idOf(segment: string): string {

@@ -1,0 +1,84 @@
+// Starts the run of a request, and responds to the tab that has sent it.
+import type { UIMessageChunk } from "ai"
+import { blockedText, guarded } from "../../adapters/shared.ts"
+import { filesOf } from "../format/file-parts.ts"
+import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from "../format/options.ts"
+import { errorTextOf } from "../format/refusals.ts"
+import type { ChatRequest } from "../format/request.ts"
+import type { Attempt, FirstAttempts } from "../run/attempt.ts"
+import type { Generate } from "../run/model-call.ts"
+import { Run } from "../run/run.ts"
+import { forAsker } from "./joining.ts"
+import { optionsFor, requestOf } from "./request.ts"
+import { cutAt, responseOf, responseOfRun, withAnswerId } from "./responses.ts"
+import type { ChatScope } from "./scope.ts"
+
+/** What answers a request: the function of the application, and for runs that continue the source of their attempts. */
+export interface Answerer {
+  generate: Generate
+  attempts: FirstAttempts | undefined
+}
+
+interface StartOptions {
+  overlap?: Overlap | undefined
+  data?: unknown
+  storedOnly?: boolean
+  respondsEarly?: boolean
+}
+
+/** Checks a request, and returns its run when the log has it or has refused it. */
+export async function startRun(
+  scope: ChatScope,
+  body: string | ChatRequest,
+  { generate, attempts }: Answerer,
+  more: StartOptions,
+): Promise<Run> {
+  const { options } = scope
+  const { overlap = options.overlap ?? "replace", data } = more
+  const { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false } = more
+  if (attempts) needHistory(options)
+  const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
+  const own = { ...optionsFor(body, options), silenceSeconds }
+  checkOptions({ ...own, overlap })
+  const request = requestOf(body, own)
+  const chat = scope.chat(request.id, own)
+  const last = request.messages.at(-1)
+  if (last?.role === "user" && filesOf(last).length) await guarded(options, () => chat.files.check([last]))()
+  const create = (attempt?: Attempt) => new Run(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
+  const run = attempts ? attempts.begin(data, create) : create()
+  await run.start(generate)
+  return run
+}
+
+/** Returns the text for a request that the log has refused, unless the response has an answer for it. */
+export function conflictOf({ refusal }: Run): string | undefined {
+  return refusal === "blocked" ? blockedText : errorTextOf(refusal)
+}
+
+/** Returns the response for the tab that has sent the request. */
+export function responseToSender({ mainstem, options }: ChatScope, run: Run): Response {
+  const conflict = conflictOf(run)
+  if (conflict) return new Response(conflict, { status: 409 })
+  const { attempt, request } = run
+  const continues = (attempt && request.messages.at(-1)?.role === "assistant") || undefined
+  async function* records(signal: AbortSignal) {
+    if (attempt) yield { mainstem: "job" } as unknown as UIMessageChunk
+    let last: UIMessageChunk | undefined
+    for await ([, last] of run.delivery.entries(signal)) yield last
+    const errorText = errorTextOf(run.refusal)
+    if (errorText && last?.type !== "error") yield { type: "error", errorText } as const
+  }
+  const response =
+    options.storedOnly || options.direct || run.refusal === "repeated"
+      ? responseOfRun(mainstem, { stream: run.name, continues }, options)
+      : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
+  withAnswerId(response, run.id)
+  return attempt ? cutAt(response, (cut) => onAbort(attempt.left, cut), !!(request.mainstem ?? request.seen)) : response
+}
+
+// Calls a function when a signal is aborted. The result cancels this.
+function onAbort(signal: AbortSignal, listener: () => void): () => void {
+  if (signal.aborted) listener()
+  signal.addEventListener("abort", listener)
+  return () => signal.removeEventListener("abort", listener)
+}
