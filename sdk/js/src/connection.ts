@@ -28,13 +28,13 @@ export interface ConnectionOptions {
   headers?: Record<string, string>
   /** The setting `http.stream_base_path` of the nodes. Default: `/v1/stream`. */
   basePath?: string
-  /** For how long a failed request is repeated. `Infinity` suits pages that can be offline. Default: 60. */
+  /** For how long a failed request is repeated. `Infinity` suits browsers that can be offline. Default: 60. */
   retrySeconds?: number
   /** Replaces the global `fetch` for these requests, for example to send cookies. */
   fetch?: typeof fetch
   /**
    * The appends of different callers can travel in one request. With `fetch`, the default is `false`, because this
-   * function can add the cookie of its caller. Otherwise it is `true`. The live reads of a page share a request
+   * function can add the cookie of its caller. Otherwise it is `true`. The live reads of a tab share a request
    * unless it is `false`.
    */
   sharedRequests?: boolean

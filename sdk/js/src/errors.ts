@@ -63,7 +63,10 @@ export class ClosedError extends MainstemError {
   override name = "ClosedError"
 }
 
-/** The stream of this writer was closed with the reason `lease_expired`: by the end of its lease, or as failed by a client. */
+/**
+ * The stream of this writer was closed with the reason `lease_expired`: by the end of its lease, or as failed by a
+ * client.
+ */
 export class LeaseExpiredError extends ClosedError {
   override name = "LeaseExpiredError"
 }

@@ -16,7 +16,7 @@ export interface LiveRead<T> {
   pausesWhenHidden?: boolean
 }
 
-// A browser opens six HTTP/1.1 connections to a host. These limits count those of all live reads of the page.
+// A browser opens six HTTP/1.1 connections to a host. These limits count those of all live reads of the tab.
 // A few reads have their own, because they then need no ticket, and a CDN can serve them. With more, all of them share
 // one, because other windows and tabs need the rest.
 const aloneMax = 2
@@ -24,7 +24,7 @@ const aloneMax = 2
 const refusedAloneMax = 4
 const sharedMax = 5
 
-// Only pages and their workers use these four, so no state passes between the requests of a server.
+// Only browsers and their workers use these four, so no state passes between the requests of a server.
 const connections = new Set<object>()
 const dueRenewals: (() => Promise<void>)[] = []
 let lastPoll: Promise<unknown> | undefined
@@ -109,8 +109,8 @@ export class LiveReads {
     return next.value
   }
 
-  // The next shared request can start at any time, and then needs a valid ticket. The part keeps receiving meanwhile, so
-  // the value of the poll is not needed. Without a new ticket, the round ends, and the next one reports the error.
+  // The next shared request can start at any time, and then needs a valid ticket. The part keeps receiving meanwhile,
+  // so the value of the poll is not needed. Without a new ticket, the round ends, and the next one reports the error.
   async #keepTicket<T>(read: LiveRead<T>, part: Part, end: AbortController): Promise<void> {
     const { signal } = end
     const isShared = () => this.#shared!.has(part)
@@ -126,7 +126,7 @@ export class LiveReads {
     }
   }
 
-  // HTTP/2 and HTTP/3 have no such limit. A browser names the protocol only for the origin of the page, or with the
+  // HTTP/2 and HTTP/3 have no such limit. A browser names the protocol only for the origin of the web page, or with the
   // header Timing-Allow-Origin.
   #hasRoom(connectionsMax: number): boolean {
     const isMultiplexed = ({ name, nextHopProtocol }: PerformanceEntry & { nextHopProtocol?: string }) =>
@@ -142,8 +142,9 @@ export async function whileHidden(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Returns the first response for a stream that can be missing. A rule can let `wait` keep its connection until the stream
- * is created, so a page sends one such request at a time. The other reads repeat `probe`, to which no rule applies.
+ * Returns the first response for a stream that can be missing. A rule can let `wait` keep its connection until the
+ * stream is created, so a tab sends one such request at a time. The other reads repeat `probe`, to which no rule
+ * applies.
  */
 export async function whenCreated(
   probe: () => Promise<Response>,

@@ -11,7 +11,9 @@ import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
 export interface AppendOptions extends WriteOptions {
-  /** Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either. */
+  /**
+   * Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either.
+   */
   create?: boolean | CreateOptions
   /** Further headers of the POST, such as `Stream-Seq`. They also apply to concurrent calls that share the request. */
   headers?: Record<string, string>
@@ -114,7 +116,9 @@ export class Mainstem extends Reader {
     return producer.add(texts, { headers, create, collect: options.collect })
   }
 
-  /** Changes labels, also those of a closed stream. An empty value removes its key. The token needs the scope `append`. */
+  /**
+   * Changes labels, also those of a closed stream. An empty value removes its key. The token needs the scope `append`.
+   */
   async setLabels(name: string, labels: Labels): Promise<void> {
     const headers = labelHeaders(labels)
     if (!headers["Stream-Labels"]) return

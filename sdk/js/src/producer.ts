@@ -124,12 +124,12 @@ export class Producer {
     // A checkpoint names the start of an append, and a second change of labels would replace the first one.
     const isFirst = "Stream-Checkpoint" in headers || ("Stream-Labels" in headers && !append?.isHeld)
     if (!append || append.isSent || this.#isPrivate || append.length + length > appendLengthMax || isFirst) {
-      this.#release(append)
+      this.#endCollecting(append)
       append = { messages: [], length: 0, headers: {}, wasQueued: !!append, waiters: new Set() }
       this.#appends.push(append)
       if (collect && !this.#isPrivate) this.#hold(append)
     }
-    if (!collect || "Stream-Labels" in headers) this.#release(append)
+    if (!collect || "Stream-Labels" in headers) this.#endCollecting(append)
     const position = append.messages.length
     for (const message of messages) append.messages.push(message)
     append.length += length
@@ -144,7 +144,7 @@ export class Producer {
   /** Sends the collected messages, and waits until all messages are stored. */
   async stored(): Promise<void> {
     const last = this.#appends.at(-1)
-    this.#release(last)
+    this.#endCollecting(last)
     if (last) await this.#outcomeOf(last)
     if (this.#error) throw this.#error
   }
@@ -161,11 +161,11 @@ export class Producer {
     append.isHeld = true
     void this.#options.sharing.nextTick(this.#seq === 0).then(() => {
       append.wasCollected = append.isHeld
-      this.#release(append)
+      this.#endCollecting(append)
     })
   }
 
-  #release(append: Append | undefined): void {
+  #endCollecting(append: Append | undefined): void {
     if (!append?.isHeld) return
     append.isHeld = false
     append.waiters.forEach((wake) => wake())

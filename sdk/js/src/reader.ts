@@ -164,7 +164,9 @@ export class Reader {
     return { messages, index, offset, before: isOldest ? undefined : start }
   }
 
-  /** Returns the end and the labels of a stream, or `undefined` if it does not exist. Like each read, it renews the TTL. */
+  /**
+   * Returns the end and the labels of a stream, or `undefined` if it does not exist. Like each read, it renews the TTL.
+   */
   async info(name: string, { signal }: Abortable = {}): Promise<StreamMetadata | undefined> {
     // The response to HEAD would not contain the reason of an error.
     const request = this.connection.stream(name, { signal, headers: noRules }, "?offset=now")
@@ -227,7 +229,7 @@ export class Reader {
    * was already closed. The token needs the scope `append`.
    */
   async stop(name: string, last?: unknown): Promise<boolean> {
-    // With producer headers, a repetition gets the same result. Pages without HTTPS have no crypto.randomUUID.
+    // With producer headers, a repetition gets the same result. Web pages without HTTPS have no crypto.randomUUID.
     const headers = {
       "Content-Type": "application/json",
       "Stream-Closed": "true",

@@ -86,7 +86,7 @@ export class Sharing {
   constructor(connection: Connection, options: ConnectionOptions) {
     this.#connection = connection
     this.isAllowed = options.sharedRequests ?? !options.fetch
-    // In Cloudflare Workers, an incoming request cannot send for another. In a page, CORS can refuse Stream-Ticket.
+    // In Cloudflare Workers, an incoming request cannot send for another. In a browser, CORS can refuse Stream-Ticket.
     const isServer = !!runtime.process?.versions?.node && !isWorker()
     const affectsAppends = Object.keys(options.headers ?? {}).some((name) => /^(stream|if)-/i.test(name))
     this.#isPossible = this.isAllowed && isServer && !affectsAppends && !path.startsWith(connection.basePath)

@@ -1,9 +1,9 @@
-// The times of all timers of the package. Most only limit how long something waits. Some also end the priority of a slow
-// writer, and can thus decide an order; docs/design/javascript.md lists them. The defaults of options, and the TTLs
-// that the nodes enforce, are with their code.
+// The times of all timers of the package. Most only limit how long something waits. Some also end the priority of a
+// slow writer, and can thus decide an order; docs/design/javascript.md lists them. The defaults of options, and the
+// TTLs that the nodes enforce, are with their code.
 //
 // Tests replace these values through test/times.ts. So read a time when you use it, and never copy it into a constant.
-// There are three objects, so that the bundle of a page has only those that it needs.
+// There are three objects, so that the bundle for a browser has only those that it needs.
 
 /** The general rules, and the times of requests and reads. */
 export const times = {
@@ -21,18 +21,24 @@ export const times = {
   outageMs: 60_000,
   /** A client without any response gives up after this time, because a wrong URL is more probable than an outage. */
   contactMs: 2000,
-  /** A token function that fails, hangs or returns refused tokens gets this time before the client gives up or asks again. */
+  /**
+   * A token function that fails, hangs or returns refused tokens gets this time before the client gives up or asks
+   * again.
+   */
   tokenMs: 5000,
   /** The pause before the first repetition. */
   backoffMs: 25,
   /** A longer `Retry-After` would use up much of the time for repetitions. */
   retryAfterMsMax: 10_000,
 
-  /** A page often starts several reads at once. Those within this time cause one new shared request. */
+  /** A tab often starts several reads at once. Those within this time cause one new shared request. */
   gatherMs: 20,
   /** A shared response lasts at least this long, so that frequent changes cannot keep it from delivering. */
   responseMsMin: 200,
-  /** A new request starts each part again. This time for each part bounds the work of the node, and lets the last one start. */
+  /**
+   * A new request starts each part again. This time for each part bounds the work of the node, and lets the last one
+   * start.
+   */
   partMs: 2,
   /** A ticket of a read is valid for a minute. The second half leaves time to renew those of all parts. */
   renewMs: 30_000,
@@ -40,15 +46,15 @@ export const times = {
   refusedMs: 30_000,
   /** The shortest time between two polls of a read. */
   pollMs: 500,
-  /** The shortest time between two polls of a page. */
+  /** The shortest time between two polls of a tab. */
   pollGapMs: 20,
 }
 
 /** The times of writes. */
 export const writeTimes = {
   /**
-   * Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and
-   * a crash can lose all of it.
+   * Messages for which no user waits are collected for this time. Other readers are behind by half of it on average,
+   * and a crash can lose all of it.
    */
   tickMs: 200,
   /** The shortest time between two shared requests. An append waits for half of it on average. */
@@ -79,7 +85,10 @@ export const answerTimes = {
   stallMs: 1000,
   /** During an outage, an answer waits for the one before it, until that one has given up. */
   orderMs: 90_000,
-  /** A queued user message waits this long for each earlier one, whose server can have died. It then answers them together. */
+  /**
+   * A queued user message waits this long for each earlier one, whose server can have died. It then answers them
+   * together.
+   */
   precedenceMs: 2000,
   /** The tab that has asked gets this time to claim a call, because a tool can depend on its device. */
   claimMs: 2000,

@@ -33,7 +33,9 @@ export interface LeaseOptions {
   will?: unknown
   /** @internal No user waits for a stop of this stream, so it gets only the heartbeats that its lease needs. */
   isQuiet?: boolean
-  /** @internal The writer is one of the attempts of a run. A higher epoch fences it, and `explain` replaces its errors. */
+  /**
+   * @internal The writer is one of the attempts of a run. A higher epoch fences it, and `explain` replaces its errors.
+   */
   attempt?: { epoch: number; explain: (error: Error) => Promise<Error> }
 }
 
@@ -98,7 +100,7 @@ export class Writer<T = unknown> {
     this.incarnation = incarnation ?? ""
     this.#attempt = options.attempt
     this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
-    // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a page.
+    // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a browser.
     this.#failure = incarnation ? { "Stream-Close-Reason": "lease_expired" } : {}
     this.#offset = incarnation ? undefined : infoOf(put).offset
     this.#will = options.will === undefined ? [] : [encode(options.will)]

@@ -109,9 +109,9 @@ export interface StopOptions {
 
 export interface Chats {
   /**
-   * Responds to each request of `useSharedChat` and `useChatList`, with any method. It needs the option `history`. A wrong
-   * request and a failure of the store get a status with a text for the user. An error of `generate` ends the answer,
-   * and goes to `onError`.
+   * Responds to each request of `useSharedChat` and `useChatList`, with any method. It needs the option `history`. A
+   * wrong request and a failure of the store get a status with a text for the user. An error of `generate` ends the
+   * answer, and goes to `onError`.
    */
   handle: <M extends UIMessage = UIMessage, D = unknown>(
     request: Request,
@@ -140,7 +140,7 @@ export interface Chats {
   resume: (chatId: string, options?: { ended?: boolean; request?: Request }) => Promise<Response>
   /** Stops the answer with an ID, or else the current one, on whichever server it runs. It returns status 204. */
   stop: (chatId: string, options?: StopOptions) => Promise<Response>
-  /** Responds to the requests of a page for one chat. Without a query, GET and DELETE are `resume` and `stop`. */
+  /** Responds to the requests of a tab for one chat. Without a query, GET and DELETE are `resume` and `stop`. */
   serve: (chatId: string, request: Request) => Promise<Response>
   /** Returns the name of the stream of the last answer. */
   lastAnswer: (chatId: string) => Promise<string | undefined>
@@ -161,22 +161,22 @@ export interface Chats {
   /** Returns messages of the history with their files as data URLs, within the limits for a model. */
   inlineFiles: <M extends UIMessage>(chatId: string, messages: M[]) => Promise<M[]>
   /**
-   * Returns the chats below the prefix, the one with the last message first. It lists all streams of the prefix, so give
-   * each user a prefix.
+   * Returns the chats below the prefix, the one with the last message first. It lists all streams of the prefix, so
+   * give each user a prefix.
    */
   list: (options?: ListChatsOptions) => Promise<ChatListPage>
   /** Sets the title of a chat, with at most 256 bytes. It throws a `NotFoundError` if the chat has no messages. */
   rename: (chatId: string, title: string) => Promise<void>
   /**
-   * Merges values into the metadata of a chat, or of one of its messages. `null` removes a key. As JSON, a chat can have
-   * 256 bytes, and a message 1,024. It throws a `NotFoundError` if the chat has no messages.
+   * Merges values into the metadata of a chat, or of one of its messages. `null` removes a key. As JSON, a chat can
+   * have 256 bytes, and a message 1,024. It throws a `NotFoundError` if the chat has no messages.
    */
   setMetadata: (chatId: string, values: Metadata, options?: { messageId?: string | undefined }) => Promise<void>
   /** Responds to a GET, PATCH or DELETE of `useChatList` or `ChatList`. */
   serveList: (request: Request) => Promise<Response>
   /**
-   * Stops the current answer, deletes all streams of the chat, and returns status 204. `blockSeconds` refuses questions
-   * for this chat for a time, so that none that is on its way brings the chat back.
+   * Stops the current answer, deletes all streams of the chat, and returns status 204. `blockSeconds` refuses user
+   * messages for this chat for a time, so that none that is on its way brings the chat back.
    */
   delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
 }
@@ -185,8 +185,8 @@ export interface Chats {
 const settingsOfChats = new WeakMap<Chats, [Mainstem, ChatsOptions]>()
 
 /**
- * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each attempt. The later
- * ones use the client and the options of `chats`, so its token needs the rights for the chats of all users.
+ * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each attempt. The
+ * later ones use the client and the options of `chats`, so its token needs the rights for the chats of all users.
  */
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,

@@ -14,7 +14,10 @@ const isType = new RegExp(`^(${types})$`)
 // In the data stream of assistant-ui, the lines 9 and a have a tool call and its result.
 const inBody = new RegExp(`"type": ?"(${types})"|^[9a]:\\{`, "m")
 
-/** Reports whether an event, or a part of a body, has a complete tool call, its result, an approval or a question. */
+/**
+ * Reports whether an event, or a part of a body, has a complete tool call, its result, an approval or a steering
+ * message.
+ */
 export function hasEffect(message: unknown): boolean {
   if (typeof message === "string") return inBody.test(message)
   const { type, name, preliminary } = (message ?? {}) as Record<string, unknown>

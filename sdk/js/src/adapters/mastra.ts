@@ -184,7 +184,7 @@ export class MainstemPubSub extends PubSub {
   override async clearTopic(topic: string): Promise<void> {
     if (!isAgentTopic(topic)) return this.#others.clearTopic(topic)
     this.#backlogs.delete(topic)
-    await this.#release(topic)
+    await this.#endLease(topic)
     await this.#mainstem.delete(this.#nameOf(topic)).catch(this.#onError)
   }
 
@@ -275,7 +275,7 @@ export class MainstemPubSub extends PubSub {
       await this.#fail(topic)
       throw error
     }
-    await this.#release(topic)
+    await this.#endLease(topic)
   }
 
   async #fail(topic: string): Promise<void> {
@@ -284,7 +284,7 @@ export class MainstemPubSub extends PubSub {
     await lease?.then((writer) => writer.fail()).catch(noop)
   }
 
-  async #release(topic: string): Promise<void> {
+  async #endLease(topic: string): Promise<void> {
     const lease = this.#leases.get(topic)
     this.#leases.delete(topic)
     const writer = await lease?.catch(noop)

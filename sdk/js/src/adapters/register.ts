@@ -39,8 +39,8 @@ export async function settleAll(answers: LocalAnswer[]): Promise<void> {
 }
 
 /**
- * Stops answers of this process at once, and calls `stopStored`, which must close the stream only after `ready`. If there
- * is such an answer, the stop does not depend on the store.
+ * Stops answers of this process at once, and calls `stopStored`, which must close the stream only after `ready`. If
+ * there is such an answer, the stop does not depend on the store.
  */
 export async function stopAll(
   answers: LocalAnswer[],

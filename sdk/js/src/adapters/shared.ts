@@ -127,7 +127,7 @@ export function prefixOf({ prefix }: StorageOptions, fallback: string): string {
 
 /**
  * Returns an error of the same type whose text suits the user of a chat. Frameworks send the text and the status of an
- * error to the page, and those of the original name nodes and streams. The original becomes the `cause`.
+ * error to the tab, and those of the original name nodes and streams. The original becomes the `cause`.
  */
 export function forUser<E>(error: E): E | MainstemError {
   if (!(error instanceof MainstemError)) return error

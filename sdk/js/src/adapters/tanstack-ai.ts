@@ -127,7 +127,7 @@ function newLog(mainstem: Mainstem, name: string, abortController: AbortControll
   const ended = new Promise<void>((resolve) => (end = resolve))
   inBackground(ended, options)
 
-  // If the stream belongs to an earlier request, this run ends. Its page reconnects, and gets the stored run. A page
+  // If the stream belongs to an earlier request, this run ends. Its tab reconnects, and gets the stored run. A tab
   // that already has content of this run gets its rest instead, with offsets that cannot be resumed.
   async function open(first: StreamChunk) {
     const writer = await elect<unknown>(mainstem, name, jsonOf(first), settings)
@@ -144,7 +144,7 @@ function newLog(mainstem: Mainstem, name: string, abortController: AbortControll
     return started
   }
 
-  // TanStack AI sends the message and the code of an error to the page.
+  // TanStack AI sends the message and the code of an error to the tab.
   async function confirm(recording: Recording<StreamChunk>, chunks: StreamChunk[]) {
     await recording.stored().catch((error: Error) => Promise.reject(forUser(error)))
     if (!recording.signal.aborted || chunks[0]?.type === EventType.RUN_ERROR) return
@@ -178,7 +178,7 @@ function continuedLog(mainstem: Mainstem, name: string, abortController: AbortCo
     writer.signal.addEventListener("abort", () => abortController.abort(RUN_CANCEL_REASON))
   opened.then(watch, noop)
   let count = 0
-  // After a stop, the stream ends with the error of the stop. A page that resumes beyond this end gets that error.
+  // After a stop, the stream ends with the error of the stop. A tab that resumes beyond this end gets that error.
   const write = async (writer: Writer, chunk: StreamChunk) => {
     try {
       count = numbered(await writer.write(jsonOf(chunk))) + 1

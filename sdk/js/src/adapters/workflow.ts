@@ -66,7 +66,7 @@ export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}):
             if (index >= first) yield bytesOf(message)
           }
         } catch (error) {
-          // An application passes this stream on to its page.
+          // An application passes this stream on to its tab.
           throw error instanceof IncompleteError ? error : forUser(error)
         }
       })

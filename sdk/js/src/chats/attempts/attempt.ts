@@ -110,7 +110,7 @@ export class LeasedAttempt implements Attempt {
     } catch (error) {
       await writer.fail().catch(noop)
       // A repetition of the request must be able to start again.
-      if (turn.isNamed) await chat.runs.release(turn.id).catch(noop)
+      if (turn.isNamed) await chat.runs.free(turn.id).catch(noop)
       if (!(error instanceof ClosedError)) throw error
     }
     return writer

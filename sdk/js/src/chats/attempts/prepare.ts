@@ -42,7 +42,8 @@ export async function prepare<T extends ToolSet>(
   }
 }
 
-// The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function decides.
+// The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function
+// decides.
 function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) => Promise<void>): ToolSet[string] {
   const execute = tool.execute?.bind(tool) as Execute | undefined
   if (!execute) return tool

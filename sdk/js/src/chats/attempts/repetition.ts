@@ -78,7 +78,9 @@ export class Repetition {
     return { model: modelOf(this.#calls, isOld), messages, toolChoice: "auto" }
   }
 
-  /** Returns the messages without that step, and with its results in place of the errors. Providers refuse a call twice. */
+  /**
+   * Returns the messages without that step, and with its results in place of the errors. Providers refuse a call twice.
+   */
   merge(messages: ModelMessage[]): ModelMessage[] | undefined {
     const step = messages.findIndex(({ role }, i) => i >= (this.#position ?? Infinity) && role === "assistant")
     if (step < 0) return undefined
@@ -128,7 +130,8 @@ function isApproved({ toolCallId }: Call, messages: ModelMessage[]): boolean {
   )
 }
 
-// The stream has the JSON of what the schema has returned. A date survives a second pass, but a multiplication does not.
+// The stream has the JSON of what the schema has returned. A date survives a second pass, but a multiplication does
+// not.
 async function keepsInput(call: Call, { inputSchema }: ToolSet[string]): Promise<boolean> {
   const result = await asSchema<unknown>(inputSchema).validate?.(structuredClone(call.input))
   return !result || (result.success && hasInput(call, result.value))

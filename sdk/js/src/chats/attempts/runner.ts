@@ -26,7 +26,9 @@ export interface RunsOptions {
    * folders of users. The token needs the scopes `read`, `append`, `create` and `delete` there.
    */
   folder: string
-  /** A run fails when this many attempts have lost their server, or this many in a row have stored no step. Default: 10. */
+  /**
+   * A run fails when this many attempts have lost their server, or this many in a row have stored no step. Default: 10.
+   */
   maxAttempts?: number
   /** A run is lost if it has no server for this time. Default: 600. */
   deadlineSeconds?: number
@@ -95,7 +97,8 @@ class Runner implements RunsControls, FirstAttempts {
   >
   readonly #attempts = new Map<LeasedAttempt, Promise<void>>()
   readonly #takeovers = new Set<Promise<unknown>>()
-  // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due again.
+  // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due
+  // again.
   readonly #closed = new Map<string, { id: LeaseId; isDue: boolean; failures: number }>()
   #takers = 0
   // Each ends a response after the hand-over. A signal would warn of so many listeners.
@@ -197,7 +200,7 @@ class Runner implements RunsControls, FirstAttempts {
   begin<R>(data: unknown, create: (attempt: Attempt) => R): R {
     const text = JSON.stringify(data) as string | undefined
     if (new TextEncoder().encode(text).length > dataBytesMax) {
-      // This is no mistake of the page, so `handle` throws it.
+      // This is no mistake of the browser, so `handle` throws it.
       throw new RangeError(
         `The option data has more than ${dataBytesMax} bytes as JSON. Store an ID in place of the value.`,
       )
@@ -206,7 +209,7 @@ class Runner implements RunsControls, FirstAttempts {
     return this.#add({ key: crypto.randomUUID().replaceAll("-", ""), number: 1 }, source, create).run
   }
 
-  /** Ends the response to a GET with the hand-over, so that its page asks another server. */
+  /** Ends the response to a GET with the hand-over, so that its tab asks another server. */
   async serve(request: Request, respond: (request: Request) => Promise<Response>): Promise<Response> {
     if (request.method !== "GET" || this.#hasLeft) return respond(request)
     const polling = childOf(request.signal)

@@ -92,7 +92,10 @@ export class Steps implements StepOrder {
     return answer?.parts.length ? [...messages.slice(0, earlier && -1), answer] : messages
   }
 
-  /** Stores an event before the approved calls of the last message can run. It shows the next attempt that they may have. */
+  /**
+   * Stores an event before the approved calls of the last message can run. It shows the next attempt that they may
+   * have.
+   */
   async begin(last: UIMessage | undefined): Promise<void> {
     const approved = approvedCalls(last).map(({ toolCallId }) => toolCallId)
     if (!approved.length) return

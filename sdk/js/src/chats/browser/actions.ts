@@ -4,11 +4,13 @@ import type { UIMessage } from "ai"
 import type { ToolResult } from "../format/entries.ts"
 import { isOpen, type ToolPart, toolsOf, withResults } from "../format/results.ts"
 import type { SharedChatOptions } from "./interface.ts"
-import { hasQuestion, isEqual, type Stored } from "./snapshot.ts"
+import { hasUserMessage, isEqual, type Stored } from "./snapshot.ts"
 
 /** An action as JSON. A file of its message has the URL of a blob until its upload. */
 export type Change =
-  /** `message` is the question. The `messageId` of a regeneration is that of the answer that it replaces, if any. */
+  /**
+   * `message` is the user message. The `messageId` of a regeneration is that of the answer that it replaces, if any.
+   */
   | { type: "send" | "edit" | "regenerate"; messageId: string; message: UIMessage }
   | { type: "results"; messageId: string; results: ToolResult[] }
   | { type: "stop"; messageId?: undefined; answerIds: string[] }
@@ -36,7 +38,7 @@ export function withChange(messages: UIMessage[], change: Change): UIMessage[] {
 /** Reports whether the stored chat shows the effect of a request with this `answerId`. */
 export function isStored(change: Ask, answerId: string, stored: Stored): boolean {
   if (stored.answerId === answerId) return true
-  if (change.type === "send") return hasQuestion(stored, change.messageId)
+  if (change.type === "send") return hasUserMessage(stored, change.messageId)
   if (change.type === "results") return missingResults(change, stored).length === 0
   const index = stored.messages.findIndex(({ id }) => id === change.message.id)
   if (index < 0) return false
@@ -45,7 +47,10 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
   return answer?.role === "assistant" && answer.id === answerId
 }
 
-/** Reports whether a regeneration has taken place, after its response has ended. A model can choose the ID of its message. */
+/**
+ * Reports whether a regeneration has taken place, after its response has ended. A model can choose the ID of its
+ * message.
+ */
 export function hasRegenerated(
   change: Change,
   answer: { message?: UIMessage; error?: Error },
@@ -77,7 +82,7 @@ export function fateOf(
   return toolsOf(withResults(last, change.results)).some(needsResponse) ? "incomplete" : "due"
 }
 
-/** Reports whether an answer cannot continue without a response of a page to this call. */
+/** Reports whether an answer cannot continue without a response of a browser to this call. */
 export function needsResponse({ state, providerExecuted }: ToolPart): boolean {
   return state === "approval-requested" || (state === "input-available" && !providerExecuted)
 }
@@ -148,7 +153,7 @@ export class SavedActions {
     )
   }
 
-  // A browser can have no room in the storage. The actions then last only as long as their page.
+  // A browser can have no room in the storage. The actions then last only as long as their tab.
   #use<T>(work: (storage: KeyValues) => T): T | undefined {
     try {
       return this.#storage && work(this.#storage)

@@ -1,4 +1,4 @@
-// The requests of a page to its application. docs/chat-routes.md has the routes.
+// The requests of a tab to its application. docs/chat-routes.md has the routes.
 import type { FileUIPart, UIMessageChunk } from "ai"
 import { toBase64, toBase64Url } from "../../base64.ts"
 import { InvalidRequestError } from "../../errors.ts"
@@ -9,7 +9,7 @@ import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
 import { isAttempt } from "../format/records.ts"
 import type { SharedChatOptions } from "./interface.ts"
 
-/** Sends a request to one route, with the headers and credentials of the page. */
+/** Sends a request to one route, with the headers and credentials of the tab. */
 export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
 
 /** The error for a response without success. */
@@ -27,7 +27,7 @@ export function urlOf({ api = "/api/chat" }: Options, chatId?: string): string {
   return api.replace(/\/?(?=\?|$)/, () => `/${encodeURIComponent(chatId)}/stream`)
 }
 
-// `crypto.randomUUID` is missing in a page without HTTPS.
+// `crypto.randomUUID` is missing in a web page without HTTPS.
 export function newId(): string {
   return toBase64Url(crypto.getRandomValues(new Uint8Array(16)))
 }
@@ -120,16 +120,17 @@ export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: A
   }
 }
 
-/** Loads a file with the headers of the page, which an element such as `img` cannot send. */
+/** Loads a file with the headers of the tab, which an element such as `img` cannot send. */
 export async function downloadFile(url: string, send: Send, signal?: AbortSignal): Promise<Blob> {
   const hash = hashOf(url)
   if (!hash) throw new InvalidRequestError("The URL is not that of a file of the chat. Use it as it is.")
   const blob = await (await send({ [fileParameter]: hash }, { signal })).blob()
-  // The URL of a blob has the origin of the page, and none of the headers that keep the scripts of an SVG from running.
+  // The URL of a blob has the origin of the web page, and none of the headers that keep the scripts of an SVG from
+  // running.
   return blob.type.includes("svg") ? blob.slice(0, blob.size, "application/octet-stream") : blob
 }
 
-/** Waits before the next attempt. */
+/** Waits before the next try. */
 export function pause(failures: number, signal: AbortSignal | undefined): Promise<void> {
   return sleep(backoffMs(failures + 1) * (1 + Math.random()), signal)
 }
@@ -144,7 +145,7 @@ export async function* recordsOfRun(
   { signal, onError }: { signal: AbortSignal; onError: (error: Error | undefined) => void },
   first?: AsyncIterable<UIMessageChunk>,
 ): AsyncGenerator<UIMessageChunk, void> {
-  // The last attempt, and how many records the page has from there on. After a break, a server sends these again.
+  // The last attempt, and how many records the tab has from there on. After a break, a server sends these again.
   let attempt = { number: undefined as number | undefined, count: 0 }
   for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
     let last: UIMessageChunk | undefined
@@ -154,7 +155,7 @@ export async function* recordsOfRun(
       onError(undefined)
       for await (const record of records) {
         const mainstem = (record as { mainstem?: string } | null)?.mainstem
-        // What follows in the first response is meant for a page that cannot resume.
+        // What follows in the first response is meant for a tab that cannot resume.
         if (first && answer && (mainstem === "attempt" || mainstem === "moved")) break
         if (isAttempt(record)) {
           repeated = record.number !== undefined && record.number === attempt.number ? attempt.count : 0
@@ -196,7 +197,8 @@ export async function* recordsOf(response: Response, signal: AbortSignal): Async
 /** A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer. */
 export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
   const { body } = response
-  // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its request.
+  // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its
+  // request.
   if (!body || response.status === 204) {
     onEnd()
     return body ? new Response(null, response) : response

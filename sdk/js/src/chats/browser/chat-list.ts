@@ -1,4 +1,4 @@
-// The list of chats in a page. This file needs no framework.
+// The list of chats in a tab. This file needs no framework.
 import type { ListedChat } from "../format/views.ts"
 import { change, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
@@ -22,7 +22,7 @@ export interface ChatListState {
   chats: ListedChat[] | undefined
   /** `loadMore` has more chats. */
   hasMore: boolean
-  /** Why the page is not following the list at the moment. It keeps trying. */
+  /** Why the tab is not following the list at the moment. It keeps trying. */
   error: Error | undefined
 }
 

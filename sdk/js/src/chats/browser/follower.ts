@@ -10,7 +10,7 @@ import { nothingStored, type PageResponse, type Stored, withChanges, withMessage
 
 export type LoadReader = () => Promise<typeof readUIMessageStream>
 
-/** An answer whose events the page reads. */
+/** An answer whose events the tab reads. */
 export interface LiveAnswer {
   readonly id: string
   readonly end: AbortController
@@ -34,14 +34,15 @@ interface Owner {
 export class Follower {
   /** `undefined` until the first response. */
   stored: Stored | undefined
-  /** Why the page is not following the chat at the moment. */
+  /** Why the tab is not following the chat at the moment. */
   error: Error | undefined
   readonly #send: Send
   readonly #owner: Owner
   readonly #poller: Poller<PageResponse>
   // The answer that was running at the last response.
   #running: LiveAnswer | undefined
-  // The answers to the requests of this page that the stored chat has not shown yet. Those of waiting questions stay long.
+  // The answers to the requests of this tab that the stored chat has not shown yet. Those of waiting user messages stay
+  // long.
   readonly #requested = new Map<string, LiveAnswer>()
   #last: LiveAnswer | undefined
 
@@ -72,7 +73,7 @@ export class Follower {
     return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
   }
 
-  /** The error among the events of the last answer, if the page has read them. */
+  /** The error among the events of the last answer, if the tab has read them. */
   get answerError(): Error | undefined {
     return this.#last?.error
   }
@@ -115,7 +116,7 @@ export class Follower {
     return this.stored.messages.slice(0, this.stored.messages.length - count)
   }
 
-  /** Reads an answer from the response to its question, which has each token before the store does. */
+  /** Reads an answer from the response to its request, which has each token before the store does. */
   receive(id: string, response: Response, continued: UIMessage | undefined): LiveAnswer {
     const known = this.#running?.id === id ? this.#running : this.#requested.get(id)
     if (known?.hasEvents && !known.end.signal.aborted) {
@@ -189,7 +190,7 @@ export class Follower {
   #read(id: string, continued: UIMessage | undefined, response?: Response): LiveAnswer {
     const answer: LiveAnswer = { id, end: childOf(this.#poller.signal), ended: Promise.resolve() }
     const { signal } = answer.end
-    const release = () => void response?.body?.cancel().catch(noop)
+    const cancelBody = () => void response?.body?.cancel().catch(noop)
     // With the option `direct`, the response only names the stream of the answer.
     const hasEvents = response?.headers.get("Content-Type")?.startsWith("text/event-stream")
     const first = hasEvents ? recordsOf(response!, signal) : undefined
@@ -199,7 +200,7 @@ export class Follower {
         answer.end.abort() // The next response begins it again.
         this.setError(error as Error)
       })
-      .finally(release)
+      .finally(cancelBody)
     return answer
   }
 
@@ -237,7 +238,7 @@ export class Follower {
       answer.error = undefined
       let message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
       if (kept.length) {
-        // The page shows the copy in one change.
+        // The tab shows the copy in one change.
         const stream = new ReadableStream<UIMessageChunk>({
           start: (controller) => {
             for (const event of kept) controller.enqueue(event)

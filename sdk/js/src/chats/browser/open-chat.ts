@@ -1,8 +1,8 @@
-// The object that owns the state of one chat in a page. It has three parts:
+// The object that owns the state of one chat in a tab. It has three parts:
 //
 //   follower.ts      the stored messages and the running answer
 //   outbox.ts        what the user has done and the server has not confirmed
-//   tools.ts         the calls that this page runs
+//   tools.ts         the calls that this tab runs
 //
 // Each part reports its changes to `#update`, and `state` is derived from all three. `SharedChat` and `useSharedChat`
 // reach it through chat-handle.ts, and differ only in how they load the AI SDK.
@@ -19,7 +19,7 @@ import { type Action, Outbox } from "./outbox.ts"
 import { isHidden, type Need } from "./polling.ts"
 import { isEqual, nothingStored, type Stored } from "./snapshot.ts"
 import { hasOtherUser, type Owner, owners } from "./tab.ts"
-import { asJson, PageTools } from "./tools.ts"
+import { asJson, BrowserTools } from "./tools.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
 
@@ -36,13 +36,13 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly #send: Send
   readonly #follower: Follower
   readonly #outbox: Outbox
-  readonly #tools: PageTools
+  readonly #tools: BrowserTools
   readonly #listeners = new Map<() => void, SharedChatOptions<M>>()
   readonly #withUrls = new WeakMap<UIMessage, M>()
   #state: SharedChatState<M> | undefined
   // Until then, another object can have owned the chat and changed its saved actions.
   #isOwner = false
-  // This page has asked for the last answer, so it has the precedence for its calls.
+  // This tab has asked for the last answer, so it has the precedence for its calls.
   #hasAsked = false
   // The error of a call that has changed nothing, until the next call.
   #mistake: Error | undefined
@@ -70,11 +70,11 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       },
     })
     this.#outbox = new Outbox(this.#options, this.#follower, this.#update)
-    this.#tools = new PageTools(this.#send, newId(), {
+    this.#tools = new BrowserTools(this.#send, newId(), {
       toolOf: (call) =>
         this.#handles().find(({ tools = {} }) => Object.hasOwn(tools, nameOf(call)))?.tools?.[nameOf(call)],
       onResult: (messageId, result) => {
-        // The answer continues with the options of its question.
+        // The answer continues with the options of its request.
         const options = (this.#hasAsked && this.#outbox.askedWith) || this.#options
         void this.#outbox.addResult(messageId, result, "tool", options)
       },
@@ -112,9 +112,9 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     }
   }
 
-  readonly send: Actions<M>["send"] = (question, { body } = {}) =>
+  readonly send: Actions<M>["send"] = (input, { body } = {}) =>
     this.#act(() => {
-      const message = this.#messageOf(newId(), question, undefined)
+      const message = this.#messageOf(newId(), input, undefined)
       return (
         message.parts.length > 0 &&
         this.#outbox.add({ type: "send", messageId: message.id, message }, this.#latest, body)
@@ -127,14 +127,14 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       return this.#outbox.stop(this.#latest)
     })
 
-  readonly edit: Actions<M>["edit"] = (messageId, question, { body } = {}) =>
+  readonly edit: Actions<M>["edit"] = (messageId, input, { body } = {}) =>
     this.#act(() => {
       const old = this.#shown().find(({ id, role }) => id === messageId && role === "user")
       if (!old)
         throw new InvalidRequestError(
           "The chat has no such user message. Pass the ID of a message that the user has sent.",
         )
-      const message = this.#messageOf(messageId, question, old)
+      const message = this.#messageOf(messageId, input, old)
       if (isEqual(message.parts, old.parts)) {
         if (isEqual(message.metadata, old.metadata)) return this.regenerate(messageId, { body })
         throw new InvalidRequestError("An edit cannot change only the metadata of a message. Use setMetadata.")
@@ -241,12 +241,12 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     throw new InvalidRequestError("The chat has no such call. Pass an ID from a part of the last answer.")
   }
 
-  // Returns a question, or a new version of the question `old`.
-  #messageOf(id: string, question: NewQuestion, old: UIMessage | undefined): UIMessage {
-    if (!question || typeof question !== "object" || typeof (question.text ?? "") !== "string") {
+  // Returns a user message, or a new version of the user message `old`.
+  #messageOf(id: string, input: NewQuestion, old: UIMessage | undefined): UIMessage {
+    if (!input || typeof input !== "object" || typeof (input.text ?? "") !== "string") {
       throw new InvalidRequestError("The message is invalid. Pass an object with text, files or both.")
     }
-    const { text, files, metadata = old?.metadata } = question
+    const { text, files, metadata = old?.metadata } = input
     // A form without a chosen file has one without a name and without bytes.
     const chosen = Array.from(files ?? []).filter((file) => "url" in file || file.size || (file as File).name)
     const parts = [
@@ -321,7 +321,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     else owners.delete(this)
   }
 
-  // An action goes on after its user has left the chat. An own answer goes on in a hidden tab, because it can call a tool.
+  // An action goes on after its user has left the chat. An own answer goes on in a hidden tab, because it can call a
+  // tool.
   #need(): Need {
     if (this.#hasUserLeft()) return "never"
     const { stored, error } = this.#follower
@@ -407,7 +408,7 @@ function withMetadata(stored: Stored, { saved: { change } }: Action): Stored {
   return { ...stored, messageMetadata: { ...stored.messageMetadata, [messageId]: ofMessage } }
 }
 
-// The log has a question as waiting until the end of the answer that has taken it.
+// The log has a user message as waiting until the end of the answer that has taken it.
 function isSteering(answer: UIMessage | undefined, id: string): boolean {
   return !!answer?.parts.some((part) => part.type === "steering-message" && part.id === id)
 }

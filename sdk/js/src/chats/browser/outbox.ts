@@ -1,5 +1,5 @@
-// What the user has done and the server has not confirmed. An action leaves the outbox only when the chat has it, or when
-// the user discards it after a failure.
+// What the user has done and the server has not confirmed. An action leaves the outbox only when the chat has it, or
+// when the user discards it after a failure.
 import type { FileUIPart, UIMessage } from "ai"
 import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
@@ -38,9 +38,9 @@ export type ActionState =
   | "held"
   /** The request waits for those of earlier actions, is on its way, or is being repeated. */
   | "sending"
-  /** The server has responded, and the page waits until the chat shows the effect. */
+  /** The server has responded, and the tab waits until the chat shows the effect. */
   | "accepted"
-  /** The page no longer shows the effect. The user can repeat or discard the action. */
+  /** The tab no longer shows the effect. The user can repeat or discard the action. */
   | "failed"
 
 export interface Action {
@@ -73,7 +73,7 @@ export class Outbox {
   readonly actions: Action[] = []
   /** The action that has failed last, until the user acts again. */
   failure: Action | undefined
-  /** The IDs of the answers that this page has requested. */
+  /** The IDs of the answers that this tab has requested. */
   readonly answerIds = new Set<string>()
   /** The options of the action that has requested the last of these answers. */
   askedWith: SharedChatOptions | undefined
@@ -107,7 +107,7 @@ export class Outbox {
     )
   }
 
-  /** Takes over what the page has left at its last reload. */
+  /** Takes over what the tab has left at its last reload. */
   restore(): void {
     for (const saved of this.#saved.read()) {
       const action = Object.assign(this.#push(saved, this.#options), { wasRepeated: true })
@@ -120,12 +120,12 @@ export class Outbox {
   }
 
   add(change: Change, options: SharedChatOptions, body?: object): Promise<boolean> {
-    return this.#begin(this.#push({ id: newId(), change, body, end: 0, ...this.#newAttempt() }, options))
+    return this.#begin(this.#push({ id: newId(), change, body, end: 0, ...this.#newTry() }, options))
   }
 
   /** Returns the part for a file. The action that has this part stores the file before its message. */
   attach(file: Blob): FileUIPart {
-    // The URL of a blob has the origin of the page, so it must not show a file that can have scripts.
+    // The URL of a blob has the origin of the web page, so it must not show a file that can have scripts.
     const isMedia = /^(image\/(?!svg)|audio\/|video\/)/.test(file.type)
     const url = URL.createObjectURL(isMedia ? file : file.slice(0, file.size, "application/octet-stream"))
     this.#files.set(url, file)
@@ -162,7 +162,7 @@ export class Outbox {
   retry(action: Action): Promise<boolean> {
     if (action.state !== "failed" || !this.actions.includes(action)) return Promise.resolve(false)
     const { change } = action.saved
-    // A reload has lost the files, which were the whole question.
+    // A reload has lost the files, which were the whole user message.
     if ("message" in change && !change.message.parts.length) return Promise.resolve(false)
     this.#rounds.count = 0
     return this.#beginAgain(action, this.#options)
@@ -203,7 +203,7 @@ export class Outbox {
       const isBusy = stored.answerId || this.pending.some(({ state, saved }) => state !== "held" && isAsk(saved.change))
       if (action.state !== "held") continue
       if (change.type === "metadata" && stored.messages.length) this.#enqueue(action, true)
-      // A caller that waits here would never ask the first question.
+      // A caller that waits here would never send the first user message.
       else if (change.type === "metadata") for (const resolve of action.callers.splice(0)) resolve(true)
       if (change.type !== "results" || isBusy) continue
       const fate = fateOf(change, stored)
@@ -238,7 +238,7 @@ export class Outbox {
   // After a refusal, the stream of the earlier ID exists, and a request with this ID would only read it.
   #beginAgain(action: Action, login: SharedChatOptions): Promise<boolean> {
     action.login = login
-    Object.assign(action.saved, this.#newAttempt(), { isStopped: false, errorText: undefined })
+    Object.assign(action.saved, this.#newTry(), { isStopped: false, errorText: undefined })
     this.actions.push(...this.actions.splice(this.actions.indexOf(action), 1))
     return this.#begin(action)
   }
@@ -317,8 +317,8 @@ export class Outbox {
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }
 
-  // Reports whether an earlier attempt has stored the action. The application could refuse a further request, for example
-  // because that attempt has used the last credit. It throws if the request would do harm.
+  // Reports whether an earlier try has stored the action. The application could refuse a further request, for example
+  // because that try has used the last credit. It throws if the request would do harm.
   async #hasArrived(action: Action): Promise<boolean> {
     const { saved, wasRepeated } = action
     // Such a backend would give the model only the new message. A deploy can end soon, so the request is repeated.
@@ -331,7 +331,7 @@ export class Outbox {
     return !!stored && !saved.isStopped && this.#isStored(action, stored)
   }
 
-  // If another page has responded meanwhile, the request would have no response, and would only start a model.
+  // If another tab has responded meanwhile, the request would have no response, and would only start a model.
   #withResults(change: Extract<Change, { type: "results" }>): UIMessage {
     const stored = this.#follower.stored!
     if (fateOf(change, stored) === "obsolete") throw new Error(obsoleteText)
@@ -339,23 +339,23 @@ export class Outbox {
   }
 
   async #upload(change: Extract<Change, { message: UIMessage }>, send: Send): Promise<UIMessage> {
-    // A regeneration must repeat its question as it is stored, also with a data URL.
+    // A regeneration must repeat its user message as it is stored, also with a data URL.
     for (const part of change.type === "regenerate" ? [] : filesOf(change)) {
       const { url } = await uploadFile(this.#files.get(part.url) ?? part, send)
       const isSame = (other: UIMessage["parts"][number]) => other.type === "file" && other.url === part.url
-      // An edit of a pending question has the same file.
+      // An edit of a pending user message has the same file.
       for (const { saved } of this.actions) {
         if (url === part.url || !("message" in saved.change) || !filesOf(saved.change).some(isSame)) continue
         const parts = saved.change.message.parts.map((other) => (isSame(other) ? { ...other, url } : other))
         saved.change.message = { ...saved.change.message, parts }
         this.#saved.write(saved.id, saved)
       }
-      this.#releaseFiles()
+      this.#freeFiles()
     }
     return change.message
   }
 
-  #releaseFiles(): void {
+  #freeFiles(): void {
     const used = new Set(this.actions.flatMap(({ saved }) => filesOf(saved.change)).map(({ url }) => url))
     for (const url of this.#files.keys()) if (!used.has(url) && this.#files.delete(url)) URL.revokeObjectURL(url)
   }
@@ -369,10 +369,10 @@ export class Outbox {
     if (!signal.aborted) await this.#follower.refresh()
     if (signal.aborted) return
     if (!answer || hasRegenerated(saved.change, answer, this.#follower.stored!)) return this.#remove(action, true)
-    // An earlier attempt has got this answer, and an edit of another page has since moved it to a branch.
+    // An earlier try has got this answer, and an edit of another tab has since moved it to a branch.
     if (action.wasRepeated && answer.message && !answer.error) return this.#remove(action, true)
     if (!action.wasRepeated || Date.now() >= saved.end) throw answer.error ?? new Error(notStoredText)
-    // An earlier attempt has taken the ID of the run, and has then failed.
+    // An earlier try has taken the ID of the run, and has then failed.
     Object.assign(action, { wasRepeated: false, answer: undefined })
     saved.answerId = newId()
     this.#enqueue(action)
@@ -391,11 +391,11 @@ export class Outbox {
     action.end.abort()
     if (this.failure === action) this.failure = undefined
     this.#saved.write(action.saved.id)
-    this.#releaseFiles()
+    this.#freeFiles()
     for (const resolve of action.callers.splice(0)) resolve(isStored)
   }
 
-  #newAttempt(): Pick<SavedAction, "answerId" | "seen" | "hadMessages"> {
+  #newTry(): Pick<SavedAction, "answerId" | "seen" | "hadMessages"> {
     return { answerId: newId(), seen: this.#seen(), hadMessages: !!this.#follower.stored?.messages.length }
   }
 
@@ -432,7 +432,7 @@ function filesOf(change: Change): FileUIPart[] {
   return "message" in change ? change.message.parts.filter((part) => part.type === "file") : []
 }
 
-// The URL of a blob does not outlast its page. It reports whether the message had one.
+// The URL of a blob does not outlast its tab. It reports whether the message had one.
 function dropFiles(change: Change): boolean {
   if (!("message" in change)) return false
   const { parts } = change.message

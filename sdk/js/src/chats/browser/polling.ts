@@ -1,4 +1,4 @@
-// The requests with which a page follows a chat or the list. Each gets what has changed since the last response.
+// The requests with which a tab follows a chat or the list. Each gets what has changed since the last response.
 import { childOf, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { pause } from "./backend.ts"
@@ -51,7 +51,7 @@ export class Poller<V extends Positioned> {
   setNeed(need: Need): void {
     if (need === this.#need) return
     this.#need = need
-    pageOf()?.[need === "never" ? "removeEventListener" : "addEventListener"]?.("visibilitychange", this.#update)
+    documentOf()?.[need === "never" ? "removeEventListener" : "addEventListener"]?.("visibilitychange", this.#update)
     this.#update()
   }
 
@@ -77,7 +77,7 @@ export class Poller<V extends Positioned> {
   }
 
   async #poll(signal: AbortSignal): Promise<void> {
-    // After a pause or a failure, a request that waits would not show that the page is up to date.
+    // After a pause or a failure, a request that waits would not show that the tab is up to date.
     for (let isBehind = true, failures = 0; !signal.aborted;) {
       const callers = this.#callers.length
       const isUrgent = isBehind || callers > 0
@@ -139,15 +139,15 @@ export class Poller<V extends Positioned> {
 }
 
 export function isHidden(): boolean {
-  return !!pageOf()?.hidden
+  return !!documentOf()?.hidden
 }
 
-function pageOf() {
+function documentOf() {
   return (globalThis as { document?: Partial<EventTarget> & { hidden?: boolean } }).document
 }
 
 function usesHttp1(): boolean {
   if (typeof document === "undefined") return false
-  const [page] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[]
-  return !!page?.nextHopProtocol?.startsWith("http/1")
+  const [navigation] = performance.getEntriesByType("navigation") as PerformanceNavigationTiming[]
+  return !!navigation?.nextHopProtocol?.startsWith("http/1")
 }

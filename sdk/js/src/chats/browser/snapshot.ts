@@ -1,4 +1,4 @@
-// What a page has of the stored chat, and how a response of the server changes it.
+// What a tab has of the stored chat, and how a response of the server changes it.
 import type { UIMessage } from "ai"
 import { merged } from "../format/views.ts"
 import type { SharedChatState } from "./interface.ts"
@@ -27,7 +27,7 @@ export interface Stored extends Details {
 export interface PageResponse extends Partial<Omit<Stored, "position" | "messages">> {
   position: string
   messages: UIMessage[]
-  /** The page keeps its messages up to this one, and `messages` replaces the others. */
+  /** The tab keeps its messages up to this one, and `messages` replaces the others. */
   keep?: string
   deleted?: string[]
 }
@@ -46,13 +46,15 @@ export const nothingStored: Stored = {
   messageMetadata: {},
 }
 
-/** Applies the response to a request with `after`. The result is `undefined` if it keeps a message that the page lacks. */
+/**
+ * Applies the response to a request with `after`. The result is `undefined` if it keeps a message that the tab lacks.
+ */
 export function withChanges(stored: Stored, response: PageResponse): Stored | undefined {
   const { keep, position, answerId, waiting = [], metadata = {} } = response
   const indexOf = (id: string | undefined) => stored.messages.findIndex((message) => message.id === id)
   const isWhole = typeof keep !== "string"
   if (!isWhole && indexOf(keep) < 0) return undefined
-  // The older messages that the page has loaded stay, if a whole page joins them.
+  // The older messages that the tab has loaded stay, if a whole page joins them.
   const count = isWhole ? (response.before ? Math.max(0, indexOf(response.messages[0]?.id)) : 0) : indexOf(keep) + 1
   const deleted = new Set(response.deleted)
   const kept = stored.messages.slice(0, count).filter(({ id }) => !deleted.has(id))
@@ -91,8 +93,11 @@ export function withMessage(messages: UIMessage[], message: UIMessage | undefine
   return replaced.includes(message) ? replaced : [...messages, message]
 }
 
-/** Reports whether the chat has a question: as a message, as a waiting one, or as a part of the answer that it has steered. */
-export function hasQuestion({ messages, waiting }: Stored, id: string): boolean {
+/**
+ * Reports whether the chat has a user message: as a message, as a waiting one, or as a part of the answer that it has
+ * steered.
+ */
+export function hasUserMessage({ messages, waiting }: Stored, id: string): boolean {
   const hasTaken = ({ parts }: UIMessage) => parts.some((part) => part.type === "steering-message" && part.id === id)
   return [...messages, ...waiting].some((message) => message.id === id || hasTaken(message))
 }

@@ -1,5 +1,5 @@
-// Runs the calls that an answer has left to the page. All open pages see them, so a page first claims a call at the
-// server. The claim expires when its page is gone, and another page then takes the call over.
+// Runs the calls that an answer has left to the browser. All open tabs see them, so a tab first claims a call at the
+// server. The claim expires when its tab is gone, and another tab then takes the call over.
 import type { UIMessage } from "ai"
 import { sleep } from "../../streams.ts"
 import { answerTimes } from "../../times.ts"
@@ -18,23 +18,23 @@ interface Work {
 }
 
 interface Owner {
-  /** Returns the function for a call, if this page has one. */
+  /** Returns the function for a call, if this tab has one. */
   toolOf: (call: ToolPart) => PageTool | undefined
   onResult: (messageId: string, result: ToolResult) => void
   onChange: () => void
 }
 
-export class PageTools {
-  /** Why a claim has failed, unless another page has the call. */
+export class BrowserTools {
+  /** Why a claim has failed, unless another tab has the call. */
   error: Error | undefined
   readonly #send: Send
-  readonly #pageId: string
+  readonly #tabId: string
   readonly #owner: Owner
   #work: Work | undefined
 
-  constructor(send: Send, pageId: string, owner: Owner) {
+  constructor(send: Send, tabId: string, owner: Owner) {
     this.#send = send
-    this.#pageId = pageId
+    this.#tabId = tabId
     this.#owner = owner
   }
 
@@ -43,19 +43,19 @@ export class PageTools {
   }
 
   /**
-   * Begins and ends the work. `last` is the last stored message. `shown` is this message with the responses of the page,
-   * if the page may begin a call of it.
+   * Begins and ends the work. `last` is the last stored message. `shown` is this message with the responses of the tab,
+   * if the tab may begin a call of it.
    */
   review(last: UIMessage | undefined, shown: UIMessage | undefined, hasAsked: boolean): void {
     const open = new Set(
       toolsOf(last)
-        .filter(isLeftToPage)
+        .filter(isLeftToBrowser)
         .map(({ toolCallId }) => toolCallId),
     )
     const own = toolsOf(shown).filter(
-      (call) => isLeftToPage(call) && open.has(call.toolCallId) && this.#owner.toolOf(call),
+      (call) => isLeftToBrowser(call) && open.has(call.toolCallId) && this.#owner.toolOf(call),
     )
-    // A result goes to the server together with the other responses. Two pages must not each hold a part of them.
+    // A result goes to the server together with the other responses. Two tabs must not each hold a part of them.
     const due = toolsOf(shown).some((call) => needsResponse(call) && !own.includes(call)) ? [] : own
     const work = this.#work
     const isOpen = work?.messageId === last?.id && work?.calls.some(({ toolCallId }) => open.has(toolCallId))
@@ -73,7 +73,7 @@ export class PageTools {
     work.end.abort()
     const open = new Set(
       toolsOf(shown)
-        .filter(isLeftToPage)
+        .filter(isLeftToBrowser)
         .map(({ toolCallId }) => toolCallId),
     )
     for (const { toolCallId } of work.calls.filter(({ toolCallId }) => open.has(toolCallId))) {
@@ -85,7 +85,7 @@ export class PageTools {
     }
   }
 
-  /** Stops renewing the claims of finished calls, when the page will not send their results. */
+  /** Stops renewing the claims of finished calls, when the tab will not send their results. */
   rest(): void {
     if (this.#work?.state === "done") this.#work.end.abort()
   }
@@ -106,7 +106,7 @@ export class PageTools {
       work.state = "done"
       this.#owner.onChange()
     })
-    // The claims last until the chat has the results, so that no other page repeats a finished call.
+    // The claims last until the chat has the results, so that no other tab repeats a finished call.
     for (;;) {
       await sleep(answerTimes.claimRenewMs, signal)
       if (signal.aborted) return
@@ -114,12 +114,12 @@ export class PageTools {
     }
   }
 
-  // All pages claim in the same order, so one of them gets all calls.
+  // All tabs claim in the same order, so one of them gets all calls.
   async #claim({ calls, end: { signal } }: Work): Promise<boolean> {
     let error: StatusError | undefined
     try {
       for (const { toolCallId } of calls)
-        await change(this.#send, {}, "PATCH", { claim: toolCallId, page: this.#pageId })
+        await change(this.#send, {}, "PATCH", { claim: toolCallId, page: this.#tabId })
     } catch (cause) {
       error = cause as StatusError
     }
@@ -149,7 +149,8 @@ export function asJson(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value) ?? "null")
 }
 
-// The server runs an approved call of its own tools, so one that is stored as approved and still open is that of a page.
-function isLeftToPage({ state, approval, providerExecuted }: ToolPart): boolean {
+// The server runs an approved call of its own tools, so one that is stored as approved and still open is that of a
+// browser.
+function isLeftToBrowser({ state, approval, providerExecuted }: ToolPart): boolean {
   return !providerExecuted && (state === "input-available" || (state === "approval-responded" && approval.approved))
 }

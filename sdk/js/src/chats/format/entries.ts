@@ -3,7 +3,7 @@ import type { UIMessage } from "ai"
 
 export type Outcome = "finished" | "stopped" | "failed" | "lost"
 
-/** What a page has added to a tool call. */
+/** What a browser has added to a tool call. */
 export interface ToolResult {
   toolCallId: string
   state: string

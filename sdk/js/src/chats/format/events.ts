@@ -34,7 +34,7 @@ export class Events {
     return typeof id === "string" ? id : undefined
   }
 
-  /** The outcome of a closed stream of 0.2.0 or earlier, which has no label. A page ignores what follows an error. */
+  /** The outcome of a closed stream of 0.2.0 or earlier, which has no label. A tab ignores what follows an error. */
   get outcome(): Outcome {
     const [error] = this.ofType("error", "RUN_ERROR")
     if (error) return error.errorText === incompleteText ? "lost" : "failed"
@@ -42,7 +42,7 @@ export class Events {
   }
 }
 
-/** Reports whether a page shows a message for these events. */
+/** Reports whether a tab shows a message for these events. */
 export function beginsMessage(events: unknown[]): boolean {
   return events.length > 0 && !["abort", "error"].includes(typeOf(events[0]))
 }

@@ -1,5 +1,5 @@
-// The file parts that refer to a file of their chat. The log has a reference, and a page a URL of its application.
-// Pages and servers use these functions; store/files.ts stores the bytes.
+// The file parts that refer to a file of their chat. The log has a reference, and a browser a URL of its application.
+// Browsers and servers use these functions; store/files.ts stores the bytes.
 import type { FileUIPart } from "ai"
 import { fromBase64 } from "../../base64.ts"
 
@@ -23,7 +23,7 @@ export function hashOf(url: unknown): string | undefined {
   return match?.[1] ?? match?.[2]
 }
 
-/** Returns the message with URLs that a page can load. `streamUrl` is `API/ID/stream`, and can have a query. */
+/** Returns the message with URLs that a browser can load. `streamUrl` is `API/ID/stream`, and can have a query. */
 export function showFiles<M extends WithParts>(message: M, streamUrl: string): M {
   const start = `${streamUrl}${streamUrl.includes("?") ? "&" : "?"}${fileParameter}=`
   return replaceFiles(message, (part, hash) => withUrl(part, start + hash))

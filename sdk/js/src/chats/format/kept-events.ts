@@ -1,5 +1,5 @@
-// Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need about
-// as much room as the message. _chats/format/kept_events.py keeps the same events.
+// Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need
+// about as much room as the message. _chats/format/kept_events.py keeps the same events.
 import { GuessedText, Piece } from "./compat/guessed-text.ts"
 import { type Fields, isFields, typeOf } from "./fields.ts"
 import { beginsEvent, hasJsonLines, isAgUi, pieceOfLine, valuesOfBody } from "./formats.ts"
@@ -42,7 +42,7 @@ export class KeptEvents {
 
   #add(record: unknown): void {
     if (isFields(record) && record.mainstem) return this.#addControl(record)
-    if (this.#hasError) return // A page ignores what follows an error.
+    if (this.#hasError) return // A tab ignores what follows an error.
     if (typeof record === "string") for (const event of this.#body.add(record)) this.#add(event)
     else if (typeOf(record)) this.#addEvent(record as Fields)
   }

@@ -1,4 +1,4 @@
-// Builds messages from entries with the code of the AI SDK, so that they equal those of the page.
+// Builds messages from entries with the code of the AI SDK, so that they equal those of the tab.
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { valuesOf } from "../../streams.ts"
 import type { Step } from "./entries.ts"
@@ -7,7 +7,7 @@ import { isOpen, type ToolPart, toolsOf, withResults } from "./results.ts"
 
 type Part = UIMessage["parts"][number]
 
-/** Returns the message of some entries, unless no page has shown one. `onError` gets events that are invalid. */
+/** Returns the message of some entries, unless no tab has shown one. `onError` gets events that are invalid. */
 export async function build(id: string, steps: Step[], onError: (error: unknown) => void) {
   let message: UIMessage | undefined
   let format = "ai-sdk"
@@ -45,19 +45,21 @@ export async function replay(
   return result
 }
 
-/** Ends the tool calls without a result in all messages but the last, which the page can still complete. */
+/** Ends the tool calls without a result in all messages but the last, which the tab can still complete. */
 export function settleEarlierTools<M extends UIMessage>(messages: M[]): M[] {
   return messages.map((message, i) => (i < messages.length - 1 ? settleTools(message) : message))
 }
 
-/** Gives an error to each tool call without a final result, as models need one. It omits a call with a partial input. */
+/**
+ * Gives an error to each tool call without a final result, as models need one. It omits a call with a partial input.
+ */
 export function settleTools<M extends UIMessage>(message: M): M {
   const parts = message.parts.flatMap((part): Part[] => {
-    // A page or an import can bring a part that has the ID of a call, and no state.
+    // A browser or an import can bring a part that has the ID of a call, and no state.
     if (!("toolCallId" in part) || typeof part.state !== "string") return [part]
     if (part.state === "input-streaming") return []
     if (part.state === "output-available" && part.preliminary) return [interrupted(part)]
-    // A page of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
+    // A tab of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
     if (part.state.startsWith("output-") && part.approval && part.approval.approved === undefined) {
       return [{ ...part, approval: { ...part.approval, approved: part.state !== "output-denied" } } as Part]
     }
@@ -105,7 +107,9 @@ export function omitEmptySteps<M extends UIMessage>(messages: M[]): M[] {
   })
 }
 
-/** The chunk tool-input-available calls `onToolCall`. From the result, a page builds the same input, and calls nothing. */
+/**
+ * The chunk tool-input-available calls `onToolCall`. From the result, a tab builds the same input, and calls nothing.
+ */
 export function withoutCalls(chunks: UIMessageChunk[]): UIMessageChunk[] {
   const lastIndexes = new Map(chunks.map((chunk, i) => ["toolCallId" in chunk ? chunk.toolCallId : undefined, i]))
   const responses = new Set(chunks.flatMap((c) => (c.type === "tool-approval-response" ? [c.approvalId] : [])))

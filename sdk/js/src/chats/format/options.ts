@@ -3,7 +3,7 @@ import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "../../ad
 import { InvalidRequestError } from "../../errors.ts"
 import { areTexts } from "./fields.ts"
 
-/** What a question does if an answer is running. */
+/** What a user message does if an answer is running. */
 export type Overlap = "replace" | "wait" | "steer"
 
 export interface FileOptions {
@@ -14,9 +14,9 @@ export interface FileOptions {
 }
 
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
-  /** Responds only with the name of the stream. The page reads it from the nodes, with `directFetch`. */
+  /** Responds only with the name of the stream. The tab reads it from the nodes, with `directFetch`. */
   direct?: boolean
-  /** Stores the questions and the answers. Without its own `ttlSeconds`, the history has no TTL. */
+  /** Stores the user messages and the answers. Without its own `ttlSeconds`, the history has no TTL. */
   history?: boolean | { ttlSeconds?: number }
   /**
    * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and no
@@ -24,16 +24,18 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    */
   context?: "page" | "store"
   /**
-   * The most questions, each with its answer, that a model gets from the store. Beyond them, it loses a third at once,
-   * so that the beginning of its prompt stays the same for the next turns. Default: 50.
+   * The most user messages, each with its answer, that a model gets from the store. Beyond them, it loses a third at
+   * once, so that the beginning of its prompt stays the same for the next turns. Default: 50.
    */
   contextTurns?: number
   /**
-   * The names of all tools that run on the page. With `context: "store"`, a page can supply only their results.
+   * The names of all tools that run in the browser. With `context: "store"`, a browser can supply only their results.
    * Default: the tools that a finished answer could have run, and has left without a result.
    */
   pageTools?: readonly string[]
-  /** A question stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`. */
+  /**
+   * A user message stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`.
+   */
   overlap?: Overlap
   /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
   keepAliveSeconds?: number
@@ -42,7 +44,10 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    * otherwise 0, which sets no limit.
    */
   silenceSeconds?: number | undefined
-  /** For how long the request of a page waits for a change. Lower it if your host ends functions earlier. Default and maximum: 25. */
+  /**
+   * For how long the request of a tab waits for a change. Lower it if your host ends functions earlier. Default and
+   * maximum: 25.
+   */
   pollSeconds?: number
 }
 

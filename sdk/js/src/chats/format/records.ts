@@ -1,4 +1,5 @@
-// The records in the stream of a run: its events, and those of Mainstem between them. Browsers and servers use this file.
+// The records in the stream of a run: its events, and those of Mainstem between them. Browsers and servers use this
+// file.
 import type { UIMessageChunk } from "ai"
 import { incompleteText } from "../../adapters/shared.ts"
 import type { Overlap } from "./options.ts"
@@ -42,7 +43,7 @@ export const format = "ai-sdk"
 export const abortChunk: UIMessageChunk = { type: "abort" }
 export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
 
-/** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
+/** The last chunk of a response whose run continues elsewhere. A tab that can resume does so instead. */
 export const movedChunk = {
   type: "error",
   errorText: "The answer continues on another server. Reload the page.",
@@ -65,7 +66,10 @@ export function isAttempt(record: unknown): record is AttemptRecord {
 export class Copies {
   #held: [AttemptRecord, ...unknown[]] | undefined
 
-  /** Takes the next record of a run, and returns those that take effect: itself, none, or an attempt with its whole copy. */
+  /**
+   * Takes the next record of a run, and returns those that take effect: itself, none, or an attempt with its whole
+   * copy.
+   */
   add<T>(record: T): T[] {
     const type = (record as { type?: unknown } | null)?.type
     if (isAttempt(record)) this.#held = [record]

@@ -8,26 +8,26 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   messages: M[]
   trigger?: string | undefined
   messageId?: string | undefined
-  /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
+  /** The IDs of the last messages that the tab has shown. `SharedChatTransport` adds them. */
   seen?: string[] | undefined
   /**
-   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the ID
-   * of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a stop
-   * can name the run before the response.
+   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the
+   * ID of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a
+   * stop can name the run before the response.
    */
   mainstem?: { answerId?: string | undefined } | undefined
 }
 
-/** The body of a question, with the fields that the application has added on the page. */
+/** The body of a request, with the fields that the application has added in the browser. */
 export type ChatBody<M extends UIMessage = UIMessage> = ChatRequest<M> & Record<string, unknown>
 
-/** The response to a question has the ID of its answer in this header. */
+/** The response to a request has the ID of its answer in this header. */
 export const answerHeader = "Mainstem-Answer"
 
 const resultStates = ["output-available", "output-error", "output-denied"]
 
-/** Reports whether a request can only add a question, or repeat one that has done so. */
-export function isQuestion({ messages, trigger, messageId }: ChatRequest): boolean {
+/** Reports whether a request can only add a user message, or repeat one that has done so. */
+export function isNewUserMessage({ messages, trigger, messageId }: ChatRequest): boolean {
   return messages.at(-1)?.role !== "assistant" && trigger !== "regenerate-message" && !messageId
 }
 

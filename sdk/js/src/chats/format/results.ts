@@ -1,4 +1,5 @@
-// The results and approvals that a page adds to the tool calls of an answer. Pages and servers use these functions.
+// The results and approvals that a browser adds to the tool calls of an answer. Browsers and servers use these
+// functions.
 import type { UIMessage } from "ai"
 import type { ToolResult } from "./entries.ts"
 
@@ -13,9 +14,9 @@ export function nameOf(call: ToolPart): string {
   return call.type === "dynamic-tool" ? call.toolName : call.type.slice("tool-".length)
 }
 
-/** Returns the results and approvals that the page has for the open tool calls of the stored message. */
-export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
-  const calls = new Map(toolsOf(ofPage).map((call) => [call.toolCallId, call]))
+/** Returns the results and approvals that the browser has for the open tool calls of the stored message. */
+export function resultsOf(stored: UIMessage, ofBrowser: UIMessage): ToolResult[] {
+  const calls = new Map(toolsOf(ofBrowser).map((call) => [call.toolCallId, call]))
   return toolsOf(stored).flatMap((before): ToolResult[] => {
     const { toolCallId } = before
     const call = calls.get(toolCallId)
@@ -29,10 +30,10 @@ export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
   })
 }
 
-// A page can only respond to the approval that the server has requested, and only once.
-function decisionOf(stored: ToolPart, ofPage: ToolPart): ToolResult["approval"] {
-  if (!stored.approval || stored.approval.id !== ofPage.approval?.id) return undefined
-  const { approved, reason } = (stored.approval.approved === undefined ? ofPage : stored).approval ?? {}
+// A browser can only respond to the approval that the server has requested, and only once.
+function decisionOf(stored: ToolPart, ofBrowser: ToolPart): ToolResult["approval"] {
+  if (!stored.approval || stored.approval.id !== ofBrowser.approval?.id) return undefined
+  const { approved, reason } = (stored.approval.approved === undefined ? ofBrowser : stored).approval ?? {}
   return typeof approved === "boolean" ? { approved, reason: textOrNone(reason) } : undefined
 }
 

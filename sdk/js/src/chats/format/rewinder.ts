@@ -1,5 +1,5 @@
-// `useChat` cannot begin a message again. At an attempt, it therefore gets the chunks that take back the unfinished part
-// of the last step.
+// `useChat` cannot begin a message again. At an attempt, it therefore gets the chunks that take back the unfinished
+// part of the last step.
 import type { UIMessageChunk } from "ai"
 import { noop } from "../../streams.ts"
 import { KeptEvents } from "./kept-events.ts"
@@ -17,17 +17,17 @@ export class Rewinder {
   readonly #continues: boolean
   readonly #copies = new Copies()
   #shown = new KeptEvents()
-  // The page has the start of a step that the attempt has discarded. The next step takes its place.
+  // The tab has the start of a step that the attempt has discarded. The next step takes its place.
   #hasEmptyStep = false
   // No chunk removes a steering message before a step. The next attempt takes it again.
   readonly #steered = new Set<string>()
 
-  /** `continues`: the page has parts of the message that are not from this run. */
+  /** `continues`: the tab has parts of the message that are not from this run. */
   constructor(continues: boolean) {
     this.#continues = continues
   }
 
-  /** Takes the next record of a run, and returns the chunks for the page. It has no result if the page cannot follow. */
+  /** Takes the next record of a run, and returns the chunks for the tab. It has no result if the tab cannot follow. */
   async add(record: UIMessageChunk): Promise<UIMessageChunk[] | undefined> {
     const [first, ...copy] = this.#copies.add(record)
     if (isAttempt(first)) return this.#rewindTo(copy)
@@ -77,7 +77,7 @@ function sizeOf(events: UIMessageChunk[]): number {
   return events.reduce((sum, event) => sum + sizeOfEvent(event), calls.size)
 }
 
-// Version 6 of the AI SDK lacks the chunk, and its pages reject an unknown one.
+// Version 6 of the AI SDK lacks the chunk, and its tabs reject an unknown one.
 async function knowsResets(): Promise<boolean> {
   const chunks: UIMessageChunk[] = [{ type: "text-start", id: "t" }, { type: "reset-step" }]
   return (await replay("m", undefined, chunks, noop))?.parts.length === 0

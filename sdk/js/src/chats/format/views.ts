@@ -24,9 +24,11 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   answerId?: string
   /** The messages that follow when the running answer has ended. */
   waiting?: M[]
-  /** The answers that have not finished, by the ID of their message, or of their question if they have none. */
+  /** The answers that have not finished, by the ID of their message, or of their user message if they have none. */
   outcomes?: Record<string, "stopped" | "failed" | "lost">
-  /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
+  /**
+   * The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none.
+   */
   times?: Record<string, string>
   /** The answers that have taken several attempts, with their number, by the ID of their message. */
   attempts?: Record<string, number>
@@ -42,12 +44,12 @@ export type ChatState = "idle" | "running" | "needs-approval" | "failed"
 
 export interface ListedChat {
   id: string
-  /** The beginning of the first question, until the chat is renamed. It is empty if no question has a text. */
+  /** The beginning of the first user message, until the chat is renamed. It is empty if no user message has a text. */
   title: string
   /** The time of the last message, by the clock of its server, in the format of `Date.toISOString`. */
   time: string
   state: ChatState
-  /** The state is `"needs-approval"` because the answer waits for the result of a tool of the page. */
+  /** The state is `"needs-approval"` because the answer waits for the result of a tool of the browser. */
   needsResult?: true
   /** The number of the running attempt, if it is above 1. */
   attempt?: number

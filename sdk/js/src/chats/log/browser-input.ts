@@ -1,5 +1,5 @@
-// What a page may add to a chat whose context comes from the store: questions, approvals, and the results of its own
-// tools. A page that supplies the context can tell the model anything, so these rules would not restrict it.
+// What a browser may add to a chat whose context comes from the store: user messages, approvals, and the results of its
+// own tools. A browser that supplies the context can tell the model anything, so these rules would not restrict it.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { noop } from "../../streams.ts"
@@ -14,8 +14,10 @@ const answerPart = /^(tool-.*|dynamic-tool|reasoning|reasoning-file|steering-mes
 // The AI SDK runs the tools of a step only after such an end.
 const toolReasons: unknown[] = ["stop", "tool-calls"]
 
-/** Throws if a question has a part that only a model makes. Pages and applications would take it for the model's. */
-export function checkQuestion({ role, parts }: UIMessage): void {
+/**
+ * Throws if a user message has a part that only a model makes. Browsers and applications would take it for the model's.
+ */
+export function checkUserMessage({ role, parts }: UIMessage): void {
   if (role === "user" && parts.some((part) => answerPart.test(part.type) || "toolCallId" in part)) {
     throw new InvalidRequestError(
       "The user message has a part of an answer, such as a tool call. Send text, files and data.",
@@ -23,21 +25,21 @@ export function checkQuestion({ role, parts }: UIMessage): void {
   }
 }
 
-/** Returns the approvals, and the results of the tools of the page. */
+/** Returns the approvals, and the results of the tools of the browser. */
 export async function permittedResults(
   node: Node,
   results: ToolResult[],
   pageTools?: readonly string[],
 ): Promise<ToolResult[]> {
   if (!results.length) return []
-  const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToPage(node))
+  const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToBrowser(node))
   return results.filter(({ toolCallId, state }) => state === "approval-responded" || own.has(toolCallId))
 }
 
-/** Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID. */
-export async function callsAwaitingPage(node: Node): Promise<Map<string, number>> {
+/** Returns the open calls of an answer that only a browser can complete: the position among its calls, by the ID. */
+export async function callsAwaitingBrowser(node: Node): Promise<Map<string, number>> {
   if (node.role !== "assistant" || !node.steps.some(mayLeaveCall)) return new Map()
-  const own = await callsLeftToPage(node)
+  const own = await callsLeftToBrowser(node)
   const calls = own.size ? toolsOf(await build(node.id, node.steps, noop)) : []
   const isOpen = (state: string) => state === "input-available" || state === "approval-responded"
   return new Map(
@@ -65,20 +67,20 @@ async function callsOf({ id, steps }: Node, tools: readonly string[]): Promise<S
 }
 
 // The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
-// finished run could have run, and has not, is one of the page.
-async function callsLeftToPage({ id, steps }: Node): Promise<Set<string>> {
+// finished run could have run, and has not, is one of the browser.
+async function callsLeftToBrowser({ id, steps }: Node): Promise<Set<string>> {
   // No run has seen the approvals after the last one.
   const settled = steps.slice(0, steps.map(({ type }) => type !== "results").lastIndexOf(true) + 1)
-  const leftToPage = new Set<string>()
+  const leftToBrowser = new Set<string>()
   for (const { toolCallId, state, approval, providerExecuted } of toolsOf(await build(id, settled, noop))) {
     const couldRun = state === "input-available" || (state === "approval-responded" && approval?.approved)
-    if (couldRun && !providerExecuted && !isWithheld(settled.at(-1)!, toolCallId)) leftToPage.add(toolCallId)
+    if (couldRun && !providerExecuted && !isWithheld(settled.at(-1)!, toolCallId)) leftToBrowser.add(toolCallId)
   }
-  return leftToPage
+  return leftToBrowser
 }
 
 // Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
-// sources state no reason for their end, and the tools of their pages must work.
+// sources state no reason for their end, and their tools in the browser must work.
 function isWithheld(step: Step, toolCallId: string): boolean {
   return (step.type === "end" ? step.events.filter(isFields) : []).some((event) => {
     if (typeOf(event) === "finish") return !!event.finishReason && !toolReasons.includes(event.finishReason)

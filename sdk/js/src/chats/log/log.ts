@@ -44,19 +44,21 @@ export interface State {
    * its server keeps no history.
    */
   run?: { id: string; entry?: number | undefined; unrecorded?: true } | undefined
-  /** The messages that follow the run. `asks` is a question whose request waits to answer it. `run` has attempts. */
+  /**
+   * The messages that follow the run. `asks` is a user message whose request waits to answer it. `run` has attempts.
+   */
   waiting?: { id: string; entry: number; asks?: "wait" | "steer"; run?: string }[] | undefined
   branches?: number | undefined
   deleted?: number | undefined
   messageMetadata?: number | undefined
   /** The metadata of the chat. */
   metadata?: Record<string, unknown> | undefined
-  /** `message` is the ID of the question whose beginning the text is. */
+  /** `message` is the ID of the user message whose beginning the text is. */
   title?: { text: string; message?: string } | undefined
   /** The time of the last message. It is out of date unless `timeRun` is the ID of `run`, because 0.2.0 keeps both. */
   time?: string | undefined
   timeRun?: string | undefined
-  /** The ID of the first question, and the entries of the system messages before it. */
+  /** The ID of the first user message (the format calls it `question`), and the entries of the system messages before it. */
   opening?: { question?: string | undefined; notes?: number[] | undefined } | undefined
   /** An entry refers to a file, so each use of the log has to renew the files too. */
   files?: true | undefined
@@ -65,7 +67,7 @@ export interface State {
   imported?: { offset?: string | undefined; answer?: string | undefined }
 }
 
-/** The limit for the ID of a message. Each append repeats that of the first question. */
+/** The limit for the ID of a message. Each append repeats that of the first user message. */
 export const idLengthMax = 1024
 // A position of the nodes rounds down to the start of an append. With this limit, a reader can name a later append.
 const appendEntriesMax = 64

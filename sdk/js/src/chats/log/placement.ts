@@ -5,15 +5,15 @@ import type { Step } from "../format/entries.ts"
 import { typeOf } from "../format/fields.ts"
 import { build } from "../format/messages.ts"
 import type { ChatsOptions } from "../format/options.ts"
-import { type ChatRequest, isQuestion } from "../format/request.ts"
+import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
 import { resultsOf, toolsOf } from "../format/results.ts"
 import { permittedResults } from "./browser-input.ts"
 import type { Log } from "./log.ts"
 import { deletedIds, isSame, lastNodes, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
 
 /**
- * "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
- * repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
+ * "placed" needs an answer. "late" is a request whose user message is stored and answered. "stale" would hide messages
+ * or repeat an approval. "unpermitted" has the result of a tool that is not the browser's own.
  */
 export type Placement = "placed" | "late" | "stale" | "unpermitted"
 
@@ -26,12 +26,12 @@ interface Match {
   later: Node[]
 }
 
-// A request with only a new question has nothing to search for. These messages show whether it is a repetition.
+// A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
 const recentMessages = 16
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
 export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
-  const trustsPage = options.context !== "store"
+  const trustsBrowser = options.context !== "store"
   const { messages, seen } = request
   const last = messages.at(-1)!
   const match = await findMatch(log, request)
@@ -43,19 +43,19 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   const isStored = index === messages.length - 1
 
   if (last.role === "assistant") {
-    if (hidden.length || deleted.has(last.id) || (!isStored && !trustsPage)) return "stale"
+    if (hidden.length || deleted.has(last.id) || (!isStored && !trustsBrowser)) return "stale"
     const placement = isStored ? await placeContinuation(node!, last, options) : "placed"
     if (placement !== "placed") return placement
     await goBack(log, match, messages, options)
-    if (!isStored) addMissing(log, match, request, trustsPage, true)
+    if (!isStored) addMissing(log, match, request, trustsBrowser, true)
     return "placed"
   }
   if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
 
-  // Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
-  // may hide them, so the question of such a page goes to the end of the chat.
+  // Without `seen`, a tab that has removed messages cannot be told from one that has never had them. Only the first
+  // may hide them, so the user message of such a tab goes to the end of the chat.
   if (hasSeenAll) await goBack(log, match, messages, options)
-  addMissing(log, match, request, trustsPage, !!hasSeenAll)
+  addMissing(log, match, request, trustsBrowser, !!hasSeenAll)
   return "placed"
 }
 
@@ -83,13 +83,13 @@ function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], 
   const message = request.messages.at(-1)!
   const isEdit = !isSame(node, message)
   const revised = node.steps.some((step) => step.type === "message" && step.revised) || undefined
-  // An edit or a regeneration has overtaken the request that first asked the question.
-  if (revised && isQuestion(request)) return "late"
-  // A later request of the page has brought the question and its answer first.
-  if (!isEdit && isQuestion(request) && hidden.some(({ steps }) => steps[0]!.type === "message")) return "late"
-  // Without an ID, regenerate means the last answer that the page has.
+  // An edit or a regeneration has overtaken the request that first sent the user message.
+  if (revised && isNewUserMessage(request)) return "late"
+  // A later request of the tab has brought the user message and its answer first.
+  if (!isEdit && isNewUserMessage(request) && hidden.some(({ steps }) => steps[0]!.type === "message")) return "late"
+  // Without an ID, regenerate means the last answer that the tab has.
   const meansLast = !isEdit && !request.messageId
-  const isRepetition = !isEdit && isQuestion(request)
+  const isRepetition = !isEdit && isNewUserMessage(request)
   if (!isRepetition && !(hasSeenAll ?? !(meansLast && hidden.some(({ role }) => role === "user")))) return "stale"
   moveHead(log, isEdit ? node.parent : node.last)
   if (isEdit) log.extend({ type: "message", message, revised })
@@ -109,11 +109,11 @@ async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
     match.index = indexOf(node)
     if (match.index >= 0) match.node = node
     if (match.node) break
-    if (match.later.push(node) >= recentMessages && messages.length === 1 && isQuestion(request)) break
+    if (match.later.push(node) >= recentMessages && messages.length === 1 && isNewUserMessage(request)) break
   }
-  if (match.index >= messages.length - (isQuestion(request) ? 2 : 1)) return match
+  if (match.index >= messages.length - (isNewUserMessage(request) ? 2 : 1)) return match
 
-  // The page can show another branch.
+  // The tab can show another branch.
   const fork = match.node?.last ?? -1
   for await (const leaf of otherLeaves(log, fork)) {
     for await (const node of nodesFrom(log, leaf)) {
@@ -132,48 +132,49 @@ async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], o
   await complete(log, node, messages[index]!, options)
 }
 
-// Adds the messages that the page has and the log lacks.
-function addMissing(log: Log, match: Match, request: ChatRequest, trustsPage: boolean, followsMatch: boolean): void {
+// Adds the messages that the browser has and the log lacks.
+function addMissing(log: Log, match: Match, request: ChatRequest, trustsBrowser: boolean, followsMatch: boolean): void {
   const { messages } = request
   const { node, index, later } = match
-  // An answer needs its question before it. A greeting before the first question belongs to the application.
+  // An answer needs its user message before it. A greeting before the first user message belongs to the application.
   const first = node && followsMatch ? index + 1 : messages.findIndex(({ role }, i) => i > index && role === "user")
   const steered = new Set([node, ...later].flatMap((other) => other?.steered ?? []))
-  for (const message of messages.slice(trustsPage ? first : -1)) {
+  for (const message of messages.slice(trustsBrowser ? first : -1)) {
     const isAllowed = message.role === "user" || message.role === "assistant"
-    const revised = (message === messages.at(-1) && message.role === "user" && !isQuestion(request)) || undefined
+    const revised = (message === messages.at(-1) && message.role === "user" && !isNewUserMessage(request)) || undefined
     if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message, revised })
   }
 }
 
-// Adds the tool results of the page to an answer, or the tokens that the store has missed.
-async function complete(log: Log, node: Node, ofPage: UIMessage, options: ChatsOptions): Promise<void> {
-  const trustsPage = options.context !== "store"
-  if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofPage).length)) return
+// Adds the tool results of the browser to an answer, or the tokens that the store has missed.
+async function complete(log: Log, node: Node, ofBrowser: UIMessage, options: ChatsOptions): Promise<void> {
+  const trustsBrowser = options.context !== "store"
+  if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofBrowser).length)) return
   const stored = await build(node.id, node.steps, noop)
-  const offered = stored ? resultsOf(stored, ofPage) : []
-  const results = trustsPage ? offered : await permittedResults(node, offered, options.pageTools)
-  if (trustsPage && isAhead(node, stored, ofPage)) log.extend({ type: "message", message: ofPage, replaces: true })
+  const offered = stored ? resultsOf(stored, ofBrowser) : []
+  const results = trustsBrowser ? offered : await permittedResults(node, offered, options.pageTools)
+  if (trustsBrowser && isAhead(node, stored, ofBrowser))
+    log.extend({ type: "message", message: ofBrowser, replaces: true })
   else if (results.length) log.extend({ type: "results", results })
 }
 
 async function placeContinuation(
   node: Node,
-  ofPage: UIMessage,
+  ofBrowser: UIMessage,
   { context, pageTools }: ChatsOptions,
 ): Promise<Placement> {
-  const trustsPage = context !== "store"
+  const trustsBrowser = context !== "store"
   const stored = await build(node.id, node.steps, noop)
-  if (stored && countParts(stored) > countParts(ofPage)) return "stale"
-  const results = stored ? resultsOf(stored, ofPage) : []
-  if (!trustsPage && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
+  if (stored && countParts(stored) > countParts(ofBrowser)) return "stale"
+  const results = stored ? resultsOf(stored, ofBrowser) : []
+  if (!trustsBrowser && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
   const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
-  const areApprovalsValid = toolsOf(ofPage).every(({ toolCallId, state, approval }) => {
+  const areApprovalsValid = toolsOf(ofBrowser).every(({ toolCallId, state, approval }) => {
     const call = calls.get(toolCallId)
     if (state !== "approval-responded") return true
     if (call?.state === "approval-requested") return results.some((result) => result.toolCallId === toolCallId)
-    if (call?.approval?.approved === undefined) return trustsPage && isAhead(node, stored, ofPage)
-    // A run has ended without a result for this call, and the page has completed another one.
+    if (call?.approval?.approved === undefined) return trustsBrowser && isAhead(node, stored, ofBrowser)
+    // A run has ended without a result for this call, and the tab has completed another one.
     return call.state === state && call.approval.approved === approval?.approved && !!results.length
   })
   return areApprovalsValid ? "placed" : "stale"
@@ -184,12 +185,12 @@ function isCut({ outcome }: Node): boolean {
 }
 
 // The user who asks gets tokens before the store does.
-function isAhead(node: Node, stored: UIMessage | undefined, ofPage: UIMessage): boolean {
+function isAhead(node: Node, stored: UIMessage | undefined, ofBrowser: UIMessage): boolean {
   if (!isCut(node) || !stored) return isCut(node)
   const textLength = ({ parts }: UIMessage) =>
     parts.reduce((sum, part) => sum + ("text" in part && typeof part.text === "string" ? part.text.length : 0), 0)
   const approvals = (message: UIMessage) => toolsOf(message).filter(({ approval }) => approval).length
-  const leads = [countParts, textLength, approvals].map((measure) => measure(ofPage) - measure(stored))
+  const leads = [countParts, textLength, approvals].map((measure) => measure(ofBrowser) - measure(stored))
   return leads.every((lead) => lead >= 0) && leads.some((lead) => lead > 0)
 }
 

@@ -6,7 +6,7 @@ import { filesOf } from "../format/file-parts.ts"
 import { chunksOfEvents } from "../format/formats.ts"
 import { toolsOf } from "../format/results.ts"
 import type { ChatState, ListedChat } from "../format/views.ts"
-import { callsAwaitingPage } from "./browser-input.ts"
+import { callsAwaitingBrowser } from "./browser-input.ts"
 import type { Log } from "./log.ts"
 import { parseObject } from "./metadata.ts"
 import { deletedIds, lastNodes } from "./tree.ts"
@@ -14,7 +14,7 @@ import { deletedIds, lastNodes } from "./tree.ts"
 // The labels of a stream have 1 KiB together.
 const titleBytesMax = 256
 
-/** Gives a chat without a title that of its first new question. */
+/** Gives a chat without a title that of its first new user message. */
 export async function addTitle(log: Log): Promise<void> {
   if (log.state.title) return
   for (const entry of log.added) {
@@ -60,7 +60,7 @@ async function stateOf(log: Log): Promise<ChatState | undefined> {
 export async function labelsOf(log: Log): Promise<Record<string, string>> {
   const { title, run, time, timeRun, imported, metadata } = log.state
   const state = await stateOf(log)
-  const needsResult = state === "idle" && (await awaitsPage(log))
+  const needsResult = state === "idle" && (await awaitsBrowser(log))
   return {
     title: title?.text ?? "",
     state: needsResult ? "needs-approval" : (state ?? ""),
@@ -84,9 +84,9 @@ export function summaryOf(labels: Record<string, string>): Omit<ListedChat, "id"
     : undefined
 }
 
-async function awaitsPage(log: Log): Promise<boolean> {
+async function awaitsBrowser(log: Log): Promise<boolean> {
   const [node] = await lastNodes(log, 1)
-  return !!node && (await callsAwaitingPage(node)).size > 0 && !(await deletedIds(log)).has(node.id)
+  return !!node && (await callsAwaitingBrowser(node)).size > 0 && !(await deletedIds(log)).has(node.id)
 }
 
 function hasOpenApproval(events: unknown[]): boolean {

@@ -104,7 +104,10 @@ async function deletions(log: Log, state: State): Promise<{ number: number; ids:
   return entries
 }
 
-/** Reports whether a message of the page is the stored one. An edit keeps the ID of a question, and changes its parts. */
+/**
+ * Reports whether a message from the browser is the stored one. An edit keeps the ID of a user message, and changes its
+ * parts.
+ */
 export function isSame(node: Node, message: UIMessage): boolean {
   const [first] = node.steps
   if (node.id !== message.id || node.role !== message.role) return false

@@ -11,7 +11,9 @@ const sectionsMax = 32
 const sectionEntries = 64
 const stepTypes = ["message", "results", "run", "end"]
 
-/** Returns the versions of those messages at which the chat has branched. `nodes` is a part of a branch, newest first. */
+/**
+ * Returns the versions of those messages at which the chat has branched. `nodes` is a part of a branch, newest first.
+ */
 export async function versionsOf(log: Log, nodes: Node[]): Promise<[string, Versions][]> {
   const since = nodes.at(-1)?.parent ?? -1
   if (!nodes.length || (log.state.branches ?? -1) <= since) return []
@@ -75,7 +77,7 @@ async function addOpenings(
   return true
 }
 
-// Returns the message that begins with the next step after an entry, if it has this parent and a page can show it.
+// Returns the message that begins with the next step after an entry, if it has this parent and a tab can show it.
 async function messageAfter(log: Log, place: number, parent: number | undefined) {
   const { number: first = 0, entry } = (await log.next(place, [...stepTypes, "branch"])) ?? {}
   if (entry?.type === "message" && entry.parent === parent && !entry.replaces) return { id: entry.message.id, first }

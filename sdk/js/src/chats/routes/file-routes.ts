@@ -54,11 +54,11 @@ export function withFileUrl<R>(record: R, request: Request): R {
   return filesOf({ parts: [record] }).length ? showFiles({ parts: [record] }, streamUrlOf(request)).parts[0]! : record
 }
 
-/** Returns the URL `API/ID/stream` of a request, as its page needs it. */
+/** Returns the URL `API/ID/stream` of a request, as its tab needs it. */
 export function streamUrlOf(request: Request): string {
   const url = new URL(request.url)
   for (const name of ["after", "before", "wait", "answer", "from"]) url.searchParams.delete(name)
-  // Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
+  // Behind a proxy, the host can be an inner one. Only a web page of another origin needs it, and sends Origin.
   return (request.headers.has("Origin") ? url.origin : "") + url.pathname + url.search
 }
 

@@ -1,4 +1,4 @@
-// The chunks for a page that joins a run. They must build the message without running its tools again.
+// The chunks for a tab that joins a run. They must build the message without running its tools again.
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
@@ -19,7 +19,7 @@ export async function* joinRun(
 ): AsyncGenerator<UIMessageChunk, void, void> {
   const copies = new Copies()
   const rewinder = new Rewinder(earlier.length > 0)
-  // The page gets the stored events at once, so it never sees those that an attempt has discarded.
+  // The tab gets the stored events at once, so it never sees those that an attempt has discarded.
   let stored: UIMessageChunk[] | undefined = []
   for await (const { messages, upToDate, closed } of reader.read<UIMessageChunk>(name, { signal })) {
     for (const record of messages) {
@@ -42,8 +42,8 @@ export async function* joinRun(
 }
 
 /**
- * Returns the chunks for the page that has asked. It counts them to resume, but `useChat` rejects a record that is no
- * event. Such a record therefore becomes a chunk without an effect. A page that can resume does so at an attempt.
+ * Returns the chunks for the tab that has asked. It counts them to resume, but `useChat` rejects a record that is no
+ * event. Such a record therefore becomes a chunk without an effect. A tab that can resume does so at an attempt.
  */
 export async function* forAsker(
   records: AsyncIterable<UIMessageChunk>,
@@ -81,7 +81,7 @@ export async function* withOutcome(
 }
 
 /**
- * Returns the chunks from which `useChat` builds this message. A page that resumes starts with an empty message, so it
+ * Returns the chunks from which `useChat` builds this message. A tab that resumes starts with an empty message, so it
  * needs them before a run that continues the message.
  */
 export async function chunksOf({ id, metadata, parts }: UIMessage): Promise<UIMessageChunk[]> {
@@ -163,7 +163,7 @@ function isNoApprovalResponse({ type }: UIMessageChunk): boolean {
   return type !== "tool-approval-response"
 }
 
-// Version 6 of the AI SDK has approvals, but no chunk for the response. Its pages reject an unknown chunk.
+// Version 6 of the AI SDK has approvals, but no chunk for the response. Its tabs reject an unknown chunk.
 async function knowsApprovalResponses(): Promise<boolean> {
   const chunks: UIMessageChunk[] = [
     { type: "tool-input-available", toolCallId: "c", toolName: "t", input: {} },

@@ -5,10 +5,10 @@ import { areTexts, isFields } from "../format/fields.ts"
 import { referToFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import type { ChatRequest } from "../format/request.ts"
-import { checkQuestion } from "../log/browser-input.ts"
+import { checkUserMessage } from "../log/browser-input.ts"
 import { idLengthMax } from "../log/log.ts"
 
-// A page can only tighten the option context.
+// A browser can only tighten the option context.
 export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
   return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
 }
@@ -33,7 +33,7 @@ export function requestOf(chat: string | ChatRequest, { history, context }: Chat
       "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.",
     )
   }
-  if (context === "store") checkQuestion(messages.at(-1)!)
+  if (context === "store") checkUserMessage(messages.at(-1)!)
   return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
 }
 

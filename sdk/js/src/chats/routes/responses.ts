@@ -13,17 +13,17 @@ import { forAsker, joinRun, withOutcome } from "./joining.ts"
 
 const directType = "application/vnd.mainstem.answer+json"
 
-/** The stream of a run. With `earlier`, the page joins the run, and these chunks precede its events. */
+/** The stream of a run. With `earlier`, the tab joins the run, and these chunks precede its events. */
 interface Direct {
   stream: string
   earlier?: UIMessageChunk[] | undefined
-  /** The page that has asked has a part of the message. */
+  /** The tab that has asked has a part of the message. */
   continues?: true | undefined
 }
 
 /**
  * Returns the response with the events of a run, or with the option `direct` the one that names its stream. With
- * `streamUrl`, the files of the chat get URLs that a page can load.
+ * `streamUrl`, the files of the chat get URLs that a browser can load.
  */
 export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
   if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
@@ -43,7 +43,7 @@ async function* withUrls(
 
 /**
  * Returns a `fetch` for `DefaultChatTransport` that reads the answers of a server with the option `direct` from the
- * nodes. The page then needs no open connection to the application, and also receives the will of a killed server.
+ * nodes. The tab then needs no open connection to the application, and also receives the will of a killed server.
  */
 export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
   return async (input, init) => {
@@ -58,7 +58,7 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
 
 /**
  * Ends a response with events before its time, because another server continues its run. `subscribe` calls its argument
- * at that moment, and returns the function that cancels this. A page that `resumes` needs no error.
+ * at that moment, and returns the function that cancels this. A tab that `resumes` needs no error.
  */
 export function cutAt(response: Response, subscribe: (cut: () => void) => () => void, resumes: boolean): Response {
   const { body, headers } = response
@@ -89,7 +89,7 @@ export function responseOfView(view: object | undefined): Response {
   return view ? Response.json(view, { headers }) : new Response(null, { status: 204, headers })
 }
 
-/** A handler for `catch` that responds to a wrong request of a page. It throws the errors of the store. */
+/** A handler for `catch` that responds to a wrong request of a tab. It throws the errors of the store. */
 export function responseOfMistake(error: unknown): Response {
   if (!(error instanceof InvalidRequestError) || error.status) throw error
   return new Response(error.message, { status: 400, headers: { "Cache-Control": "no-store" } })
@@ -137,7 +137,7 @@ export function responseOf(
   return new Response(body, { headers: UI_MESSAGE_STREAM_HEADERS })
 }
 
-// A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
+// A failure of the store becomes an error chunk. The tab would otherwise see only a broken connection.
 async function* eventsOf(
   read: () => AsyncIterable<UIMessageChunk>,
   options: ChatsOptions,

@@ -1,4 +1,4 @@
-// The responses for pages that have not asked.
+// The responses for tabs that have not asked.
 import type { UIMessageChunk } from "ai"
 import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
@@ -33,7 +33,7 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
   if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
   const name = runs.nameOf(id)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
-  // The page counts the records, so it gets those that are no events too.
+  // The tab counts the records, so it gets those that are no events too.
   async function* records(signal: AbortSignal) {
     const firstOf = async ({ labels }: StreamMetadata) =>
       labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined
@@ -76,8 +76,8 @@ async function replay(chat: Chat, id: string, request: Request | undefined): Pro
   )
 }
 
-// The page that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
-// a run with a key has an attempt before `from`, the page therefore gets the last attempt again.
+// The tab that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
+// a run with a key has an attempt before `from`, the tab therefore gets the last attempt again.
 async function lastAttempt(
   { mainstem }: Chat,
   name: string,

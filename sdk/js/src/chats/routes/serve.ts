@@ -20,11 +20,11 @@ import type { ChatScope } from "./scope.ts"
 
 export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**
-   * Gets the body of each valid question, edit or approval before anything changes. Return a response to refuse it. The
-   * page shows the text of this response.
+   * Gets the body of each valid user message, edit or approval before anything changes. Return a response to refuse it.
+   * The tab shows the text of this response.
    */
   check?: (body: ChatBody<M>) => Response | undefined | void | Promise<Response | undefined | void>
-  /** The same for each upload, with the ID of its chat. It precedes the question, and thus `check`. */
+  /** The same for each upload, with the ID of its chat. It precedes the user message, and thus `check`. */
   checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>
   /** Replaces the option `overlap` of the chats. */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
@@ -32,7 +32,7 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   data?: D | ((body: ChatBody<M>) => D | Promise<D>)
   /** The path of the routes, such as "/api/chat". It is needed only if it ends with "/stream". */
   api?: string
-  /** The limit for a JSON body. Default: 32 MiB, because a page of `useChat` sends all messages with their files. */
+  /** The limit for a JSON body. Default: 32 MiB, because a tab of `useChat` sends all messages with their files. */
   maxBodyBytes?: number
 }
 
@@ -53,7 +53,9 @@ export const missingText = "The chat does not exist."
 const defaultBodyBytes = 32 * 1024 * 1024
 const patchBytesMax = 64 * 1024
 
-/** Responds to each mistake of a page and each failure of the store. It throws only the errors of the application. */
+/**
+ * Responds to each mistake of a browser and each failure of the store. It throws only the errors of the application.
+ */
 export async function handle<M extends UIMessage>(
   { scope, methods }: Served,
   request: Request,
@@ -187,7 +189,7 @@ async function fieldsOf({ body }: Request): Promise<Record<string, unknown>> {
 }
 
 async function readBody({ method, headers, body }: Request, bytesMax: number): Promise<string | Response> {
-  // A page of another site can post a form or a text with the cookies of the user, but no JSON.
+  // A web page of another site can post a form or a text with the cookies of the user, but no JSON.
   const isJson = /^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")
   if (method === "POST" && headers.has("Origin") && !isJson) {
     return refusal(415, "The body is no JSON. Send it with the Content-Type application/json.")
@@ -201,7 +203,7 @@ async function readBody({ method, headers, body }: Request, bytesMax: number): P
   }
 }
 
-// The statuses of the nodes concern the key and the requests of the application, so the page does not get them.
+// The statuses of the nodes concern the key and the requests of the application, so the tab does not get them.
 function responseOfError(error: unknown): Response {
   if (!(error instanceof MainstemError)) throw error
   if (lacksRoom(error)) return refusal(507, "There is no room to store this. Delete chats that you no longer need.")

@@ -1,4 +1,5 @@
-// What a run needs of an attempt. Only a run that another server can continue has one; the folder attempts implements it.
+// What a run needs of an attempt. Only a run that another server can continue has one; the folder attempts implements
+// it.
 import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
 import type { Delivery } from "../../adapters/delivery.ts"
 import type { CreateOptions, LeaseOptions, Puller, Writer } from "../../writer.ts"

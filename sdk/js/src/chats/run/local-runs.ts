@@ -46,7 +46,9 @@ export function stop(chat: Chat, answerId: string | undefined): Promise<void> {
   return stopAll(local, chat.options, (ready) => chat.stop(answerId, ready))
 }
 
-/** Stops the run that a new one replaces. A run of this client closes its own stream, because it has the last tokens. */
+/**
+ * Stops the run that a new one replaces. A run of this client closes its own stream, because it has the last tokens.
+ */
 export async function stopReplaced(chat: Chat, id: string): Promise<void> {
   const local = runsOf(chat).filter((run) => run.id === id && run.isRunning)
   for (const run of local) run.stop()

@@ -21,7 +21,7 @@ export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Sourc
 export interface RunningAnswer {
   /** The earlier name of `answerId`. */
   id: string
-  /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
+  /** Passes the user messages with `overlap: "steer"` from all servers to this object, and returns it. */
   steer: <S extends Steering>(steering: S) => S
 }
 
@@ -29,11 +29,11 @@ export interface RunningAnswer {
 export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
   /** Its ID, for `stop`. */
   answerId: string
-  /** The body of its request, with the fields that the application has added on the page. */
+  /** The body of its request, with the fields that the application has added in the browser. */
   body: Record<string, unknown>
   /** The history has messages before those that the model gets. */
   hasOlder: boolean
-  /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
+  /** Adds older user messages with their answers, by default 50, and returns all messages for the model. */
   loadOlder: (options?: { limit?: number }) => Promise<M[]>
   /** The prefix and the escaped ID of its chat. */
   chat: string
@@ -41,11 +41,20 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
   attempt: number
   /** The option `data` of its request, as JSON has stored it. */
   data: D
-  /** The calls that were running when the last attempt ended. In the messages, their error says that the outcome is unknown. */
+  /**
+   * The calls that were running when the last attempt ended. In the messages, their error says that the outcome is
+   * unknown.
+   */
   interrupted: InterruptedCall[]
-  /** Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each step. */
+  /**
+   * Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each
+   * step.
+   */
   save: () => Promise<void>
-  /** Returns options for `streamText` whose tools wait for the store. With them, it repeats the interrupted calls of idempotent tools. */
+  /**
+   * Returns options for `streamText` whose tools wait for the store. With them, it repeats the interrupted calls of
+   * idempotent tools.
+   */
   prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
 }
 

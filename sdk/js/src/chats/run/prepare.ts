@@ -22,7 +22,9 @@ export interface Prepared<T extends ToolSet> {
   prepareStep: PrepareStepFunction<T>
 }
 
-/** Returns the options for a run that cannot continue. It calls `load` for the messages after it has checked the tools. */
+/**
+ * Returns the options for a run that cannot continue. It calls `load` for the messages after it has checked the tools.
+ */
 export async function plainOptions<T extends ToolSet>(
   load: () => UIMessage[] | Promise<UIMessage[]>,
   abortSignal: AbortSignal,

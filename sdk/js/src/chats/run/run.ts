@@ -39,7 +39,7 @@ export interface RunOptions {
 export type RunState =
   /** The request is on its way into the log. No model runs. */
   | "entering"
-  /** The log has the question, or the approval waits. Another run goes first. */
+  /** The log has the user message, or the approval waits. Another run goes first. */
   | "waiting"
   /** The log has the run, and the model runs. */
   | "running"
@@ -245,7 +245,7 @@ export class Run implements LocalRun {
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
     if (!this.#turn.isNamed || this.#state !== "entering") return
-    const freed = failed.then(() => this.#chat.runs.release(this.id))
+    const freed = failed.then(() => this.#chat.runs.free(this.id))
     await within(times.patienceMs, freed)
   }
 
@@ -267,7 +267,7 @@ export class Run implements LocalRun {
       await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.left)
       if (this.attempt?.left.aborted) return
     }
-    // If the page already has the ID, a stop or a deletion can have preceded the entry.
+    // If the tab already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
     if (entrance === "deleted" || stop === "deleted" || this.refusal === "deleted") {
       this.#refuse("deleted")
@@ -290,7 +290,7 @@ export class Run implements LocalRun {
   }
 
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
-    // With `storedOnly`, and after a repetition of its request, a page reads only the stream of the run.
+    // With `storedOnly`, and after a repetition of its request, a tab reads only the stream of the run.
     const errorText = errorTextOf(this.refusal)
     if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt))
       return sourceOf([{ type: "error", errorText }])
@@ -339,7 +339,7 @@ export class Run implements LocalRun {
         await this.#turn.undo()
       }
       if (this.#turn.isLogged && lacksRoom(recording.failure)) {
-        // Without room for the will, the stream is still open. The next question would close it as a stopped one.
+        // Without room for the will, the stream is still open. The next user message would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
       if (!this.refusal) await this.#addEnd()
@@ -403,7 +403,7 @@ export class Run implements LocalRun {
   }
 }
 
-// A page ignores what follows an error.
+// A tab ignores what follows an error.
 function outcomeAfter(outcome: Outcome | undefined, chunk: UIMessageChunk | undefined): Outcome {
   if (outcome === "failed" || chunk?.type === "error") return "failed"
   return chunk?.type === "abort" ? "stopped" : (outcome ?? "finished")

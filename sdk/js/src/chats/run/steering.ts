@@ -1,5 +1,5 @@
-// Passes the waiting messages with `asks: "steer"` to the model of a run. The events of the answer show which of them it
-// has taken. The others keep waiting, so none is lost or doubled.
+// Passes the waiting messages with `asks: "steer"` to the model of a run. The events of the answer show which of them
+// it has taken. The others keep waiting, so none is lost or doubled.
 import {
   convertToModelMessages,
   type FileUIPart,
@@ -49,7 +49,7 @@ export class SteeringMessages {
         const [message] = await convertToModelMessages(
           await this.#chat.files.inline(stored ? [stored] : [], this.#room),
         )
-        if (this.#room.isExceeded) break // With its own answer, the question gets all its files.
+        if (this.#room.isExceeded) break // With its own answer, the user message gets all its files.
         if (stored && filesOf(stored).length) {
           this.#parts.set(
             id,
@@ -76,7 +76,9 @@ export class SteeringMessages {
     }
   }
 
-  /** The chunk repeats a message as the model has got it. The result has references in place of the bytes of its files. */
+  /**
+   * The chunk repeats a message as the model has got it. The result has references in place of the bytes of its files.
+   */
   withReferences(chunk: Extract<UIMessageChunk, { type: "steering-message" }>): UIMessageChunk {
     return { ...chunk, parts: this.#parts.get(chunk.id) ?? chunk.parts }
   }

@@ -12,7 +12,7 @@ import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
 import { abortChunk, format, type Job, will } from "../format/records.ts"
 import type { Refusal } from "../format/refusals.ts"
-import { type ChatRequest, hasApproval, isQuestion } from "../format/request.ts"
+import { type ChatRequest, hasApproval, isNewUserMessage } from "../format/request.ts"
 import type { Log } from "../log/log.ts"
 import { findRun, place } from "../log/placement.ts"
 import {
@@ -59,7 +59,7 @@ export class Turn {
   context: Context | undefined
   /** The answer that the log has for a repeated request, if its stream had expired. */
   earlierAnswer: UIMessageChunk[] | undefined
-  /** The end of the log that an attempt to enter has last seen. */
+  /** The end of the log that a try to enter has last seen. */
   offset: string | undefined
   /** What the model has returned, with the events that the earlier attempts have kept. */
   readonly events = new Events()
@@ -69,7 +69,7 @@ export class Turn {
   #log: Log | undefined
   readonly #attempt: OfAttempt | undefined
   #hasWaited = false
-  // The log can have the start, although the attempt seems to have failed.
+  // The log can have the start, although the try seems to have failed.
   #hasSentStart = false
   #idleSince: number | undefined
   #messageId: string | undefined
@@ -85,13 +85,13 @@ export class Turn {
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
     this.chat = chat
     this.request = request
-    this.#overlap = isQuestion(request) ? overlap : "replace"
+    this.#overlap = isNewUserMessage(request) ? overlap : "replace"
     this.#messageId = this.continues
     this.events.attempts = attempt?.number ?? 1
     for (const event of attempt?.taken?.kept.events ?? []) this.events.add(event)
   }
 
-  /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
+  /** The tab has chosen the ID, so a stop or a repetition of the request can come first. */
   get isNamed(): boolean {
     return this.id === this.request.mainstem?.answerId
   }
@@ -148,7 +148,7 @@ export class Turn {
         this.earlierAnswer = chunksOfRun(earlier)
         return { log, entrance: "repeated" as const }
       }
-      // An earlier attempt has succeeded without a response.
+      // An earlier try has succeeded without a response.
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
       const entrance = await this.addRun(log)
       this.#hasSentStart ||= entrance === "running"
@@ -164,7 +164,7 @@ export class Turn {
     return this.chat.change(async (log) => {
       if (await findRun(log, this.request, this.id)) return "repeated"
       const isIdle = await this.chat.runs.end(log)
-      if (isQuestion(this.request) && (!isIdle || log.state.waiting)) {
+      if (isNewUserMessage(this.request) && (!isIdle || log.state.waiting)) {
         return void (await addMessages(this.chat, log, this.request.messages.slice(-1)))
       }
       const placement = isIdle ? await place(log, this.request, this.chat.options) : "stale"
@@ -275,7 +275,7 @@ export class Turn {
     const rollBack = log.mark()
     const { id: last, unrecorded } = log.state.run ?? {}
     const isIdle = await runs.end(log, true)
-    if (isQuestion(this.request)) await takeWaiting(log)
+    if (isNewUserMessage(this.request)) await takeWaiting(log)
     const placement = await place(log, this.request, options)
     const isRefused = placement !== "placed"
     if (isRefused || !isIdle) rollBack()
@@ -286,12 +286,12 @@ export class Turn {
     return isIdle ? "running" : this.#addMessages(log)
   }
 
-  // Returns no result if the question has nothing to wait for.
+  // Returns no result if the user message has nothing to wait for.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
     const message = this.request.messages.at(-1)!
     const isIdle = await this.chat.runs.end(log)
     if (!log.state.waiting?.some(({ id }) => id === message.id)) {
-      // The run has taken the question as a part of its answer, or a later request has taken it along.
+      // The run has taken the user message as a part of its answer, or a later request has taken it along.
       if (this.#hasWaited) return "late"
       if (isIdle && !log.state.waiting?.some(({ asks }) => asks)) return undefined
       const recent = await lastNodes(log, recentMessages)
@@ -305,7 +305,7 @@ export class Turn {
     if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs)
       return "waiting"
     await takeWaiting(log, index)
-    // A retention can have removed the entry of this question.
+    // A retention can have removed the entry of this user message.
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
     dropWaiting(log, [message.id])
     log.extend({ type: "message", message, time: own?.time })
@@ -315,12 +315,12 @@ export class Turn {
 
   async #contextOf(log: Log): Promise<Context> {
     if (this.chat.options.context === "store") return Context.ofStore(this.chat, log)
-    // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what
-    // the answer has gained while the approval was waiting.
+    // An approved call runs with the name and input of the log, whatever the browser has sent. The browser also lacks
+    // what the answer has gained while the approval was waiting.
     const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
     const stored = node && (await build(node.id, node.steps, (error) => report(error, this.chat.options)))
     const { messages } = this.request
-    return Context.ofPage(this.chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
+    return Context.ofBrowser(this.chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
   }
 }
 

@@ -1,4 +1,4 @@
-// What a page that follows a chat has not got yet. The server keeps nothing about a page: its position names a state
+// What a tab that follows a chat has not got yet. The server keeps nothing about a tab: its position names a state
 // entry of the log, and the server compares the branch of that state with the current one.
 import type { UIMessage } from "ai"
 import { settleTools } from "../format/messages.ts"
@@ -10,7 +10,7 @@ import { versionsOf } from "../log/versions.ts"
 import type { Chat } from "./chat.ts"
 import { lastPage, lastTurns, pageEntries, pageTurns, type Shown, withEnd } from "./history.ts"
 
-/** The difference from an earlier position. docs/chat-routes.md says how a page applies it. */
+/** The difference from an earlier position. docs/chat-routes.md says how a tab applies it. */
 export interface Changes extends Omit<HistoryPage, "before" | "outcomes" | "versions"> {
   keep: string
   deleted?: string[]
@@ -18,7 +18,7 @@ export interface Changes extends Omit<HistoryPage, "before" | "outcomes" | "vers
   versions?: Record<string, Versions | null>
 }
 
-/** What the page has been shown. */
+/** What the tab has been shown. */
 interface Seen {
   state: State
   isAnswering: boolean
@@ -27,7 +27,7 @@ interface Seen {
 // A position has the number and the `write` of a state entry, whether a run was going on, and the offset of the log.
 // The log does not show that a writer has died, and `write` tells it from an earlier chat with the same ID.
 const positionPattern = /^(\d{1,15})~([a-zA-Z0-9]*)~([ri])~(.+)$/s
-// A page that has more messages of another branch gets the whole last page.
+// A tab that has more messages of another branch gets the whole last page.
 const leftNodesMax = 250
 
 /** Returns the offset of the log at a position, which can also be one of a response without changes. */
@@ -71,7 +71,7 @@ async function seenAt(log: Log, position: string): Promise<Seen | undefined> {
   return entry?.mark === `${number}~${write}` ? { state: entry.state, isAnswering: run === "r" } : undefined
 }
 
-// Returns a function that takes the current messages, newest first, and reports whether the page has one as it is now.
+// Returns a function that takes the current messages, newest first, and reports whether the tab has one as it is now.
 function keeper(log: Log, { state, isAnswering }: Seen, isAnsweringNow: boolean): (shown: Shown) => Promise<boolean> {
   const endOf = ({ head, deleted, waiting }: State) => JSON.stringify([head, deleted, waiting?.length ?? 0])
   // Only the last message shows its tool calls as open. So such a message changes when the end of the chat does.
@@ -118,7 +118,7 @@ async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], 
     .map(([id, one]) => [id, one.branches.length > 1 ? one : null] as const)
     .filter(([, one]) => one ?? hasDeleted)
 
-  // A new message can have got its metadata before the page has got the message.
+  // A new message can have got its metadata before the tab has got the message.
   const seenRow = state.messageMetadata ?? -1
   const ids = new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))
   const rows = await metadataRows(log, hasBranched ? -1 : Math.min(seenRow, ids.size ? kept.node.first : seenRow))

@@ -15,7 +15,7 @@ import { RunStreams } from "./run-streams.ts"
 
 // The last turn and the state fit into this number of entries.
 const tailEntries = 16
-const attemptsMax = 100
+const triesMax = 100
 
 interface LoadOptions extends OldLookup {
   /** The number of the last entries that the first request reads. */
@@ -66,7 +66,7 @@ export class Chat {
    */
   async change<T>(edit: (log: Log) => T | Promise<T>, known?: Log): Promise<T> {
     let partialAt: string | undefined
-    for (let attempt = 0; attempt < attemptsMax; known = undefined) {
+    for (let tries = 0; tries < triesMax; known = undefined) {
       const log = known ?? (await this.#load({ expectsOld: true }))
       const result = await edit(log)
       if (!log.isChanged) return result
@@ -76,7 +76,7 @@ export class Chat {
         partialAt = log.offset
         await sleep(answerTimes.stallMs) // If the log does not grow meanwhile, the other writer counts as dead.
       } else if (await this.#commit(log)) return result
-      else await sleep((backoffMs(attempt++) * Math.random()) / 4)
+      else await sleep((backoffMs(tries++) * Math.random()) / 4)
     }
     throw new UnavailableError(`Other clients keep changing ${this.logName}. Try again.`)
   }

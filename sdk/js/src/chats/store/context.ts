@@ -1,6 +1,6 @@
 // The messages for a model. With the context of the store, these are the system notes at the start of the chat, and a
 // window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
-// limit, and then drops a third at once. With the context of the page, only `loadOlder` adds messages.
+// limit, and then drops a third at once. With the context of the browser, only `loadOlder` adds messages.
 import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
@@ -11,7 +11,7 @@ import type { Chat } from "./chat.ts"
 import { messagesPerTurnMax } from "./history.ts"
 
 const defaultTurns = 50
-// The search for the first question ends after this number of entries.
+// The search for the first user message ends after this number of entries.
 const openingEntriesMax = 256
 
 export class Context {
@@ -31,12 +31,15 @@ export class Context {
     this.#window = messages
   }
 
-  /** Returns the last turns of the current branch. With the context of the page, they are for a question that has waited. */
+  /**
+   * Returns the last turns of the current branch. With the context of the browser, they are for a user message that has
+   * waited.
+   */
   static async ofStore(chat: Chat, log: Log): Promise<Context> {
     const limit = Math.ceil(chat.options.contextTurns ?? defaultTurns)
     const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit)
     const isStable = chat.options.context === "store"
-    const kept = !isStable ? upToQuestion(nodes, limit) : isCut ? stablePart(nodes, limit) : nodes
+    const kept = !isStable ? upToUserMessage(nodes, limit) : isCut ? stablePart(nodes, limit) : nodes
     const context = new Context(chat, await messagesOfNodes(chat, kept))
     if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
@@ -47,16 +50,16 @@ export class Context {
     return context
   }
 
-  /** Returns the messages of a page, whose last one the log has. After a reload, a page has only the last turns. */
-  static async ofPage(chat: Chat, log: Log, messages: UIMessage[]): Promise<Context> {
+  /** Returns the messages of a browser, whose last one the log has. After a reload, a tab has only the last turns. */
+  static async ofBrowser(chat: Chat, log: Log, messages: UIMessage[]): Promise<Context> {
     const ownNotes = messages.findIndex(({ role }) => role !== "system")
     const context = new Context(chat, messages.slice(ownNotes))
-    const questions = messages.filter(({ role }) => role === "user").map(({ id }) => id)
-    const { question } = await openingOf(log)
+    const userIds = messages.filter(({ role }) => role === "user").map(({ id }) => id)
+    const { question: firstId } = await openingOf(log)
     context.#notes = messages.slice(0, ownNotes)
-    context.#older = { leaf: log.state.head, before: questions[0] ?? messages.at(-1)!.id }
-    if (question === undefined || !questions.includes(question)) {
-      const isCertain = question !== undefined && !(await deletedIds(log)).has(question)
+    context.#older = { leaf: log.state.head, before: userIds[0] ?? messages.at(-1)!.id }
+    if (firstId === undefined || !userIds.includes(firstId)) {
+      const isCertain = firstId !== undefined && !(await deletedIds(log)).has(firstId)
       context.hasOlder = isCertain || (await lastTurns(context.#olderNodes(log), 0)).isCut
     }
     context.hasOlder ||= (await context.#missingNotes(log)).length > 0
@@ -67,7 +70,7 @@ export class Context {
     return settleEarlierTools([...this.#notes, ...this.#window])
   }
 
-  /** Extends the window by this number of questions, each with its answer. */
+  /** Extends the window by this number of user messages, each with its answer. */
   async loadOlder(limit = defaultTurns): Promise<void> {
     if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
     if (!this.hasOlder) return
@@ -115,15 +118,15 @@ export class Context {
 export async function openingOf(log: Log): Promise<NonNullable<State["opening"]>> {
   if (log.state.opening) return log.state.opening
   const notes: number[] = []
-  const findQuestion = async () => {
+  const findUserMessage = async () => {
     for await (const [number, entry] of log.first(openingEntriesMax)) {
       if (entry.type !== "message") continue
       if (entry.message.role === "user") return entry.message.id
       if (entry.message.role === "system") notes.push(number)
     }
   }
-  const question = await findQuestion().catch(ignore(GoneError))
-  return (log.state.opening = { question, notes: notes.length ? notes : undefined })
+  const firstId = await findUserMessage().catch(ignore(GoneError))
+  return (log.state.opening = { question: firstId, notes: notes.length ? notes : undefined })
 }
 
 async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {
@@ -131,14 +134,15 @@ async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<N
   for await (const node of nodesFrom(log, leaf)) if (!deleted.has(node.id)) yield node
 }
 
-// Takes nodes, newest first, up to the question number `limit`. If no question precedes it, it takes the rest too.
+// Takes nodes, newest first, up to the user message number `limit`. If no user message precedes it, it takes the rest
+// too.
 async function lastTurns(source: AsyncIterable<Node>, limit: number): Promise<{ nodes: Node[]; isCut: boolean }> {
   const nodes: Node[] = []
   let turns = 0
   for await (const node of source) {
     if (node.role === "user") turns++
     if (turns > limit || nodes.length >= limit * messagesPerTurnMax)
-      return { nodes: upToQuestion(nodes, limit), isCut: true }
+      return { nodes: upToUserMessage(nodes, limit), isCut: true }
     nodes.push(node)
   }
   return { nodes, isCut: false }
@@ -149,12 +153,12 @@ function stablePart(nodes: Node[], limit: number): Node[] {
   const fewest = limit - Math.ceil(limit / 3) + 1
   const starts = nodes.flatMap(({ steps }) => steps.flatMap((step) => (step.type === "run" ? (step.window ?? []) : [])))
   const kept = nodes.slice(0, nodes.findIndex(({ first }) => first === starts[0]) + 1)
-  return kept.filter(({ role }) => role === "user").length >= fewest ? kept : upToQuestion(nodes, fewest)
+  return kept.filter(({ role }) => role === "user").length >= fewest ? kept : upToUserMessage(nodes, fewest)
 }
 
-function upToQuestion(nodes: Node[], count: number): Node[] {
-  const question = nodes.filter(({ role }) => role === "user")[count - 1]
-  return question ? nodes.slice(0, nodes.indexOf(question) + 1) : nodes
+function upToUserMessage(nodes: Node[], count: number): Node[] {
+  const last = nodes.filter(({ role }) => role === "user")[count - 1]
+  return last ? nodes.slice(0, nodes.indexOf(last) + 1) : nodes
 }
 
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {

@@ -1,8 +1,8 @@
 // The files of one chat. Each is a stream whose name is the hash of its media type and bytes.
 //
-// An upload is an open stream with a short TTL. The change of the log that first refers to it closes the stream, and the
-// nodes then replace its TTL with a long one. So an upload without a question expires, and no key needs the scope
-// `delete` for this.
+// An upload is an open stream with a short TTL. The change of the log that first refers to it closes the stream, and
+// the nodes then replace its TTL with a long one. So an upload without a user message expires, and no key needs the
+// scope `delete` for this.
 import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
 import { report, ttlOf, unlessRefused } from "../../adapters/shared.ts"
 import { toBase64 } from "../../base64.ts"
@@ -50,7 +50,9 @@ export class Room {
 /** The label with the media type. The list of chats omits the streams that have it. */
 export const fileLabel = "file"
 export const binaryType = "application/octet-stream"
-/** The time in which a page must send the question for an upload. Until then, no user can free its part of a quota. */
+/**
+ * The time in which a tab must send the user message for an upload. Until then, no user can free its part of a quota.
+ */
 export const uploadSeconds = 900
 
 const filesMax = 100
@@ -111,7 +113,10 @@ export class Files {
     return referenceOf(hash)
   }
 
-  /** Stores the file in a chunk of a model, and returns the chunk with its reference. After a failure, it keeps its data URL. */
+  /**
+   * Stores the file in a chunk of a model, and returns the chunk with its reference. After a failure, it keeps its data
+   * URL.
+   */
   async extract(chunk: UIMessageChunk): Promise<UIMessageChunk> {
     if (!isFile(chunk.type)) return chunk
     const { url, mediaType } = chunk as FileUIPart

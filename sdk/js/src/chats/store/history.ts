@@ -25,7 +25,7 @@ import { oldCursorOf } from "./compat/old-format.ts"
 
 export interface PageOptions {
   before?: string | null | undefined
-  /** The number of questions, each with its answer. Default: 25. */
+  /** The number of user messages, each with its answer. Default: 25. */
   limit?: number
   /** The ID of a `Branch`, or one from `versions`. Default: the current branch. */
   branch?: string | null | undefined
@@ -40,7 +40,7 @@ export interface Branch<M extends UIMessage = UIMessage> {
   message: M
 }
 
-/** A message that a page shows. `outcome` is that of its answer if this has no message. */
+/** A message that a tab shows. `outcome` is that of its answer if this has no message. */
 export interface Shown {
   node: Node
   message: UIMessage
@@ -56,18 +56,21 @@ interface Turns {
 }
 
 export const pageTurns = 25
-// A turn has a question, the start and the end of a run, and two states.
+// A turn has a user message, the start and the end of a run, and two states.
 const entriesPerTurn = 5
-/** A chat without questions has pages and a window too. */
+/** A chat without user messages has pages and a window too. */
 export const messagesPerTurnMax = 10
 
 /** Returns the number of entries that the first read for a page takes. */
 export function pageEntries(limit: number): number {
-  // The default page takes one request. More would be wasted after an edit of an early question, and in an imported chat.
+  // The default page takes one request. More would be wasted after an edit of an early user message, and in an imported
+  // chat.
   return (Math.min(pageTurns, Math.ceil(limit)) + 1) * entriesPerTurn
 }
 
-/** Returns a page of the history, and the offset of the log. It includes the message that a running answer continues. */
+/**
+ * Returns a page of the history, and the offset of the log. It includes the message that a running answer continues.
+ */
 export async function readPage(chat: Chat, options: PageOptions): Promise<{ page: HistoryPage; offset?: string }> {
   const { before, branch, limit = pageTurns } = options
   if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
@@ -125,7 +128,9 @@ export async function lastPage(log: Log, turns: Turns, isAnswering: boolean): Pr
   return withDetails(log, turns, await withEnd(log, turns, isAnswering))
 }
 
-/** Returns the last turns of the current branch with the running answer, the waiting messages and the chat's metadata. */
+/**
+ * Returns the last turns of the current branch with the running answer, the waiting messages and the chat's metadata.
+ */
 export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Promise<HistoryPage> {
   const { metadata, run } = log.state
   const page: HistoryPage = { ...pageWith(turns), ...(metadata && { metadata }) }

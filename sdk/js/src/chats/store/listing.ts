@@ -1,5 +1,5 @@
-// The list of chats is the listing of their folders, with the labels of log/summary.ts. A chat whose labels are missing or
-// out of date is read instead, which also corrects them.
+// The list of chats is the listing of their folders, with the labels of log/summary.ts. A chat whose labels are missing
+// or out of date is read instead, which also corrects them.
 import { report } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
@@ -36,7 +36,8 @@ type Row = Folder & { time: string }
 type Summary = ReturnType<typeof summaryOf>
 
 const concurrentReads = 8
-// A position has a mark for each of the first chats. With this number, a URL stays below the 2,048 characters of some servers.
+// A position has a mark for each of the first chats. With this number, a URL stays below the 2,048 characters of some
+// servers.
 const markedChatsMax = 300
 const markLength = 6
 
@@ -183,8 +184,8 @@ function decoded(segment: string): string | undefined {
   }
 }
 
-// The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
-// becomes its index in the list of that page.
+// The position has a mark for each chat, so the server needs no memory of what a tab has. A chat that the tab has
+// becomes its index in the list of that tab.
 async function changesOf({ chats, before }: ChatListPage, hash: string, known: string) {
   const marks = await Promise.all(chats.map(markOf))
   const indexes = new Map((known.match(new RegExp(`.{${markLength}}`, "g")) ?? []).map((mark, i) => [mark, i]))

@@ -1,5 +1,5 @@
-// The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The request
-// that closes it states the outcome in a label, and the first close decides.
+// The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The
+// request that closes it states the outcome in a label, and the first close decides.
 import { lacksRoom, unlessRefused } from "../../adapters/shared.ts"
 import {
   ClosedError,
@@ -24,7 +24,7 @@ import { dropWaiting } from "../log/tree.ts"
 // A stop that precedes its stream must outlive the repetitions of the request that creates this stream.
 const earlyStopSeconds = 300
 
-/** The stream of a run whose ID the page has chosen exists. A stop or the same request has created it. */
+/** The stream of a run whose ID the tab has chosen exists. A stop or the same request has created it. */
 export class TakenError extends ConflictError {
   readonly by: "stop" | "request"
 
@@ -65,14 +65,16 @@ export class RunStreams {
   }
 
   /** Deletes the stream of a request that has failed before its model, so that its repetition can create it again. */
-  async release(id: string): Promise<void> {
+  async free(id: string): Promise<void> {
     const info = await this.#mainstem.info(this.nameOf(id))
     if (!info || info.labels.outcome === "stopped" || info.labels.stop) return
     const init = { method: "DELETE", headers: { "If-Match": `"${info.offset}"` } }
     await (await this.#mainstem.fetch(this.#mainstem.url(this.nameOf(id)), init)).body?.cancel()
   }
 
-  /** Lets a stream last as long as the log that has no room for its end. An answer that must expire counts as failed. */
+  /**
+   * Lets a stream last as long as the log that has no room for its end. An answer that must expire counts as failed.
+   */
   async keep(id: string, logName: string): Promise<void> {
     const mainstem = this.#mainstem
     const name = this.nameOf(id)
@@ -197,7 +199,7 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
   const start: { id: string; continues?: string | undefined } = stored ?? log.state.run!
   const steered = events.ofType("steering-message").flatMap(({ id }) => (typeof id === "string" ? [id] : []))
   const messageId = start.continues ?? events.messageId ?? start.id
-  // A page offers the other versions at a message. Without one, the user could not return to them.
+  // A tab offers the other versions at a message. Without one, the user could not return to them.
   const opening = stored?.isVersion && !beginsMessage(events.list) ? [{ type: "start", messageId }] : []
   const details = { ...(steered.length && { steered }), ...(events.attempts > 1 && { attempts: events.attempts }) }
   log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...details })

@@ -8,13 +8,13 @@ import type { HistoryPage } from "../../format/views.ts"
 import { change, newId, type Send } from "../backend.ts"
 import { Follower, type LoadReader } from "../follower.ts"
 import { isHidden } from "../polling.ts"
-import { hasQuestion, type Stored } from "../snapshot.ts"
-import { PageTools } from "../tools.ts"
+import { hasUserMessage, type Stored } from "../snapshot.ts"
+import { BrowserTools } from "../tools.ts"
 
 export interface SharedState<M extends UIMessage = UIMessage> {
-  /** An answer is running, for this page or for another one. */
+  /** An answer is running, for this tab or for another one. */
   isAnswering: boolean
-  /** The messages of other pages that follow when the running answer has ended. */
+  /** The messages of other tabs that follow when the running answer has ended. */
   waiting: M[]
   /** The answers that have not finished, as in the result of `history`. */
   outcomes: NonNullable<HistoryPage["outcomes"]>
@@ -22,7 +22,7 @@ export interface SharedState<M extends UIMessage = UIMessage> {
   times?: HistoryPage["times"]
   /** `loadOlder` has more messages. */
   hasOlder: boolean
-  /** Why the page is not following the chat at the moment, or that the server has not stored its last turn. */
+  /** Why the tab is not following the chat at the moment, or that the server has not stored its last turn. */
   error: Error | undefined
 }
 
@@ -33,8 +33,8 @@ export interface FollowOptions<M extends UIMessage = UIMessage> {
   setMessages: (update: (messages: M[]) => M[]) => void
   onChange?: ((state: SharedState<M>) => void) | undefined
   /**
-   * The function that `useChat` has too. With it, the page takes over the calls that a closed page has left open, and
-   * keeps other pages from running its own calls.
+   * The function that `useChat` has too. With it, the tab takes over the calls that a closed tab has left open, and
+   * keeps other tabs from running its own calls.
    */
   onToolCall?: ChatOnToolCallCallback<M> | undefined
 }
@@ -45,7 +45,7 @@ export interface OwnRequest {
   readonly number: number
   readonly chatId: string
   readonly message: UIMessage | undefined
-  /** It adds a question, and replaces nothing. */
+  /** It adds a user message, and replaces nothing. */
   readonly isNew: boolean
   state:
     /** It has no response. */
@@ -77,22 +77,22 @@ const notStored = /* @__PURE__ */ new Error("The server has not stored the last 
 
 export class Mirror<M extends UIMessage> {
   readonly id: string
-  /** The IDs of the last messages that the page has shown. */
+  /** The IDs of the last messages that the tab has shown. */
   seen: string[] | undefined
   readonly #options: FollowOptions<M>
   readonly #route: { send: Send; url: string }
   readonly #requests: ReadonlySet<OwnRequest>
   readonly #follower: Follower
-  readonly #tools: PageTools
+  readonly #tools: BrowserTools
   // The last two requests whose answers have begun. The response to a claim can arrive after the next one has begun.
   #asked: OwnRequest[] = []
   // The requests that have ended. The next response shows whether the chat has them.
   readonly #unchecked = new Set<OwnRequest>()
-  // The requests that the chat lacks. The page keeps their messages, so that the next request can bring them.
+  // The requests that the chat lacks. The tab keeps their messages, so that the next request can bring them.
   readonly #missing = new Set<OwnRequest>()
-  // The last answer that the page has got to its end as the response to its own request.
+  // The last answer that the tab has got to its end as the response to its own request.
   #receivedId: string | undefined
-  // What the page has shown last. Until it changes, a failed edit stays, so that `regenerate` sends it again.
+  // What the tab has shown last. Until it changes, a failed edit stays, so that `regenerate` sends it again.
   #shown: unknown[] = []
   #isClosed = false
 
@@ -107,7 +107,7 @@ export class Mirror<M extends UIMessage> {
     this.#route = route
     this.#requests = requests
     this.#follower = new Follower(route.send, { loadReader, onChange: () => this.#update() })
-    this.#tools = new PageTools(route.send, newId(), {
+    this.#tools = new BrowserTools(route.send, newId(), {
       toolOf: (call) => (call.state === "input-available" ? () => this.#call(call) : undefined),
       onResult: noop,
       onChange: noop,
@@ -143,7 +143,7 @@ export class Mirror<M extends UIMessage> {
     if (state !== "asking") for (const stop of request.stoppers?.splice(0) ?? []) stop()
   }
 
-  /** Stops the running answer at once, and that of each request as soon as the page has its ID. */
+  /** Stops the running answer at once, and that of each request as soon as the tab has its ID. */
   async stop(): Promise<void> {
     const stopped = new Set<string>()
     const stop = async (answer: string | undefined) => {
@@ -184,7 +184,7 @@ export class Mirror<M extends UIMessage> {
     return [...this.#requests].filter(({ chatId }) => chatId === this.id)
   }
 
-  // The ID of the running answer, as far as the page has learnt.
+  // The ID of the running answer, as far as the tab has learnt.
   get #answerId(): string | undefined {
     const id = this.#follower.stored?.answerId
     return id === this.#receivedId ? undefined : id
@@ -260,7 +260,7 @@ export class Mirror<M extends UIMessage> {
     return new Promise(noop)
   }
 
-  // While `useChat` reads an answer, the page needs no second connection. A hidden tab must claim its own calls.
+  // While `useChat` reads an answer, the tab needs no second connection. A hidden tab must claim its own calls.
   #setNeed(): void {
     const isReading = this.#own.some(({ state, isStored }) => state === "streaming" && isStored)
     const mayCall =
@@ -271,7 +271,7 @@ export class Mirror<M extends UIMessage> {
 
   #show(stored: Stored): void {
     const own = this.#own
-    // The stored chat is older than the page if it lacks a request, or the end of an answer that the page has got.
+    // The stored chat is older than the tab if it lacks a request, or the end of an answer that the tab has got.
     const isOlder = own.some((request) => request.state === "streaming" || !this.#isWaiting(request))
     if (isOlder || this.#unchecked.size || stored.answerId !== this.#answerId) return
     const shown = [stored.position, stored.answerId, this.#follower.runningMessage]
@@ -284,15 +284,15 @@ export class Mirror<M extends UIMessage> {
     const keptIds = new Set(missing.flatMap(({ message, answerMessageId }) => [message?.id, answerMessageId]))
     const last = messages.at(-1)
     const lacksEnd = last?.role === "assistant" && [...this.#missing].some(({ message }) => message?.id === last.id)
-    const withOwnEnd = (ofPage: M[]) => [...messages.slice(0, -1), ofPage.find(({ id }) => id === last!.id) ?? last!]
-    this.#options.setMessages((ofPage) => [
-      ...(lacksEnd ? withOwnEnd(ofPage) : withUnsentResults(messages, ofPage)),
-      ...ofPage.filter(({ id }) => keptIds.has(id)),
+    const withOwnEnd = (ofTab: M[]) => [...messages.slice(0, -1), ofTab.find(({ id }) => id === last!.id) ?? last!]
+    this.#options.setMessages((ofTab) => [
+      ...(lacksEnd ? withOwnEnd(ofTab) : withUnsentResults(messages, ofTab)),
+      ...ofTab.filter(({ id }) => keptIds.has(id)),
       ...own.map(({ message }) => message as M),
     ])
   }
 
-  // The page offers the approvals again. It keeps the results of its tools, which must not run twice.
+  // The tab offers the approvals again. It keeps the results of its tools, which must not run twice.
   #undoApprovals(messageId: string): void {
     const stored = this.#follower.messages.find(({ id }) => id === messageId)
     if (!stored || this.#isClosed) return
@@ -310,7 +310,7 @@ export class Mirror<M extends UIMessage> {
 
 function isStored({ message, answerId, answerMessageId, isNew, state, hasText }: OwnRequest, stored: Stored): boolean {
   if (answerId && stored.answerId === answerId) return true
-  if (isNew) return hasQuestion(stored, message!.id)
+  if (isNew) return hasUserMessage(stored, message!.id)
   // The message that a request continues exists before it.
   const continued = message?.role === "assistant" && stored.messages.find(({ id }) => id === message.id)
   if (continued && (answerMessageId ?? continued.id) === continued.id) {
@@ -323,7 +323,7 @@ function isStored({ message, answerId, answerMessageId, isNew, state, hasText }:
 
 function withUnsentResults<M extends UIMessage>(stored: M[], shown: M[]): M[] {
   const last = stored.at(-1)
-  const ofPage = shown.find(({ id }) => id === last?.id)
-  const results = last && ofPage ? resultsOf(last, ofPage) : []
+  const ofTab = shown.find(({ id }) => id === last?.id)
+  const results = last && ofTab ? resultsOf(last, ofTab) : []
   return results.length ? [...stored.slice(0, -1), withResults(last!, results)] : stored
 }

@@ -1,8 +1,8 @@
-// Shows a follower in a page with `useChat`. There, `useChat` owns the messages, builds its own answers and runs the
-// tools. The follower writes the messages only while no request of the page is changing them.
+// Shows a follower in a tab with `useChat`. There, `useChat` owns the messages, builds its own answers and runs the
+// tools. The follower writes the messages only while no request of the tab is changing them.
 //
-// Programs for 0.2.0 and earlier need `SharedChatTransport`, because they have no hook. Only the entry point imports this
-// file, which gets corrections, but no features.
+// Programs for 0.2.0 and earlier need `SharedChatTransport`, because they have no hook. Only the entry point imports
+// this file, which gets corrections, but no features.
 import {
   type ChatTransport,
   DefaultChatTransport,
@@ -22,7 +22,7 @@ import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from ".
 
 export type { FollowOptions, SharedState }
 
-type Question<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
+type SentRequest<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
 
 /** A transport for `useChat` that continues a broken response, and with `follow` shows what other devices do. */
 export class SharedChatTransport<M extends UIMessage = UIMessage> implements ChatTransport<M> {
@@ -36,7 +36,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     this.#options = options
   }
 
-  /** Keeps the messages of the page equal to the chat, until the returned function is called. */
+  /** Keeps the messages of the tab equal to the chat, until the returned function is called. */
   follow(options: FollowOptions<M>): () => void {
     const earlier = this.#mirror
     const mirror = new Mirror(options, this.#routeOf(options.id), this.#own, () => Promise.resolve(readUIMessageStream))
@@ -46,7 +46,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     return () => mirror.close()
   }
 
-  /** Stops the answer that the page shows, on whichever server it runs. It cannot hit a later one. */
+  /** Stops the answer that the tab shows, on whichever server it runs. It cannot hit a later one. */
   async stop(): Promise<void> {
     if (!this.#mirror) throw new InvalidRequestError("The transport has no chat. Call follow first.")
     await this.#mirror.stop()
@@ -57,9 +57,9 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     await this.#mirror?.loadOlder()
   }
 
-  async sendMessages(question: Question<M>): Promise<ReadableStream<UIMessageChunk>> {
-    const { chatId, abortSignal: signal, trigger, messageId } = question
-    const message = question.messages.at(-1)
+  async sendMessages(request: SentRequest<M>): Promise<ReadableStream<UIMessageChunk>> {
+    const { chatId, abortSignal: signal, trigger, messageId } = request
+    const message = request.messages.at(-1)
     const isNew = trigger === "submit-message" && !messageId && message?.role === "user"
     const own: OwnRequest = { number: this.#count++, chatId, message, isNew, state: "asking", toolCallIds: new Set() }
     const { seen } = this.#mirrorOf(own) ?? {}
@@ -70,7 +70,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
       // The log takes an approval only once. Each other request could get a second answer, so the user decides on it.
       const hasApproval = toolsOf(message).some(({ state }) => state === "approval-responded")
       const end = hasApproval && this.#mirrorOf(own) ? Date.now() + times.outageMs : 0
-      const chunks = await repeat(() => this.#ask(question, own, seen), { end, signal, onError: this.#reporterOf(own) })
+      const chunks = await repeat(() => this.#ask(request, own, seen), { end, signal, onError: this.#reporterOf(own) })
       this.#moveTo(own, signal?.aborted ? "left" : "accepted")
       return readableOf((signal) => this.#receive(own, chunks, signal))
     } catch (error) {
@@ -84,7 +84,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     return Promise.resolve(null)
   }
 
-  #ask(question: Question<M>, own: OwnRequest, seen: string[] | undefined): Promise<ReadableStream<UIMessageChunk>> {
+  #ask(request: SentRequest<M>, own: OwnRequest, seen: string[] | undefined): Promise<ReadableStream<UIMessageChunk>> {
     const send: typeof fetch = async (url, init) => {
       // The application can build the body itself, so the field is added last.
       const text = init!.body as string
@@ -93,7 +93,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
       own.answerId = response.headers.get(answerHeader) ?? undefined
       return withSilenceLimit(response)
     }
-    return new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(question)
+    return new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(request)
   }
 
   async *#receive(own: OwnRequest, chunks: ReadableStream<UIMessageChunk>, signal: AbortSignal) {
@@ -119,8 +119,8 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     }
   }
 
-  // `useChat` cannot follow an attempt, so the mirror shows the rest. `useChat` still waits for the end, because it could
-  // otherwise send the half answer back.
+  // `useChat` cannot follow an attempt, so the mirror shows the rest. `useChat` still waits for the end, because it
+  // could otherwise send the half answer back.
   async *#leave(own: OwnRequest, records: AsyncIterable<UIMessageChunk>): AsyncGenerator<UIMessageChunk, void, void> {
     if (!this.#mirrorOf(own)) return yield restartChunk
     this.#moveTo(own, "left")
@@ -134,7 +134,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     this.#mirrorOf(own)?.onRequest(own)
   }
 
-  // A request can outlast the time in which the page shows its chat.
+  // A request can outlast the time in which the tab shows its chat.
   #mirrorOf({ chatId }: OwnRequest): Mirror<M> | undefined {
     return this.#mirror?.id === chatId ? this.#mirror : undefined
   }

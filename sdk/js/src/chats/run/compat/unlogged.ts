@@ -10,7 +10,7 @@ import type { Writer } from "../../../writer.ts"
 import type { Outcome } from "../../format/entries.ts"
 import type { Overlap } from "../../format/options.ts"
 import { format } from "../../format/records.ts"
-import { type ChatRequest, hasApproval, isQuestion } from "../../format/request.ts"
+import { type ChatRequest, hasApproval, isNewUserMessage } from "../../format/request.ts"
 import type { Log } from "../../log/log.ts"
 import { place } from "../../log/placement.ts"
 import { lastNodes, moveHead } from "../../log/tree.ts"
@@ -50,11 +50,13 @@ export function unloggedWay(chat: Chat, turn: Turn, options: Options, owner: Own
 /** Stops the runs that a request replaces before the log has it. The log refuses no new user message without an ID. */
 export function stopAtOnce(earlier: LocalRun[], chat: Chat, { request, isNamed }: Turn, options: Options): void {
   if (isNamed || options.attempt) return
-  if (chat.options.history && (!isQuestion(request) || mayWait(request, options))) return
+  if (chat.options.history && (!isNewUserMessage(request) || mayWait(request, options))) return
   for (const run of earlier) if (run.isCurrent) run.stop()
 }
 
-/** Reports whether a stop has created the stream. An unlogged run has sent its ID to the tab before its stream exists. */
+/**
+ * Reports whether a stop has created the stream. An unlogged run has sent its ID to the tab before its stream exists.
+ */
 export async function hasEarlyStop(chat: Chat, { id, isNamed }: Turn): Promise<boolean> {
   return !isNamed && !!(await chat.runs.findStop(id))
 }
@@ -79,7 +81,10 @@ export class Unlogged {
     await within(answerTimes.logWaitMs, Promise.race([logged, this.#retries]))
   }
 
-  /** Repeats `enter`, and the creation of the stream, while the model runs. A client can give up before the nodes are back. */
+  /**
+   * Repeats `enter`, and the creation of the stream, while the model runs. A client can give up before the nodes are
+   * back.
+   */
   async enter(stream: Creation, enter: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
@@ -125,7 +130,7 @@ export class Unlogged {
       await turn.addStart(log)
       return addEnd(log, events, outcome)
     }
-    if (!isQuestion(request)) return
+    if (!isNewUserMessage(request)) return
     // The turn becomes a branch beside the running one.
     const { head } = log.state
     log.state.head = (await lastNodes(log, 2)).at(-1)?.parent
@@ -137,7 +142,7 @@ export class Unlogged {
 }
 
 function mayWait(request: ChatRequest, { overlap }: Options): boolean {
-  return overlap !== "replace" && isQuestion(request)
+  return overlap !== "replace" && isNewUserMessage(request)
 }
 
 function isUnreachable(error: unknown): boolean {

@@ -34,7 +34,7 @@ interface Owner {
   options: ChatsOptions
 }
 
-/** The start of a run. Its message is a question, or an answer that the page has continued with tool results. */
+/** The start of a run. Its message is a user message, or an answer that the tab has continued with tool results. */
 interface Turn {
   turn: string
   message: UIMessage
@@ -140,7 +140,7 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
     // Each step of an agent has stored the whole answer again.
     const isContinued = next?.role === "assistant" && next.id === (reply ?? message).id
     if (isContinued && message.id === next.id) continue
-    // The page has already brought this turn to a new server, and has gone on.
+    // The tab has already brought this turn to a new server, and has gone on.
     const isKnown = !replaces && known.has(message.id) && message.role === "user"
     if (isKnown && newRun && log.state.run?.id === newRun.id && (await wasBrought(log, message, reply))) continue
     if (log.state.run?.id !== turn && (log.state.run?.entry !== undefined || i === 0)) await replace(log, runs)
@@ -151,7 +151,7 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
     if (reply) known.add(reply.id)
     if (isContinued) continue
     const continues = message.role === "assistant" ? message.id : undefined
-    // A page that resumes a continuation needs the message as it was at the start of the run.
+    // A tab that resumes a continuation needs the message as it was at the start of the run.
     const entry = !reply || continues ? log.extend({ type: "run", id: turn, format, continues, ...noTime }) : undefined
     if (reply) await addAnswer(log, reply)
     else log.state.run.entry = entry
@@ -181,12 +181,12 @@ async function find(log: Log, id: string | undefined): Promise<Node | undefined>
   for await (const node of nodesFrom(log, log.state.head)) if (node.id === id) return node
 }
 
-// Only a new server starts a run after a question that it has not got from the old stream.
+// Only a new server starts a run after a user message that it has not got from the old stream.
 async function wasBrought(log: Log, message: UIMessage, reply: UIMessage | undefined): Promise<boolean> {
   const nodes = await lastNodes(log, recentMessages)
   const index = nodes.findIndex((node) => isSame(node, message))
   const next = nodes[index - 1]
-  // If the question has another answer, the old server has regenerated it.
+  // If the user message has another answer, the old server has regenerated it.
   const isAnswered = next?.steps[0]!.type === "run" || (next?.role === "assistant" && reply && reply.id !== next.id)
   return !!next && !isAnswered && nodes.slice(0, index).some(({ role }) => role === "user")
 }
