@@ -1,3 +1,4 @@
+// The entry point for browsers, which only read.
 export type { ConnectionOptions } from "./connection.ts"
 export {
   AuthenticationError,

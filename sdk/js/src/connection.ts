@@ -1,3 +1,4 @@
+// Sends a request, and repeats it at other nodes.
 import { Credentials, type Token, type TokenSource } from "./credentials.ts"
 import {
   AuthenticationError,

@@ -1,3 +1,4 @@
+// Provides the token of each request, and asks for a new one.
 import { AuthenticationError, UnavailableError } from "./errors.ts"
 import { childOf, sleep, unlessAborted } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"

@@ -1,3 +1,5 @@
+// The errors of the package, and the one that each response causes.
+
 interface Details {
   status?: number | undefined
   reason?: string | undefined

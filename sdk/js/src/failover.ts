@@ -1,3 +1,4 @@
+// Chooses the node for each request.
 import { urlRemedy, WrongUrlError } from "./errors.ts"
 
 /** Chooses the node for each request: the same one until it fails, and then the next. */

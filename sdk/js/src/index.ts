@@ -1,3 +1,4 @@
+// The entry point for servers.
 export * from "./browser.ts"
 export { LeaseExpiredError } from "./errors.ts"
 export type { LabelOptions } from "./labels.ts"

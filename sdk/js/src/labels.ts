@@ -1,3 +1,4 @@
+// The labels of a stream, and their header.
 import { InvalidRequestError } from "./errors.ts"
 
 /** Texts that a stream has beside its messages. In a write, an empty value removes its key, and other keys stay. */

@@ -1,3 +1,4 @@
+// Chooses the connection for each live read, because a browser opens only a few.
 import type { Connection, RequestOptions } from "./connection.ts"
 import { ignore, NotFoundError } from "./errors.ts"
 import { type Part, partsMax, type ServerEvent, SharedReads } from "./shared-reads.ts"

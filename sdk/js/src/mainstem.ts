@@ -1,3 +1,4 @@
+// The client for servers: it creates, appends to and deletes streams.
 import type { ConnectionOptions } from "./connection.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { labelHeaders, type Labels } from "./labels.ts"

@@ -1,3 +1,4 @@
+// Escapes and compares the names of streams.
 import { InvalidRequestError } from "./errors.ts"
 
 const nameBytesMax = 1024

@@ -1,3 +1,4 @@
+// Appends messages to one stream in their order, each exactly once.
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, NotFoundError } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"

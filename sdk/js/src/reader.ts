@@ -1,3 +1,4 @@
+// The client that reads and lists streams.
 import { Connection, type ConnectionOptions, isEventStream, type RequestOptions } from "./connection.ts"
 import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
 import type { Labels } from "./labels.ts"

@@ -1,3 +1,4 @@
+// Lets several live reads share one request, and parses its SSE.
 import { type Connection, isEventStream } from "./connection.ts"
 import { noop, sleep, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"

@@ -1,3 +1,4 @@
+// Lets the appends of several writers share one request.
 import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"

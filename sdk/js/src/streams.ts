@@ -1,3 +1,5 @@
+// Helpers for promises, signals and web streams.
+
 /**
  * Returns a stream of the values of `source`, which starts at the first read. A cancellation aborts the signal,
  * because a generator that waits for data would not notice `return`.

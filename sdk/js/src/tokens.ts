@@ -1,3 +1,4 @@
+// Signs the tokens that a backend gives to its browsers.
 import { fromBase64, toBase64Url } from "./base64.ts"
 import { InvalidRequestError } from "./errors.ts"
 import { noop } from "./streams.ts"

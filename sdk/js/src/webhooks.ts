@@ -1,3 +1,4 @@
+// Verifies the webhook of a subscription.
 import { fromBase64 } from "./base64.ts"
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, MainstemError } from "./errors.ts"

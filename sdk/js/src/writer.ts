@@ -1,3 +1,4 @@
+// Writes one answer to a stream with a lease, and notices its stop.
 import type { Connection, RequestOptions } from "./connection.ts"
 import {
   ClosedError,

@@ -1,3 +1,4 @@
+// The entry point for assistant-ui.
 import { ResumableStreamError, type ResumableStreamLease, type ResumableStreamStore } from "assistant-stream/resumable"
 import { fromBase64, toBase64 } from "../base64.ts"
 import { ClosedError, ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError } from "../errors.ts"

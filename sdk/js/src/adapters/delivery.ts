@@ -1,3 +1,4 @@
+// Sends one answer to its sender and to the store.
 import type { Mainstem } from "../mainstem.ts"
 import { noop, sleep, within } from "../streams.ts"
 import { answerTimes, times } from "../times.ts"

@@ -1,3 +1,4 @@
+// The entry point for Mastra.
 import {
   type Event,
   type EventCallback,

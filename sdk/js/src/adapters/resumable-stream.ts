@@ -1,3 +1,4 @@
+// The entry point for programs that use the interface of resumable-stream.
 import { ConflictError, MainstemError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"

@@ -1,3 +1,4 @@
+// The options and the functions that several adapters share.
 import {
   ignore,
   ignoreExisting,

@@ -1,3 +1,4 @@
+// The entry point for TanStack AI.
 import { EventType, resolveResumeRunId, RUN_CANCEL_REASON, type StreamChunk, type StreamDurability } from "@tanstack/ai"
 import { ClosedError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"

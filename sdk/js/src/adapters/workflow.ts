@@ -1,3 +1,4 @@
+// The entry point for Vercel Workflow.
 import type { Streamer } from "@workflow/world"
 import { fromBase64, toBase64 } from "../base64.ts"
 import { InvalidRequestError, MainstemError } from "../errors.ts"

@@ -74,13 +74,7 @@ export class Turn {
   #idleSince: number | undefined
   #messageId: string | undefined
 
-  constructor(
-    chat: Chat,
-    request: ChatRequest,
-    overlap: Overlap,
-
-    attempt?: OfAttempt,
-  ) {
+  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, attempt?: OfAttempt) {
     this.#attempt = attempt
     this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
     this.chat = chat
