@@ -1,5 +1,6 @@
 // The files with tests. Those in public come last, because they kill the nodes.
 import "./layout.test.ts"
+import "./imports.test.ts"
 import "./harness.test.ts"
 import "./collecting.test.ts"
 import "./intervals.test.ts"
