@@ -90,7 +90,15 @@ func (c *comparison) isIdentical(test string) bool {
 func (c *comparison) hasSameCode(test string) bool {
 	before := c.reachedBy(c.previous, test)
 	return slices.ContainsFunc(c.current, func(today *code) bool {
-		return maps.EqualFunc(before, c.reachedBy(today, test), func(a, b *declaration) bool { return a.text == b.text })
+		now := c.reachedBy(today, test)
+		for s, d := range now {
+			if before[s] == nil || before[s].text != d.text {
+				return false
+			}
+		}
+		// The same text compiles without the other declarations, so their names were only those of fields.
+		start := symbol{name: "init"}
+		return len(now) > 0 && (before[start] == nil || now[start] != nil)
 	})
 }
 
@@ -363,20 +371,27 @@ func TestATestRunsIfAnythingThatItReachesHasChanged(t *testing.T) {
 }
 
 func TestAMovedTestIsIdenticalOnlyWithTheSameHelpers(t *testing.T) {
-	write := func(folder, limit string) version {
-		dir, text := t.TempDir(), "package p\nfunc TestA(t *testing.T) { use(limit) }\nconst limit = "+limit
+	write := func(folder, helpers string) version {
+		dir, text := t.TempDir(), "package p\nfunc TestA(t *testing.T) { use(row{field: limit}) }\n"+helpers
 		if err := os.CopyFS(dir, fstest.MapFS{folder + "/a_test.go": {Data: []byte(text)}}); err != nil {
 			t.Fatal(err)
 		}
 		return version{source: dir}
 	}
-	for _, c := range []struct {
-		folder, limit string
-		want          bool
-	}{{"test/topic", "1", true}, {"test/topic", "2", false}, {"test/unlisted", "1", false}} {
-		comparison := pair{previous: write("test", "1"), current: write(c.folder, c.limit)}.compare(t, "test", "test/topic")
-		if got := comparison.isIdentical("TestA"); got != c.want {
-			t.Errorf("in %s with the limit %s: identical is %v", c.folder, c.limit, got)
+	const limit, field, main = "const limit = 1\n", "const field = 1\n", "func TestMain() {}\n"
+	for name, c := range map[string]struct {
+		folder, helpers string
+		want            bool
+	}{
+		"same":                        {"test/topic", limit + field + main, true},
+		"without the name of a field": {"test/topic", limit + main, true},
+		"other constant":              {"test/topic", "const limit = 2\n" + field + main, false},
+		"without TestMain":            {"test/topic", limit + field, false},
+		"folder that does not run":    {"test/unlisted", limit + field + main, false},
+	} {
+		p := pair{previous: write("test", limit+field+main), current: write(c.folder, c.helpers)}
+		if got := p.compare(t, "test", "test/topic").isIdentical("TestA"); got != c.want {
+			t.Errorf("%s: identical is %v", name, got)
 		}
 	}
 }
