@@ -253,15 +253,15 @@ func TestAnEraseWritesOnlyItsOwnIncarnation(t *testing.T) {
 		return f
 	}
 	f := load()
-	check(t, f.add([]uint64{1, 2}))
+	check(t, f.add([]uint64{1, 2}, 0))
 	check(t, f.finish(1, 0))
 	opened := must1[vfs.File](t)(fs.Open("/" + pendingFile)) // It does not see a file that replaces it.
 	defer opened.Close()
-	check(t, errors.Join(f.add([]uint64{3}), f.add([]uint64{4})))
+	check(t, errors.Join(f.add([]uint64{3}, 0), f.add([]uint64{4}, 0)))
 	if got := must1[[]byte](t)(io.ReadAll(opened)); len(got) != 3*8 {
 		t.Errorf("the first file has %d bytes, want three numbers", len(got))
 	}
-	check(t, load().add([]uint64{5}))
+	check(t, load().add([]uint64{5}, 0))
 	if got := load().pending(); !slices.Equal(got, []uint64{2, 3, 4, 5}) {
 		t.Errorf("got %v after a restart", got)
 	}
@@ -368,4 +368,26 @@ func TestARoundForgetsTheMarkersOfDroppedIncarnations(t *testing.T) {
 	wantMarkers(erasedAgain, droppedDuringRound)
 	reclaim(t, e)
 	wantMarkers(erasedAgain)
+}
+
+func TestALateWriteDuringARoundNeedsAnotherOne(t *testing.T) {
+	fs := vfs.NewMem()
+	load := func() *eraseFiles {
+		f := new(eraseFiles)
+		check(t, f.load(fs, "/", new(erasures)))
+		return f
+	}
+	f := load()
+	for _, since := range []stream.Time{20, 10, 10, 30} {
+		check(t, f.add(nil, since))
+	}
+	taken := len(f.take())
+	if hasErase, since := f.backlog(); hasErase || since != 10 || taken != 2 {
+		t.Fatalf("got %v and the time %d in %d numbers, want only the time 10 in 2", hasErase, since, taken)
+	}
+	check(t, f.add(nil, 30))
+	check(t, f.finish(taken, 0))
+	if _, since := load().backlog(); since != 30 {
+		t.Fatalf("after the round and a restart, got the time %d, want 30", since)
+	}
 }
