@@ -34,7 +34,7 @@ func readDashboard(t *testing.T) (board dashboard) {
 	return board
 }
 
-func TestDashboardShowsFiveValuesFirst(t *testing.T) {
+func TestDashboardShowsFiveValuesAndTheProblemsFirst(t *testing.T) {
 	var visible []string
 	for _, p := range readDashboard(t).Panels[1:] {
 		if p.Type == "row" {
@@ -49,7 +49,8 @@ func TestDashboardShowsFiveValuesFirst(t *testing.T) {
 			t.Errorf("panel %q has no description, or no instant query", p.Title)
 		}
 	}
-	want := []string{"Writes accepted", "Nodes that may fail", "Append latency, p99", "Errors", "Free disk"}
+	want := []string{"Writes accepted", "Nodes that may fail", "Append latency, p99", "Errors", "Free disk",
+		"Current conditions", "Firing alerts"}
 	if !slices.Equal(visible, want) {
 		t.Errorf("got %q, want %q", visible, want)
 	}

@@ -81,6 +81,7 @@ func checkOutage(t *testing.T, p *prometheusServer, c *harness.Cluster, expressi
 	t.Helper()
 	c.Leader().Kill()
 	p.waitForValue(t, expressions["panel Writes accepted A"], "0")
+	p.waitForValue(t, "group("+expressions["panel Current conditions A"]+")", "1")
 	for _, n := range c.Nodes {
 		n.End()
 	}
