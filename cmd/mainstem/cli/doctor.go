@@ -83,8 +83,7 @@ func (d *doctorCommand) run(ctx context.Context) error {
 	}
 	if doctor.MaxLevel(findings).AtLeast(doctor.Level(d.failOn)) ||
 		slices.ContainsFunc(findings, doctor.Finding.WithoutInput) {
-		return fmt.Errorf("findings: %d critical, %d warning, %d unknown",
-			count(findings, doctor.Critical), count(findings, doctor.Warning), count(findings, doctor.Unknown))
+		return fmt.Errorf("findings: %s", countLevels(findings))
 	}
 	return nil
 }
@@ -150,7 +149,28 @@ func (d *doctorCommand) print(findings []doctor.Finding) error {
 		}
 	}
 	printManualHint(d.out, fixes...)
+	repeatProblems(d.out, findings)
 	return nil
+}
+
+// repeatProblems prints a summary of the problems, which have left the screen by then. It indents them, so that a script that counts the
+// lines of a level finds each finding once.
+func repeatProblems(out io.Writer, findings []doctor.Finding) {
+	if doctor.MaxLevel(findings) == doctor.OK {
+		fmt.Fprint(out, "\nSummary: no problem found\n")
+		return
+	}
+	fmt.Fprintf(out, "\nSummary: %s\n", countLevels(findings))
+	for _, f := range joinUnknown(findings) {
+		if f.Level != doctor.OK {
+			fmt.Fprintf(out, "  - %s (%s): %s\n", f.Check, f.Level, f.Message)
+		}
+	}
+}
+
+func countLevels(findings []doctor.Finding) string {
+	return fmt.Sprintf("%d critical, %d warning, %d unknown",
+		count(findings, doctor.Critical), count(findings, doctor.Warning), count(findings, doctor.Unknown))
 }
 
 // joinUnknown joins the findings of checks that have no input for the same reason.

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"mainstem/cluster/doctor"
 )
 
 func TestDoctorAndBundleRejectInvalidArguments(t *testing.T) {
@@ -65,6 +67,25 @@ func TestDoctorDoesNotRecommendToStartANodeThatRefusesIt(t *testing.T) {
 		out, _, code := runCommand(t, nil, "doctor", "--url", url)
 		if code != 1 || !strings.Contains(out, want) || strings.Contains(out, "start the node") || strings.Contains(out, "does not respond") {
 			t.Errorf("got code %d and %s, want %q", code, out, want)
+		}
+	}
+}
+
+func TestDoctorEndsWithASummary(t *testing.T) {
+	fine := []doctor.Finding{{Level: doctor.OK, Check: "gossip", Message: "lost packets", Condition: "packets_lost"},
+		{Level: doctor.OK, Check: "leader", Message: "a leads"}}
+	problems := []doctor.Finding{
+		{Level: doctor.Critical, Check: "disk space", Message: "b is full", Fix: "see docs/runbooks/DiskWatermark.md"},
+		{Level: doctor.Warning, Check: "backup", Message: "no backup"},
+		{Level: doctor.Unknown, Check: "clocks", Message: "c is silent"}, {Level: doctor.Unknown, Check: "lag", Message: "c is silent"}}
+	for want, findings := range map[string][]doctor.Finding{
+		"ok        leader: a leads\n\nSummary: no problem found\n": fine,
+		"\nSummary: 1 critical, 1 warning, 2 unknown\n  - disk space (critical): b is full\n  - backup (warning): no backup\n" +
+			"  - clocks, lag (unknown): c is silent\n": append(problems, fine...),
+	} {
+		var out strings.Builder
+		if err := (&doctorCommand{out: &out}).print(findings); err != nil || !strings.HasSuffix(out.String(), want) {
+			t.Errorf("got %v and\n%s\nwant the end\n%s", err, &out, want)
 		}
 	}
 }
