@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -26,6 +27,8 @@ const (
 	keyFileBytesMax = 4 << 20
 	// apiKeyPrefix is the beginning of all API keys, so that secret scanners can find leaked ones.
 	apiKeyPrefix = "ms_"
+	// removedTime is the time for which a removed key is recognised. Later, its holder is a stranger.
+	removedTime = time.Hour
 )
 
 // APIKeysConfig configures APIKeys.
@@ -45,6 +48,7 @@ type APIKeys struct {
 	revision atomic.Uint64      // incremented after keys has changed
 	file     *filewatch.Watcher // nil without a file
 
+	removed       atomic.Pointer[map[keyHash]removal]
 	isEmptied     atomic.Bool               // a change has removed the last key of the file
 	expiredUsedAt atomic.Pointer[time.Time] // latest apiKey.refusedAt
 }
@@ -56,6 +60,12 @@ type apiKey struct {
 	entry        keyEntry
 	refusedAt    atomic.Pointer[time.Time] // last use after its expiry
 	refusedSince atomic.Pointer[time.Time] // first of the recent uses; set before refusedAt
+}
+
+// removal is a key that the file has had before.
+type removal struct {
+	cause *FormerKeyError
+	at    time.Time
 }
 
 // keyFile is the content of the file.
@@ -79,6 +89,7 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	k := &APIKeys{cfg: cfg}
 	k.keys.Store(&map[keyHash]*apiKey{})
+	k.removed.Store(&map[keyHash]removal{})
 	if cfg.Path == "" && cfg.Key != "" {
 		return k, k.load(nil)
 	}
@@ -96,6 +107,9 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 
 // keyInText matches an API key, or a long part of its beginning.
 var keyInText = regexp.MustCompile(apiKeyPrefix + `[A-Z2-7]{16,}`)
+
+// ContainsAPIKey reports whether a text contains something that looks like an API key.
+func ContainsAPIKey(text string) bool { return keyInText.MatchString(text) }
 
 // withoutKeys hides a key that was pasted into the file, because the status and the log show the error.
 func withoutKeys(err error) error {
@@ -133,10 +147,37 @@ func (k *APIKeys) load(content []byte) error {
 		}
 		keys[hash] = key
 	}
+	k.rememberRemoved(previous, keys)
 	k.keys.Store(&keys)
 	k.isEmptied.Store(len(keys) == 0 && (len(previous) > 0 || k.isEmptied.Load()))
 	k.revision.Add(1)
 	return nil
+}
+
+func (k *APIKeys) rememberRemoved(previous, keys map[keyHash]*apiKey) {
+	removed := maps.Clone(*k.removed.Load())
+	maps.DeleteFunc(removed, func(_ keyHash, r removal) bool { return time.Since(r.at) >= removedTime })
+	for hash, key := range previous {
+		if keys[hash] == nil {
+			removed[hash] = removal{key.former(errRemoved), time.Now()}
+		}
+	}
+	k.removed.Store(&removed)
+}
+
+// removedKey returns nil unless a token was a valid key within removedTime. k can be nil.
+func (k *APIKeys) removedKey(token string) *FormerKeyError {
+	if k == nil {
+		return nil
+	}
+	if r, ok := (*k.removed.Load())[sha256.Sum256([]byte(token))]; ok && time.Since(r.at) < removedTime {
+		return r.cause
+	}
+	return nil
+}
+
+func (key *apiKey) former(err error) *FormerKeyError {
+	return &FormerKeyError{Name: key.principal.Name, err: err}
 }
 
 func (k *APIKeys) warnAboutPatterns(e keyEntry) {
@@ -210,7 +251,7 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		}
 		key.refusedAt.Store(&now)
 		k.expiredUsedAt.Store(&now)
-		return nil, errExpired
+		return nil, key.former(errExpired)
 	}
 	return key.principal, nil
 }

@@ -33,7 +33,6 @@ type Authenticator struct {
 	trustedOrigins cors.Origins
 	jwts, urls     tokenFailures
 	unknownKeys    failures
-	forbidden      failures // requests of users with a valid token
 	digests        atomic.Pointer[digests]
 }
 
@@ -73,11 +72,7 @@ func (a *Authenticator) Revision() (n uint64) {
 // Authenticate returns the principal that sent a request. An invalid credential is rejected even if
 // the request would be accepted without it. An authorisation service may change headers of r.
 func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
-	cookie := ""
-	if a.JWTs != nil {
-		cookie = a.JWTs.cfg.Cookie
-	}
-	credentials, rejection := credentialsOf(r, cookie, a.ForwardAuth != nil)
+	credentials, rejection := credentialsOf(r, a.cookie(), a.ForwardAuth != nil)
 	if rejection != nil {
 		return nil, rejection
 	}
@@ -95,7 +90,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
 		case err != nil:
 			return nil, rejectionOf(c, err)
 		case principal != nil:
-			return nil, unauthorized("BAD_CREDENTIALS", "the request has two credentials; send one")
+			return nil, unknownCredential("the request has two credentials; send one")
 		}
 		principal = p
 	}
@@ -110,11 +105,34 @@ func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
 		}
 		return a.ForwardAuth.authenticate(r)
 	case len(credentials) > 0:
-		return nil, unauthorized("BAD_CREDENTIALS",
-			credentials[0].source+" is not valid on this server; ask its operator for a valid one")
+		rejection := unknownCredential(credentials[0].source + " is not valid on this server; ask its operator for a valid one")
+		if removed := a.APIKeys.removedKey(credentials[0].token); removed != nil {
+			rejection.Cause = removed
+		}
+		return nil, rejection
 	}
 	return nil, unauthorized("NO_CREDENTIALS",
 		"this server requires authentication; send Authorization: Bearer and a token")
+}
+
+// Identify returns the principal of a request that is refused for another reason, or nil if it has no valid credential. It
+// does not ask the authorisation service, and does not check the origin. The result must not be used to permit anything.
+func Identify(ctx context.Context, a *Authenticator, r *http.Request) *Principal {
+	credentials, _ := credentialsOf(r, a.cookie(), true) // A malformed request has none.
+	for _, c := range credentials {
+		if p, err := a.verify(ctx, c.token); err == nil {
+			return p
+		}
+	}
+	return nil
+}
+
+// cookie returns the name of the cookie that can contain a token, or "".
+func (a *Authenticator) cookie() string {
+	if a.JWTs == nil {
+		return ""
+	}
+	return a.JWTs.cfg.Cookie
 }
 
 // verify checks a token with each method except the authorisation service.

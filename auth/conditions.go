@@ -35,23 +35,11 @@ func Watch(list *conditions.List, a *Authenticator) {
 		watch(conditions.TokensRefused, &tokens.expired, what, conditions.Advice)
 		watch(conditions.CredentialsUnknown, &tokens.unknown, what, conditions.Advice)
 	}
-	watch(conditions.CredentialsUnknown, &a.unknownKeys, "requests with API keys", conditions.Advice)
-	watch(conditions.UsersForbidden, &a.forbidden, "requests", conditions.Advice)
+	// A guesser causes only a notice. A client that repeats its unknown key causes conditions.AttemptsFail.
+	watch(conditions.CredentialsUnknown, &a.unknownKeys, "requests with API keys", conditions.Notice)
 	if f := a.ForwardAuth; f != nil {
 		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Critical)
 		watch(conditions.AuthServiceFailing, &f.misdirected, "refusals", conditions.Advice)
-	}
-}
-
-// RecordDecision passes the result of a check of permissions to the conditions of Watch. Only the JWTs of users count, so
-// that a backend with its own rights does not hide a wrong grant.
-func RecordDecision(a *Authenticator, p *Principal, isPermitted bool) {
-	switch {
-	case !p.isUser || p.requestOnly:
-	case isPermitted:
-		a.forbidden.succeed()
-	default:
-		a.forbidden.fail("neither auth.jwt.grants nor their claims cover the stream and the scope", "", 1)
 	}
 }
 

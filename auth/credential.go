@@ -19,7 +19,7 @@ const tokenParameter = "token"
 func credentialsOf(r *http.Request, cookie string, anyScheme bool) (list []credential, rejection *Rejection) {
 	headers := r.Header["Authorization"]
 	if len(headers) > 1 {
-		return nil, unauthorized("BAD_CREDENTIALS", "the request has several Authorization headers; send one")
+		return nil, unknownCredential("the request has several Authorization headers; send one")
 	}
 	if len(headers) == 1 {
 		scheme, token, ok := strings.Cut(headers[0], " ")
@@ -28,15 +28,14 @@ func credentialsOf(r *http.Request, cookie string, anyScheme bool) (list []crede
 		case ok && token != "" && strings.EqualFold(scheme, "Bearer"):
 			list = append(list, credential{token: token, source: "the bearer token"})
 		case !anyScheme:
-			return nil, unauthorized("BAD_CREDENTIALS",
-				"the Authorization header is malformed; send Bearer, a space, and the token")
+			return nil, unknownCredential("the Authorization header is malformed; send Bearer, a space, and the token")
 		}
 	}
 	if strings.Contains(r.URL.RawQuery, tokenParameter+"=") {
 		values := r.URL.Query()[tokenParameter]
 		switch {
 		case len(values) > 1:
-			return nil, unauthorized("BAD_CREDENTIALS", "the query has several token parameters; send one")
+			return nil, unknownCredential("the query has several token parameters; send one")
 		case len(values) == 1 && values[0] != "":
 			list = append(list, credential{token: values[0], source: "the token in the query"})
 		}

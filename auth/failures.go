@@ -87,7 +87,7 @@ func (f *failures) faults(what string, lasting conditions.Severity) []conditions
 			switch {
 			case run.count >= lastingFailures && run.last.Sub(run.first) >= lastingTime:
 				severity = lasting
-			case severity == conditions.Notice && run.count >= burstFailures && time.Since(run.first) >= lastingTime:
+			case severity == conditions.Notice && lasting != conditions.Notice && run.count >= burstFailures && time.Since(run.first) >= lastingTime:
 				severity = conditions.Advice
 			}
 		}
@@ -112,27 +112,48 @@ func (e signedError) Unwrap() error { return e.error }
 
 // record records the result of the verification of a JWT or a signed URL.
 func (f *tokenFailures) record(token string, err error) {
-	refused, unknown := &f.refused, &f.unknown
-	switch {
+	switch e := tokenErrorOf(err); {
 	case err == nil:
-		refused.succeed()
+		f.refused.succeed()
 		f.expired.succeed()
-		unknown.succeed()
+		f.unknown.succeed()
 	case errors.Is(err, errExpired):
 		f.expired.fail("they have expired by the clock of this node", token, expiredTokensMin)
-	case errors.Is(err, errNotYetValid):
-		refused.fail("they are not valid yet by the clock of this node", token, 1)
-	case errors.Is(err, errIssuer):
-		refused.fail("their issuer (iss) differs from auth.jwt.issuer", token, 1)
-	case errors.Is(err, errAudience):
-		refused.fail("their audience (aud) does not contain auth.jwt.audience", token, 1)
-	case errors.As(err, new(signedError)):
-		refused.fail("their claims are missing or invalid, as the response to the client explains", token, 1)
-	case errors.Is(err, errKeyID):
-		unknown.fail("they name an unknown key ID (kid)", token, 1)
-	case errors.Is(err, errSignature):
-		unknown.fail("they are signed with another key or secret", token, 1)
-	case errors.Is(err, errAlgorithm):
-		unknown.fail("they name an algorithm that auth.jwt.algorithms does not list", token, 1)
+	case e == nil:
+	case e.IsSigned:
+		f.refused.fail(e.text, token, 1)
+	default:
+		f.unknown.fail(e.text, token, 1)
 	}
+}
+
+// TokenError is the Cause of the Rejection of a JWT or a signed URL that has not expired. Its text describes several tokens, and
+// contains nothing of them.
+type TokenError struct {
+	IsSigned bool // with a key of this node
+	text     string
+}
+
+func (e *TokenError) Error() string { return e.text }
+
+// tokenErrorOf returns nil for an expired token, and for other errors than those of a signature or of claims.
+func tokenErrorOf(err error) *TokenError {
+	switch {
+	case err == nil, errors.Is(err, errExpired):
+	case errors.Is(err, errNotYetValid):
+		return &TokenError{true, "they are not valid yet by the clock of this node"}
+	case errors.Is(err, errIssuer):
+		return &TokenError{true, "their issuer (iss) differs from auth.jwt.issuer"}
+	case errors.Is(err, errAudience):
+		return &TokenError{true, "their audience (aud) does not contain auth.jwt.audience"}
+	case errors.As(err, new(signedError)):
+		return &TokenError{true, "their claims are missing or invalid, as the response to the client explains"}
+	case errors.Is(err, errKeyID):
+		return &TokenError{false, "they name an unknown key ID (kid)"}
+	case errors.Is(err, errSignature):
+		return &TokenError{false, "they are signed with another key or secret"}
+	case errors.Is(err, errAlgorithm):
+		return &TokenError{false, "they name an algorithm that auth.jwt.algorithms does not list"}
+	}
+	return nil
 }

@@ -31,7 +31,25 @@ func unauthorized(reason, detail string) *Rejection {
 	return &Rejection{Status: http.StatusUnauthorized, Reason: reason, Detail: detail}
 }
 
+// unknownCredential returns the rejection of a credential that no method of authentication could examine.
+func unknownCredential(detail string) *Rejection {
+	return &Rejection{Status: http.StatusUnauthorized, Reason: "BAD_CREDENTIALS", Detail: detail, Cause: ErrUnknownCredential}
+}
+
+// ErrUnknownCredential is the Cause of the Rejection of a credential that is malformed or of no known kind.
+var ErrUnknownCredential = errors.New("the credential is unknown")
+
+// FormerKeyError is the Cause of the Rejection of an API key that has expired, or that was removed recently.
+type FormerKeyError struct {
+	Name string // in the file
+	err  error
+}
+
+func (e *FormerKeyError) Error() string { return e.err.Error() }
+func (e *FormerKeyError) Unwrap() error { return e.err }
+
 var (
+	errRemoved = errors.New("was removed from auth.api_keys_path or replaced")
 	// errOtherKind is returned for a credential that another verifier may accept.
 	errOtherKind = errors.New("credential of another kind")
 	errExpired   = errors.New("has expired")
@@ -62,5 +80,13 @@ func rejectionOf(c credential, err error) *Rejection {
 	if errors.Is(err, errExpired) {
 		reason = "CREDENTIALS_EXPIRED"
 	}
-	return unauthorized(reason, c.source+" "+err.Error()+"; request a new one")
+	rejection := unauthorized(reason, c.source+" "+err.Error()+"; request a new one")
+	if key, ok := errors.AsType[*FormerKeyError](err); ok {
+		rejection.Cause = key
+	} else if token := tokenErrorOf(err); token != nil {
+		rejection.Cause = token
+	} else if !errors.Is(err, errExpired) {
+		rejection.Cause = ErrUnknownCredential
+	}
+	return rejection
 }

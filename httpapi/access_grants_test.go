@@ -10,12 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"mainstem/auth"
 	"mainstem/httpapi"
-	"mainstem/internal/conditions"
-	"mainstem/internal/conditions/conditionstest"
 )
 
 func loginSecret() []byte {
@@ -135,17 +132,4 @@ func TestTheLogNamesTheClientOfEachChange(t *testing.T) {
 	if !strings.Contains(log.String(), "prefix=users/ann/") {
 		t.Errorf("the log does not name the folder: %s", &log)
 	}
-}
-
-func TestGrantsThatMatchNothingAreACondition(t *testing.T) {
-	clients, bearer := loginProvider(t)
-	list := conditions.New(conditions.Config{})
-	auth.Watch(list, clients)
-	synctest.Test(t, func(t *testing.T) {
-		s := newNode(t).serve(httpapi.Config{Authenticator: clients})
-		put := func(name string, status int) func() {
-			return func() { do(s, "PUT", "/v1/stream/"+name, "", "Authorization", bearer("alice")).want(t, status) }
-		}
-		conditionstest.Cycle(t, conditions.UsersForbidden, conditionstest.Checked(list), put("user/alice/a", 403), put("users/alice/a", 201))
-	})
 }

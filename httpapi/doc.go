@@ -12,6 +12,7 @@
 //	subscriptions  the subscription API
 //	live           long-polls and SSE: one wait loop, which ends with a named reason
 //	request        the steps that all requests share: credential, limits, permissions, errors, log
+//	attempts       finds the clients whose attempts nearly all fail
 //	replica        writes and reads, without net/http
 //	body           reads the body of a request
 //	admit          the limits of the load

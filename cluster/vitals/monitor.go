@@ -81,11 +81,12 @@ type Config struct {
 	Conditions *conditions.List // receives the concerns
 }
 
-// Monitor watches the limits and the tasks of one node. It is safe for concurrent use. A nil Monitor ignores WatchLimit,
-// CountRefusal and CountRefusalOf.
+// Monitor watches the limits and the tasks of one node. It is safe for concurrent use. A nil Monitor ignores WatchLimit
+// and all that it should count.
 type Monitor struct {
 	cfg     Config
 	refused refusalCounts
+	streaks *streaks
 
 	mu     sync.Mutex // guards the slices, which only grow
 	limits []*watchedLimit
@@ -99,6 +100,7 @@ type Monitor struct {
 // New returns a Monitor that watches nothing yet.
 func New(cfg Config) *Monitor {
 	m := &Monitor{cfg: cfg, warnings: loglimit.Limiter{Interval: reminderInterval}, warned: map[string]bool{}}
+	m.streaks = newStreaks(cfg.Conditions)
 	cfg.Metrics.MustRegister(newMetrics(m))
 	for state, kind := range kinds {
 		cfg.Conditions.Watch(kind, func() (faults []conditions.Fault) {

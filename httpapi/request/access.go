@@ -144,9 +144,6 @@ func (c *Context) Require(r Permission) (err error) {
 		return nil
 	}
 	ok := r.isMet(c.Principal)
-	if a, isOwn := c.pipeline.cfg.Authenticator.(*auth.Authenticator); isOwn && r.Stream != "" {
-		auth.RecordDecision(a, c.Principal, ok)
-	}
 	if ok && c.Principal.RequestOnly() && r.Stream != "" && r.Stream != c.name {
 		ok = false
 		if r.Action == auth.Read {

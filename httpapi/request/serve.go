@@ -14,7 +14,9 @@ import (
 	"mainstem/auth"
 	"mainstem/cluster/vitals"
 	"mainstem/httpapi/admit"
+	"mainstem/httpapi/attempts"
 	"mainstem/httpapi/body"
+	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
 	"mainstem/httpapi/stall"
@@ -45,6 +47,7 @@ type Pipeline struct {
 	cfg        Config
 	metrics    *metrics
 	bodies     body.Reader
+	attempts   attempts.Observer
 	contexts   sync.Pool // of *Context
 	isDraining atomic.Bool
 }
@@ -67,7 +70,9 @@ type Handler func(*Context) error
 
 // New returns a Pipeline.
 func New(cfg Config) *Pipeline {
+	clients, _ := cfg.Authenticator.(*auth.Authenticator) // nil for that of another program
 	return &Pipeline{cfg: cfg, metrics: newMetrics(cfg.Metrics), bodies: body.Reader{BytesMax: cfg.BodyBytesMax},
+		attempts: attempts.Observer{Monitor: cfg.Vitals, Clients: clients, Base: cfg.Base},
 		contexts: sync.Pool{New: func() any { return new(Context) }}}
 }
 
@@ -86,6 +91,7 @@ func (c *Context) respond(w http.ResponseWriter, route *Route) {
 	defer func() { c.finish(recover()) }()
 	c.setCommonHeaders()
 	err := c.serve()
+	c.countAttempt(err)
 	if err == nil {
 		return
 	}
@@ -93,6 +99,24 @@ func (c *Context) respond(w http.ResponseWriter, route *Route) {
 		c.KeepAlive()
 	}
 	c.writeError(err)
+}
+
+// countAttempt reports the result of a request. The success of a public route proves nothing about its client, and that of a
+// shared request depends on its parts.
+func (c *Context) countAttempt(err error) {
+	observer, r, operation := &c.pipeline.attempts, c.request, c.Operation.action()
+	switch {
+	case c.route != nil && c.route.Needs == nil && c.Operation != Other:
+	case err != nil:
+		observer.Refused(r, c.Principal, operation, err)
+	case r.Method == http.MethodGet || r.Method == http.MethodHead:
+		observer.Served(r, c.Principal, operation)
+		if r.Header[header.Origin] != nil && !c.isInner {
+			observer.Read(r, c.Principal, c.response.Header())
+		}
+	case c.Operation.isWrite() && c.Operation != Shared:
+		observer.Served(r, c.Principal, operation)
+	}
 }
 
 // KeepAlive implements admit.Keeper. It calls Route.KeepAlive if the request is permitted.
@@ -228,6 +252,7 @@ func (c *Context) ServePart(p Part, handle func(context.Context, *admit.Permit) 
 			part.logPanic(panicked)
 			result.Err = problem.Internal
 		}
+		part.countAttempt(result.Err)
 		if result.Err != nil {
 			refusal := part.refusalOf(result.Err)
 			result.Status, result.Problem = refusal.Kind.Status, part.problemBody(refusal, result.Err)

@@ -12,7 +12,7 @@ import (
 const textBytesMax = 600
 
 // Fault is what a part of a node has found. Operators see it in the status and in the log, so it must contain no
-// credential and no name that a client has chosen.
+// credential and no name of a user or a stream. Other text from a client must be quoted.
 type Fault struct {
 	Subject string // tells the conditions of one kind apart, such as a member or a setting; mostly ""
 	Cause   string // the details, such as the last error; it can change while the condition stands

@@ -8,12 +8,13 @@ import (
 	"sync"
 
 	"mainstem/cluster/peer"
+	"mainstem/httpapi/attempts"
 	"mainstem/node/settings"
 )
 
 // peerNetwork returns the network between the nodes, which uses the peer port of this node.
 func (s *server) peerNetwork() peer.Network {
-	network := boundNetwork{listener: s.ports.peers}
+	network := boundNetwork{listener: observedListener{s.ports.peers, portObserver{s, attempts.PeerPort}}}
 	if !s.cfg.Peers.Authenticated() {
 		network.MayDial = (&localPeers{log: s.log}).mayDial
 	}

@@ -21,6 +21,7 @@ import (
 
 // A request passes these handlers from the top. The admin port has the same stack without MarkProxied.
 //
+//	observePreflights        counts the preflights after which a browser gives up
 //	checkHost                rejects unknown host names, if clients need no credentials
 //	console.MarkProxied      marks a request that has passed a proxy
 //	forwarded                finds the original client behind trusted proxies
@@ -46,7 +47,7 @@ func (s *server) clientHandler() http.Handler {
 		})
 	}
 	next = s.withManual(s.withConsole(console.APIs{Streams: true, Cluster: s.ports.admin == nil}, next))
-	return s.checkHost(console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(next)))
+	return s.observePreflights(s.checkHost(console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(next))))
 }
 
 // adminHandler returns the handler of the admin port. It serves no streams, because operators may leave
@@ -70,11 +71,13 @@ func (s *server) adminHandler() http.Handler {
 		case adminapi.Serves(r.URL.Path):
 			s.startup.ServeHTTP(w, r)
 		default:
+			s.attempts.Load().AtAdminPort(r)
 			problem.Write(w, r, problem.NoRoute.Text(
 				"this port serves probes, metrics, profiles and the admin API, but no streams"))
 		}
 	})
-	return s.checkHost(forwarded.New(cfg).Handler(s.withManual(s.withConsole(console.APIs{Cluster: true}, next))))
+	pages := s.withManual(s.withConsole(console.APIs{Cluster: true}, next))
+	return s.observePreflights(s.checkHost(forwarded.New(cfg).Handler(pages)))
 }
 
 // checkHost rejects unknown host names if clients need no credentials. Probes and metrics accept all names. The
@@ -97,6 +100,7 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejection := hosts.Check(r)
 		if rejection != nil && !adminapi.IsProbe(r.URL.Path) && r.URL.Path != wire.MetricsPath {
+			s.attempts.Load().Refused(r, nil, "", rejection)
 			problem.Write(w, r, rejection)
 			return
 		}
@@ -163,6 +167,7 @@ func (s *server) routes() http.Handler {
 		rejection := s.credentials.clients.CheckOrigin(r)
 		switch {
 		case rejection != nil && !s.node.Streams.IsSharedRead(r):
+			s.attempts.Load().Refused(r, nil, "", rejection)
 			problem.Write(w, r, rejection)
 		case adminapi.Serves(r.URL.Path):
 			s.admin.ServeHTTP(w, r)

@@ -22,6 +22,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/raftmetrics"
 	"mainstem/httpapi/adminapi"
+	"mainstem/httpapi/attempts"
 	"mainstem/httpapi/overview"
 	"mainstem/internal/closers"
 	"mainstem/internal/conditions"
@@ -70,7 +71,8 @@ type server struct {
 	admin       *adminapi.API       // nil until the node is open
 	overview    *overview.Collector // nil until the node is open
 
-	member      atomic.Pointer[cluster.Node] // node.Cluster for exit, which other goroutines call
+	member      atomic.Pointer[cluster.Node]      // node.Cluster for exit, which other goroutines call
+	attempts    atomic.Pointer[attempts.Observer] // nil until the node is open
 	opened      closers.Stack
 	isAbandoned atomic.Bool // the close has not ended in time, and Run has returned
 }
@@ -322,6 +324,7 @@ func (s *server) openNode(data *node.Storage) (err error) {
 // serveNode passes all further requests to the node.
 func (s *server) serveNode() (err error) {
 	s.ports.clients.listener.Watch(s.node.Vitals)
+	s.observeAttempts()
 	s.overview = overview.Open(s.overviewConfig())
 	s.opened.Push("overview", s.overview.Close)
 	if s.admin, err = adminapi.New(s.adminConfig()); err != nil {

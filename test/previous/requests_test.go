@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -336,6 +337,8 @@ func commands(s *session) {
 	} {
 		s.run(command, "")
 	}
+	findings, _ := s.execute("", "doctor") // They depend on the machine.
+	s.note("the end of doctor", regexp.MustCompile(`(?m)^Summary:`).FindAllString(string(findings), -1))
 }
 
 // defaults records the value of each setting, on this machine and in a small container.

@@ -214,7 +214,7 @@ func (c *conn) examine(s tls.ConnectionState) {
 	}
 	c.secure = true
 	c.invalid = c.layer.current.Load().verify(s.PeerCertificates, usage, c.layer.cfg.Now())
-	if c.invalid == nil && s.NegotiatedProtocol != protocol {
+	if c.invalid == nil && s.NegotiatedProtocol != Protocol {
 		c.invalid = errProtocol
 	}
 	if len(s.PeerCertificates) > 0 {

@@ -150,12 +150,12 @@ func (l *Layer) tlsConfig(check func(tls.ConnectionState) error) *tls.Config {
 		ClientAuth:             tls.RequestClientCert,
 		InsecureSkipVerify:     true,
 		VerifyConnection:       check,
-		NextProtos:             []string{protocol},
+		NextProtos:             []string{Protocol},
 		SessionTicketsDisabled: true, // a resumed session contains no certificate
 	}
 }
 
-// protocol prevents the use of a connection for another protocol with the same certificate.
-const protocol = "mainstem-peer"
+// Protocol is the name in ALPN. It prevents the use of a connection for another protocol with the same certificate.
+const Protocol = "mainstem-peer"
 
-var errProtocol = errors.New("it does not support the protocol " + protocol + " (ALPN)")
+var errProtocol = errors.New("it does not support the protocol " + Protocol + " (ALPN)")

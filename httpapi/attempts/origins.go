@@ -1,0 +1,82 @@
+package attempts
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"mainstem/auth"
+	"mainstem/internal/conditions"
+	"mainstem/internal/cors"
+)
+
+const (
+	allowOrigin = "Access-Control-Allow-Origin"
+	addOrigin   = "if the site is yours, add its origin to http.cors_origins"
+)
+
+var (
+	writesRefused = reason{cause: "pages of this origin cannot write (403 FOREIGN_ORIGIN)", fix: addOrigin}
+	notListed     = reason{cause: "http.cors_origins lacks the origin, so browsers block the requests", fix: addOrigin}
+)
+
+// Read counts a successful read with the header Origin if a browser hides its response from the page.
+func (o *Observer) Read(r *http.Request, p *auth.Principal, response http.Header) {
+	allowed := response.Get(allowOrigin)
+	isHidden := allowed == "" || allowed == "*" && r.Header["Cookie"] != nil
+	_, host, _ := strings.Cut(r.Header.Get("Origin"), "://")
+	if isHidden && host != r.Host && r.Header.Get("Sec-Fetch-Site") != "same-origin" {
+		why := notListed
+		why.isMinor = true // A proxy can add the missing header.
+		o.refusedOrigin(r, p, why)
+	}
+}
+
+// Preflight counts a preflight after which a browser does not send its request. requested is its header
+// Access-Control-Request-Headers before any change.
+func (o *Observer) Preflight(r *http.Request, requested string, response http.Header) {
+	if o == nil || r.Header["Access-Control-Request-Method"] == nil {
+		return
+	}
+	allowed := strings.Split(strings.ToLower(response.Get("Access-Control-Allow-Headers")), ", ")
+	switch {
+	case response.Get("Allow") == "" && o.isOfProtocol(r):
+		o.refusedOrigin(r, nil, reason{cause: "their preflights have a path, a host or a port that serves no streams",
+			fix: "correct the URL in the page, or the path that its proxy forwards"})
+	case response.Get("Allow") == "":
+	case response.Get(allowOrigin) == "":
+		o.refusedOrigin(r, nil, notListed)
+	default:
+		for name := range strings.SplitSeq(strings.ToLower(requested), ",") {
+			if name = strings.TrimSpace(name); name != "" && !slices.Contains(allowed, name) {
+				o.refusedOrigin(r, nil, reason{cause: "their preflights ask for the header " + quote(name) + ", which pages may not send",
+					fix: "remove this header from the requests of the page"})
+				return
+			}
+		}
+	}
+}
+
+// refusedOrigin counts the failure of a page. Only a restart can permit an origin, so no success ends its streak.
+func (o *Observer) refusedOrigin(r *http.Request, p *auth.Principal, why reason) {
+	origin := r.Header.Get("Origin")
+	f := o.ofAddress(r.RemoteAddr, why)
+	f.SeverityOfMany = conditions.Advice
+	switch {
+	case !isOrigin(origin):
+		return
+	case p != nil:
+		f = ofPrincipal(p, r, why)
+	case r.Method != http.MethodOptions && o.Clients != nil && o.Clients.ForwardAuth == nil:
+		return // The request would also fail from a trusted origin.
+	}
+	f.Who, f.Owner, f.Secret, f.IsClaim = "from the origin "+quote(origin), "", "", true
+	o.Monitor.CountFailure(f)
+}
+
+// isOrigin is false for the URLs of pages, which can contain secrets. The origin of a file or of a sandbox is null.
+func isOrigin(text string) bool {
+	u, err := url.Parse(text)
+	return text == "null" || err == nil && u.Host != "" && u.Scheme+"://"+u.Host == text && cors.Warning(text) == ""
+}

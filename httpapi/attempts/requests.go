@@ -1,0 +1,197 @@
+package attempts
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"mainstem/auth"
+	"mainstem/httpapi/problem"
+	"mainstem/internal/conditions"
+)
+
+// Served counts a request for streams that has reached its stream. p is nil if clients need no credentials.
+func (o *Observer) Served(r *http.Request, p *auth.Principal, operation string) {
+	o.Monitor.CountSuccess(addressOf(r.RemoteAddr), operation)
+	if p == nil {
+		return
+	}
+	o.Monitor.CountSuccess(ownerOf(p), operation)
+	if p.RequestOnly() {
+		if credential := credentialOf(r); credential != "" {
+			o.Monitor.CountSuccess(credentialOwner(credential), operation)
+		}
+	}
+}
+
+// credentialOwner keeps a credential from passing for an address or a key.
+func credentialOwner(credential string) string { return "credential " + credential }
+
+// Refused counts a request for streams that has got an error. p is nil if it was not authenticated.
+func (o *Observer) Refused(r *http.Request, p *auth.Principal, operation string, err error) {
+	if o == nil {
+		return
+	}
+	k := problem.KindOf(err)
+	rejection, _ := errors.AsType[*auth.Rejection](err)
+	switch {
+	case k == nil, k.Status >= http.StatusInternalServerError: // Other conditions cover the node itself.
+	case k.Reason == problem.ForeignOrigin.Reason:
+		o.refusedOrigin(r, o.identify(r), writesRefused)
+	case rejection != nil:
+		o.rejected(r, k, rejection)
+	case k == problem.NoRoute, k == problem.Method:
+		o.withoutRoute(r, k)
+	case isOfRequest(k), k.Party != "" && p != nil && ownerOf(p) != users: // Each user can exceed a share or a quota.
+		o.refusedRequest(r, p, k, operation)
+	case !k.IsLimit(): // The state of a stream is a matter of the application.
+		o.Served(r, p, operation)
+	}
+}
+
+// AtAdminPort counts a request that the admin port does not serve.
+func (o *Observer) AtAdminPort(r *http.Request) {
+	if o != nil {
+		o.misdirected(r, "at the admin port", reason{cause: "this port serves no streams", fix: useClientPort})
+	}
+}
+
+const useClientPort = "give the clients, or their load balancer, the address of the client port (--addr)"
+
+// isOfRequest reports whether a refusal depends only on the request and the settings.
+func isOfRequest(k *problem.Kind) bool {
+	switch k.Status {
+	case http.StatusBadRequest:
+		return k.Reason != "INVALID_OFFSET"
+	case http.StatusRequestTimeout, http.StatusRequestURITooLong, http.StatusUnsupportedMediaType:
+		return true
+	}
+	return k.Reason == problem.LacksScope.Reason || k.Reason == problem.BodyTooLarge.Reason
+}
+
+// reasonOf uses only the texts of the table, because the detail of an error can name a stream.
+func reasonOf(k *problem.Kind) reason {
+	why := reason{cause: k.What, fix: strings.TrimPrefix(k.Remedy, "nothing was written; ")}
+	if k.Setting != "" {
+		why.cause += ", see " + k.Setting
+		why.fix = "raise " + k.Setting + ", or change the requests of the clients"
+	}
+	why.cause += fmt.Sprintf(" (%d %s)", k.Status, k.Reason)
+	return why
+}
+
+func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem.Kind, operation string) {
+	why, isForbidden := reasonOf(k), k.Status == http.StatusForbidden
+	why.isMinor = !isForbidden && k != problem.BodyTooLarge
+	if k == problem.LacksScope || k == problem.BodyTooLarge || k.Reason == "MISSING_CONTENT_TYPE" {
+		why.operation = operation
+	}
+	if p == nil {
+		o.Monitor.CountFailure(o.ofAnonymous(r, why))
+		return
+	}
+	f := ofPrincipal(p, r, why)
+	if isForbidden && p.IsUser() && !p.RequestOnly() {
+		f.Kind, f.Fix, f.SeverityOfMany = conditions.UsersForbidden, "", conditions.Advice
+	}
+	o.Monitor.CountFailure(f)
+}
+
+func (o *Observer) withoutRoute(r *http.Request, k *problem.Kind) {
+	switch r.Method {
+	case http.MethodOptions: // Preflight counts it.
+		return
+	case methodOfHTTP2:
+		o.failConnection(PlainPort, r.RemoteAddr, reason{cause: "they use HTTP/2 without TLS, but the port expects HTTP/1.1",
+			fix: "let the clients or their proxy use HTTP/1.1"})
+		return
+	}
+	why := reasonOf(k)
+	if k == problem.NoRoute {
+		why.cause = "the path does not begin with " + o.Base + " (404 NO_ROUTE)"
+		if strings.Index(r.URL.Path, o.Base) > 0 {
+			why.cause = "the path has a prefix before " + o.Base + " (404 NO_ROUTE)"
+		}
+		why.fix = "correct the URL of the clients, or the path that their proxy forwards"
+	}
+	o.misdirected(r, "", why)
+}
+
+// rejected counts a request that has not passed the authentication or the check of its host. An expired token does not count,
+// because a forgotten tab repeats one.
+func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Rejection) {
+	why := reasonOf(k)
+	key, isKey := errors.AsType[*auth.FormerKeyError](rejection.Cause)
+	token, isToken := errors.AsType[*auth.TokenError](rejection.Cause)
+	switch {
+	case isKey: // It has no owner, because its successor can have the same name.
+		why = reason{cause: fmt.Sprintf("the key %v (401 %s)", key, k.Reason), fix: "give the client a valid key"}
+		f := why.failure("with the former API key " + quote(key.Name))
+		f.Severity = conditions.Warning
+		o.Monitor.CountFailure(f)
+	case isToken:
+		f := o.ofAddress(r.RemoteAddr, reason{cause: "their tokens are refused, because " + token.Error() + " (401 BAD_CREDENTIALS)",
+			fix: "compare the auth settings with those of the issuer; `mainstem auth check` explains a token"})
+		if !token.IsSigned {
+			f.Secret = credentialOf(r)
+		}
+		o.Monitor.CountFailure(f)
+	case rejection.Response != nil:
+		o.refusedByService(r, rejection.Status)
+	case errors.Is(rejection.Cause, auth.ErrUnknownCredential):
+		o.unknownCredential(r)
+	case k.Reason == "NO_CREDENTIALS":
+		why.fix = "give the clients a credential, and check that their proxy passes the header Authorization on"
+		f := o.ofAddress(r.RemoteAddr, why)
+		f.Secret += r.Header.Get("Origin") // Cookies are no credential here, and differ between users.
+		o.Monitor.CountFailure(f)
+	case k.Reason == "UNKNOWN_HOST":
+		why.cause = "the host name " + quote(r.Host) + " is unknown (403 UNKNOWN_HOST)"
+		o.misdirected(r, "", why)
+	}
+}
+
+// unknownCredential counts each credential on its own. A client repeats its credential, and a guesser does not.
+func (o *Observer) unknownCredential(r *http.Request) {
+	why := reason{cause: "they repeat a credential that is unknown or malformed (401 BAD_CREDENTIALS)",
+		fix: "send Authorization: Bearer and a valid credential; `mainstem auth check` explains one"}
+	credential := credentialOf(r)
+	isKey := auth.ContainsAPIKey(credential)
+	if isKey {
+		why.cause = "they repeat an API key that this node does not have, or send it in a wrong form (401 BAD_CREDENTIALS)"
+	}
+	f := o.ofAddress(r.RemoteAddr, why)
+	f.Secret = credential
+	if isKey {
+		f.Owner = "" // Other keys from the same proxy can be valid.
+	}
+	o.Monitor.CountFailure(f)
+}
+
+func (o *Observer) refusedByService(r *http.Request, status int) {
+	why := reason{cause: fmt.Sprintf("the authorisation service refuses them with the status %d", status),
+		fix: "read the log of the service at auth.forward.url, and check that it receives the credentials"}
+	credential := credentialOf(r)
+	if isExpiredJWT(credential) {
+		return
+	}
+	f := o.ofAnonymous(r, why)
+	if o.Monitor.HasServed(credentialOwner(credential)) {
+		f = why.failure("of users whom the service has accepted before")
+		f.Owner, f.Source, f.Severity, f.SeverityOfMany = users, credential, conditions.Advice, conditions.Warning
+	}
+	o.Monitor.CountFailure(f)
+}
+
+// isExpiredJWT does not check the signature.
+func isExpiredJWT(credential string) bool {
+	_, rest, _ := strings.Cut(credential, ".")
+	encoded, _, _ := strings.Cut(rest, ".")
+	payload, err := base64.RawURLEncoding.DecodeString(encoded)
+	var claims struct{ Exp float64 }
+	return err == nil && json.Unmarshal(payload, &claims) == nil && claims.Exp > 0 && claims.Exp < float64(time.Now().Unix())
+}

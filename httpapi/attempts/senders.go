@@ -1,0 +1,176 @@
+package attempts
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mainstem/auth"
+	"mainstem/cluster/vitals"
+	"mainstem/internal/conditions"
+)
+
+const (
+	quotedRunesMax = 100
+	// identifyTimeout limits the wait for the key set of an issuer.
+	identifyTimeout = time.Second
+
+	// users is the owner of all requests of signed-in users. The log must not name a user, because no erase reaches it.
+	users = "users"
+)
+
+// Observer passes the attempts of clients to a vitals.Monitor. It is safe for concurrent use. A nil Observer ignores them.
+type Observer struct {
+	Monitor *vitals.Monitor     // may be nil
+	Clients *auth.Authenticator // nil if clients need no credentials, or another program checks them
+	Base    string              // the base path and a slash
+}
+
+// reason is why an attempt has failed.
+type reason struct {
+	cause, fix string
+	operation  string // see vitals.Failure
+	isMinor    bool   // The users of a backend can cause it with their input.
+}
+
+func (why reason) failure(who string) vitals.Failure {
+	return vitals.Failure{Who: who, Cause: why.cause, Fix: why.fix, Operation: why.operation}
+}
+
+// ofPrincipal returns the failure of a valid credential. One user can cause at most an advice.
+func ofPrincipal(p *auth.Principal, r *http.Request, why reason) vitals.Failure {
+	f := why.failure("of users with a valid credential")
+	f.Owner, f.Source, f.Severity, f.SeverityOfMany = ownerOf(p), sourceOf(p, r), conditions.Advice, conditions.Warning
+	if f.Owner != users {
+		f.Who, f.Severity = "with the credential "+quote(p.Name), conditions.Warning
+	}
+	if why.isMinor {
+		f.Severity, f.SeverityOfMany = conditions.Advice, conditions.Advice
+	}
+	return f
+}
+
+// ofAddress returns the failure of an attempt that proves nothing about its sender. It is an advice if the address is in the
+// own network or has been served before, and otherwise a notice.
+func (o *Observer) ofAddress(remote string, why reason) vitals.Failure {
+	address := addressOf(remote)
+	f := why.failure("from " + address)
+	f.Owner, f.Source, f.Secret, f.IsClaim, f.Severity = address, address, why.cause, true, conditions.Notice
+	if isInternal(remote) || o.Monitor.HasServed(address) {
+		f.Severity = conditions.Advice
+	}
+	return f
+}
+
+// ofAnonymous is ofAddress for a request. A sender that varies its origin or its credential repeats no claim.
+func (o *Observer) ofAnonymous(r *http.Request, why reason) vitals.Failure {
+	f := o.ofAddress(r.RemoteAddr, why)
+	f.Secret += r.Header.Get("Origin")
+	if o.Clients != nil {
+		f.Secret += credentialOf(r)
+	}
+	return f
+}
+
+// misdirected counts a request that was refused before its authentication. place is "" for the right port and scheme.
+func (o *Observer) misdirected(r *http.Request, place string, why reason) {
+	var f vitals.Failure
+	switch p := o.identify(r); {
+	case p != nil:
+		f = ofPrincipal(p, r, why)
+	case o.isOfProtocol(r):
+		f = o.ofAnonymous(r, why)
+	case isProbe(r):
+		o.Monitor.CountProbe(addressOf(r.RemoteAddr))
+		return
+	default:
+		o.Monitor.CountNoise(addressOf(r.RemoteAddr))
+		return
+	}
+	if place != "" {
+		f.Who += " " + place
+		if !f.IsClaim {
+			f.Owner = "" // Other programs can use the same key at the right place.
+		}
+	}
+	o.Monitor.CountFailure(f)
+}
+
+// identify returns nil unless the request has a valid credential.
+func (o *Observer) identify(r *http.Request) *auth.Principal {
+	if o.Clients == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), identifyTimeout)
+	defer cancel()
+	return auth.Identify(ctx, o.Clients, r)
+}
+
+// isOfProtocol reports whether a request looks like one for streams, even if its path is wrong.
+func (o *Observer) isOfProtocol(r *http.Request) bool {
+	isOwn := func(part string) bool { return part != "/" && strings.Contains(r.URL.Path, part) }
+	return slices.ContainsFunc([]string{o.Base, "/v1/stream", "/v1/appends", "/v1/reads", "/streams/"}, isOwn) ||
+		r.Method == http.MethodPut || r.Method == http.MethodPost && r.ContentLength != 0 ||
+		strings.Contains(r.URL.RawQuery, "offset=")
+}
+
+// isProbe reports whether a request looks like the check of a load balancer, whose address can also be that of all clients.
+func isProbe(r *http.Request) bool {
+	path := r.URL.Path
+	return path == "/" || path == "/metrics" || strings.Contains(path, "health") || strings.Contains(path, "ready") ||
+		strings.Contains(path, "live")
+}
+
+func ownerOf(p *auth.Principal) string {
+	if p.IsUser() || p.ClientID == "" {
+		return users
+	}
+	return p.ClientID
+}
+
+func sourceOf(p *auth.Principal, r *http.Request) string {
+	switch {
+	case p.ClientID != "":
+		return p.ClientID
+	case p.TokenHash() != 0:
+		return strconv.FormatUint(p.TokenHash(), 16)
+	}
+	return addressOf(r.RemoteAddr)
+}
+
+// credentialOf returns all that can be the credential of a request. It is "" if there is none.
+func credentialOf(r *http.Request) string {
+	credential := r.Header.Get("Authorization")
+	if strings.Contains(r.URL.RawQuery, "token=") {
+		credential += r.URL.Query().Get("token")
+	}
+	if credential == "" {
+		return r.Header.Get("Cookie")
+	}
+	return credential
+}
+
+// addressOf removes the port without an allocation.
+func addressOf(remote string) string {
+	if i := strings.LastIndexByte(remote, ':'); i > 0 {
+		return remote[:i]
+	}
+	return remote
+}
+
+// sharedRange has the addresses of RFC 6598, which clouds and VPNs use for their own networks.
+var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
+
+func isInternal(remote string) bool {
+	at, err := netip.ParseAddrPort(remote)
+	addr := at.Addr().Unmap()
+	return err != nil || addr.IsLoopback() || addr.IsPrivate() || addr.IsLinkLocalUnicast() || sharedRange.Contains(addr)
+}
+
+// quote returns a short text in ASCII, so that it cannot control a terminal or look like another name.
+func quote(text string) string { return fmt.Sprintf("%+.*q", quotedRunesMax, text) }

@@ -1,0 +1,153 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/auth"
+	"mainstem/cluster/vitals"
+	"mainstem/httpapi"
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
+)
+
+// withConditions returns a server, and a function that returns the conditions about its clients.
+func withConditions(t *testing.T, cfg httpapi.Config) (http.Handler, func() []conditions.Condition) {
+	list := conditions.New(conditions.Config{})
+	cfg.Vitals = vitals.New(vitals.Config{IsLeader: func() bool { return true }, Log: slog.New(slog.DiscardHandler),
+		Metrics: prometheus.NewRegistry(), Conditions: list})
+	return newNode(t).serve(cfg), conditionstest.Checked(list)
+}
+
+func forHalfAMinute(send func(i int)) {
+	for i := range 30 {
+		send(i)
+		time.Sleep(time.Second)
+	}
+}
+
+func TestGrantsThatMatchNothingAreACondition(t *testing.T) {
+	clients, bearer := loginProvider(t)
+	synctest.Test(t, func(t *testing.T) {
+		s, current := withConditions(t, httpapi.Config{Authenticator: clients})
+		put := func(folder string, status int) func() {
+			return func() {
+				forHalfAMinute(func(i int) {
+					do(s, "PUT", fmt.Sprint("/v1/stream/", folder, i), "", "Authorization", bearer("alice")).want(t, status)
+				})
+			}
+		}
+		conditionstest.Cycle(t, conditions.UsersForbidden, current, put("user/alice/", 403), put("users/alice/", 201))
+	})
+}
+
+type serviceFunc func(*http.Request) int
+
+func (f serviceFunc) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.WriteHeader(f(r))
+	return w.Result(), nil
+}
+
+func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
+	const (
+		key, own, public = "Bearer the-key-of-a-test", "10.0.0.1:5", "203.0.113.1:5"
+		stream           = "/v1/stream/users/ann/s"
+	)
+	// send sends a request from an address. The headers follow the credential.
+	type send func(from, method, path, body, credential string, headers ...string) int
+	token := func(claims map[string]any) string {
+		signed, err := auth.SignJWT(loginSecret(), "", claims)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return "Bearer " + signed
+	}
+	user := func(i int) string { return token(map[string]any{"sub": fmt.Sprint("ann", i), "exp": 4102444800}) }
+	expired, large := token(map[string]any{"sub": "ann", "exp": 1}), strings.Repeat("x", 2000)
+	for name, c := range map[string]struct {
+		hasService bool // It accepts all requests for five seconds.
+		step       func(s send, i int)
+		want       string // the severity and a part of the message
+	}{
+		"missing streams": {step: func(s send, _ int) { s(own, "GET", "/v1/stream/missing", "", key) }},
+		"conflicts":       {step: func(s send, _ int) { s(own, "PUT", stream, "", key, "Content-Type", "image/png") }},
+		"false conditions": {step: func(s send, _ int) {
+			s(own, "PUT", stream, "", key, "If-None-Match", "*")
+		}},
+		"an expired token": {step: func(s send, _ int) { s(own, "GET", stream, "", expired) }},
+		"guessed keys": {step: func(s send, i int) {
+			s(own, "GET", stream, "", fmt.Sprintf("Bearer ms_%c%s", 'A'+i, strings.Repeat("A", 51)))
+		}},
+		"invented origins":               {step: func(s send, i int) { s(own, "GET", stream, "", key, "Origin", fmt.Sprintf("https://%d.example", i)) }},
+		"invented origins without a key": {step: func(s send, i int) { s(own, "GET", stream, "", "", "Origin", fmt.Sprintf("https://%d.example", i)) }},
+		"a scan": {step: func(s send, _ int) {
+			s(own, "GET", "/.env", "", "")
+			s(own, "POST", "/login", "a", "")
+			s(own, "GET", stream, "", "")
+		}},
+		"a stranger behind the same proxy": {step: func(s send, _ int) { s(own, "GET", stream, "", ""); s(own, "GET", stream, "", key) }},
+		"a stubborn stranger":              {step: func(s send, _ int) { s("203.0.113.2:5", "GET", stream, "", "") }, want: "notice no credential"},
+		"a known public address":           {step: func(s send, _ int) { s(public, "GET", stream, "", "") }, want: "advice no credential"},
+		"a proxy with a health check": {step: func(s send, _ int) { s(own, "GET", stream, "", ""); s(own, "GET", "/", "", "") },
+			want: "advice no credential"},
+		"large bodies of a key": {step: func(s send, _ int) { s(own, "POST", stream, large, key); s(own, "GET", stream, "", key) },
+			want: `warning 30 attempts to append with the credential "auth.api_key": the body is too large`},
+		"large bodies of one user": {step: func(s send, _ int) { s(own, "POST", "/v1/stream/users/ann0/s", large, user(0)) },
+			want: "advice of users"},
+		"a prefix for all users": {step: func(s send, i int) { s(own, "GET", "/api"+stream, "", user(i)) }, want: "warning a prefix"},
+		"invalid requests of a key": {step: func(s send, _ int) { s(own, "POST", stream, "a", key, "Content-Encoding", "br") },
+			want: "advice 415"},
+		"a long origin": {step: func(s send, _ int) { s(own, "GET", stream, "", key, "Origin", "https://\u202e"+large) },
+			want: `advice "https://\u202exxx`},
+		"a URL as the origin": {step: func(s send, _ int) { s(own, "GET", stream, "", key, "Origin", "https://a.example/?key=secret") }},
+		"a service that refuses all users": {hasService: true, step: func(s send, i int) { s(public, "GET", stream, "", user(i%5)) },
+			want: "warning refuses them with the status 403"},
+		"a service that refuses an expired token": {hasService: true, step: func(s send, _ int) { s(own, "GET", stream, "", expired) }},
+		"a service that refuses guesses":          {hasService: true, step: func(s send, i int) { s(own, "GET", stream, "", user(i)) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clients, _ := loginProvider(t)
+			clients.APIKeys, _ = auth.OpenAPIKeys(auth.APIKeysConfig{Key: strings.TrimPrefix(key, "Bearer ")})
+			synctest.Test(t, func(t *testing.T) {
+				if start := time.Now(); c.hasService {
+					service, _ := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: "http://service.test",
+						Transport: serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
+					clients = &auth.Authenticator{ForwardAuth: service}
+				}
+				server, current := withConditions(t, httpapi.Config{Authenticator: clients, BodyBytesMax: 1024, CORSOrigins: []string{"https://app.example"}})
+				s := func(from, method, path, body, credential string, headers ...string) int {
+					r := request(method, path, body, headers...)
+					r.RemoteAddr = from
+					if credential != "" {
+						r.Header.Set("Authorization", credential)
+					}
+					return doRequest(server, r).status
+				}
+				if status := s(public, "PUT", stream, "", key); status != http.StatusCreated {
+					t.Fatalf("got status %d", status)
+				}
+				forHalfAMinute(func(i int) { c.step(s, i) })
+				got := current()
+				if c.want == "" && len(got) == 0 {
+					return
+				}
+				severity, part, _ := strings.Cut(c.want, " ")
+				if len(got) != 1 || string(got[0].Severity) != severity || !strings.Contains(got[0].Message, part) {
+					t.Fatalf("got %+v, want %q", got, c.want)
+				}
+				if text := got[0].Message; len(text) > 300 || strings.Contains(text, "ann") {
+					t.Fatalf("%s is long, or names a user", text)
+				}
+			})
+		})
+	}
+}
