@@ -56,7 +56,6 @@ func read(fs vfs.FS, dir datadir.Dir, id datadir.Identity) (content, error) {
 type File struct {
 	mu      sync.Mutex // guards the following fields
 	f       vfs.File   // nil after Close, or if the disk had no room for it
-	mapped  mapping    // of f; nil until a write has given it its length
 	content content
 	buffer  [contentLen]byte
 }
@@ -108,17 +107,14 @@ func (f *File) StableStored(writes uint64) { f.update(func(c *content) { c.Write
 // SnapshotStored implements storage.SnapshotsConfig.Stored.
 func (f *File) SnapshotStored(index uint64) { f.update(func(c *content) { c.Snapshot = index }) }
 
+// update uses a system call, and no mapping. On a frozen file system, a write to a mapping waits in a page fault. Go cannot
+// stop such a thread, so the next garbage collection would stop the whole process.
 func (f *File) update(change func(*content)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.content)
-	b := f.content.appendTo(f.buffer[:0])
-	if f.f == nil || f.mapped.store(b) {
-		return
-	}
-	// A failure leaves an older or a damaged file, which is harmless.
-	if _, err := f.f.WriteAt(b, 0); err == nil && f.mapped == nil {
-		f.mapped = mapFile(f.f)
+	if f.f != nil {
+		_, _ = f.f.WriteAt(f.content.appendTo(f.buffer[:0]), 0) // A failure leaves an older or a damaged file, which is harmless.
 	}
 }
 
@@ -131,9 +127,8 @@ func (f *File) Close() error {
 		return nil
 	}
 	f.f = nil
-	unmapErr := f.mapped.close()
 	if err := open.Sync(); err != nil && !durable.IsNoSpace(err) {
-		return errors.Join(err, unmapErr, open.Close())
+		return errors.Join(err, open.Close())
 	}
-	return errors.Join(unmapErr, open.Close())
+	return open.Close()
 }

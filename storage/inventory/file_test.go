@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"bytes"
 	"os"
 	"testing"
 
@@ -26,11 +27,11 @@ func TestEachUpdateReachesTheFileAlsoAfterATruncation(t *testing.T) {
 			t.Fatalf("got %+v and %v, want %d writes", got, err, writes)
 		}
 	}
-	if f.mapped == nil {
-		t.Error("the file is not mapped")
+	if mapped, _ := os.ReadFile("/proc/self/maps"); bytes.Contains(mapped, []byte(dir.Inventory())) { // only on Linux
+		t.Error("the file is mapped into memory, so a frozen file system can stop the whole process")
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f.StableStored(6) // It must not touch the mapping.
+	f.StableStored(6) // It must not use the closed file.
 }
