@@ -1,9 +1,15 @@
 package storage
 
 import (
+	"sync"
+	"time"
+
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/prometheus/client_golang/prometheus"
 )
+
+// metricsTimeout limits how long a scrape waits for the metrics of pebble.
+const metricsTimeout = 500 * time.Millisecond
 
 type databaseMetric struct {
 	desc *prometheus.Desc
@@ -41,13 +47,52 @@ func NewDatabaseMetrics(e *Engine) prometheus.Collector {
 		func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
 	add(counter, "mainstem_database_cache_misses_total", "Table blocks that were read from disk.",
 		func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
+	recent := &recentMetrics{read: e.metrics}
 	return prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
 		if e.current.Load() == nil {
 			return
 		}
-		values := e.metrics()
+		values := recent.get()
+		if values == nil {
+			return
+		}
 		for _, m := range metrics {
 			out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(values))
 		}
 	})
+}
+
+// recentMetrics keeps the metrics of a node available on a frozen disk. Pebble returns none while it writes its MANIFEST.
+type recentMetrics struct {
+	read func() *pebble.Metrics
+
+	mu      sync.Mutex    // guards the following fields
+	reading chan struct{} // closed at the end of the running read; nil if there is none
+	last    *pebble.Metrics
+}
+
+// get returns the current values. After metricsTimeout, it returns the previous ones, or nil. Engine.Close waits for the read.
+func (r *recentMetrics) get() *pebble.Metrics {
+	r.mu.Lock()
+	if r.reading == nil {
+		r.reading = make(chan struct{})
+		go r.update()
+	}
+	done := r.reading
+	r.mu.Unlock()
+	select {
+	case <-done:
+	case <-time.After(metricsTimeout):
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.last
+}
+
+func (r *recentMetrics) update() {
+	values := r.read()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	close(r.reading)
+	r.reading, r.last = nil, values
 }

@@ -1,11 +1,19 @@
 package storage
 
 import (
+	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/internal/faultfs"
 )
 
 func TestSnapshotsAreMeasured(t *testing.T) {
@@ -61,4 +69,31 @@ func TestClosedDatabaseHasNoMetrics(t *testing.T) {
 	if got := testutil.CollectAndCount(c); got != 0 {
 		t.Errorf("got %d metrics of a closed database", got)
 	}
+}
+
+func TestMetricsDoNotWaitForAFrozenDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isFrozen atomic.Bool
+		thawed := make(chan struct{})
+		e := must1[*Engine](t)(Open(testConfig(faultfs.Hook(vfs.NewMem(), func(op errorfs.Op) error {
+			if isFrozen.Load() && strings.Contains(op.Path, manifestPrefix) {
+				<-thawed
+			}
+			return nil
+		}))))
+		defer e.Close()
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(NewDatabaseMetrics(e))
+		before, _ := registry.Gather()
+		history(t, e, 1, 5)
+		isFrozen.Store(true)
+		var flush errgroup.Group
+		flush.Go(e.Flush)
+		synctest.Wait()
+		frozen, err := registry.Gather()
+		close(thawed)
+		if err := errors.Join(err, flush.Wait()); err != nil || len(frozen) == 0 || len(frozen) != len(before) {
+			t.Fatalf("got %d metrics and %v, want %d", len(frozen), err, len(before))
+		}
+	})
 }
