@@ -8,7 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/internal/durable"
@@ -63,12 +65,21 @@ func open(cfg Config) (*Engine, error) {
 	if err := durable.MakeDir(cfg.FS, cfg.Dir); err != nil {
 		return nil, err
 	}
+	// The previous process may have renamed the pointer without a sync.
+	if err := durable.SyncDir(cfg.FS, cfg.Dir); err != nil {
+		return nil, err
+	}
 	name, err := loadPointer(cfg.FS, cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
 	if err := removeUnused(cfg.FS, cfg.Dir, name); err != nil {
 		return nil, err
+	}
+	if name != "" {
+		if err := repeatLastWrites(cfg.FS, cfg.FS.PathJoin(cfg.Dir, name)); err != nil {
+			return nil, err
+		}
 	}
 	e := &Engine{database: &database{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}}
 	e.flushDelay.closing, e.compactionDelay.closing = e.closing, e.closing
@@ -84,6 +95,18 @@ func open(cfg Config) (*Engine, error) {
 		}
 	}
 	return e, nil
+}
+
+// repeatLastWrites makes the directory of an instance durable as an earlier process has left it. Only pendingFile and the
+// MANIFEST grow in place, and pebble.Open writes a new MANIFEST before it deletes a table.
+func repeatLastWrites(fs vfs.FS, dir string) error {
+	if found, err := durable.Exists(fs, dir); err != nil || !found { // openInstance reports the loss.
+		return err
+	}
+	if err := durable.Rewrite(fs, fs.PathJoin(dir, pendingFile), 0, durable.End); err != nil && !oserror.IsNotExist(err) {
+		return err
+	}
+	return durable.SyncDir(fs, dir)
 }
 
 // Close waits for readers and closes the database. It does not flush: Raft applies the missing

@@ -97,8 +97,12 @@ func (s *Snapshots) load() (err error) {
 			}
 		}
 	}
-	s.removeOld()
 	if len(s.complete) > 0 {
+		// The previous process may have renamed the metadata without a sync.
+		if err := durable.SyncDir(fs, fs.PathJoin(s.cfg.Dir, s.complete[0].meta.ID)); err != nil {
+			return err
+		}
+		s.removeOld()
 		s.awaited.Store(s.complete[0].awaited)
 		s.cfg.Metrics.snapshotBytes.Set(float64(s.diskBytes(s.complete[0])))
 	}

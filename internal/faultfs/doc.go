@@ -1,3 +1,3 @@
 // Package faultfs provides file systems for tests: they inject errors, or record what a power cut
-// would leave on the disk.
+// would leave on the disk, also after a failed fsync.
 package faultfs

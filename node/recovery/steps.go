@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/cluster"
+	"mainstem/internal/durable"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
@@ -18,6 +19,10 @@ import (
 // change executes the steps of a journal that is on disk. Each step can be repeated after an
 // interruption.
 func change(dir datadir.Dir, j datadir.Journal, o Options) error {
+	// An interrupted command may have renamed the journal without a sync.
+	if err := durable.SyncDir(vfs.Default, string(dir)); err != nil {
+		return err
+	}
 	if j.SoleVoter != nil {
 		if err := makeSoleVoter(dir, j, o); err != nil {
 			return fmt.Errorf("make node %q the only voter: %w", j.Identity.NodeID, err)

@@ -91,16 +91,19 @@ func SaveIdentity(fs vfs.FS, dir Dir, id Identity) error {
 }
 
 // ClaimIdentity creates the identity in an empty directory. It returns an error if the directory
-// belongs to another node.
+// belongs to another node. It syncs the names that an earlier process has created in the directory.
 func ClaimIdentity(fs vfs.FS, dir Dir, nodeID string) error {
 	id, found, err := LoadIdentity(fs, dir)
 	if err != nil {
 		return err
 	}
-	if found {
-		return id.CheckNodeID(nodeID)
+	if !found {
+		return SaveIdentity(fs, dir, Identity{NodeID: nodeID, DirectoryID: rand.Text()})
 	}
-	return SaveIdentity(fs, dir, Identity{NodeID: nodeID, DirectoryID: rand.Text()})
+	if err := id.CheckNodeID(nodeID); err != nil {
+		return err
+	}
+	return durable.SyncDir(fs, string(dir))
 }
 
 func (id Identity) validate() error {

@@ -49,7 +49,7 @@ func TestStoreLogsNeedsOneFsyncAndFewBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			files := &weighingFS{countingFS: countingFS{VFS: newDataSyncFS()}}
-			l := openTestLog(t, Config{Dir: filepath.Join(t.TempDir(), "log"), vfs: files})
+			l := openTestLog(t, Config{Dir: filepath.Join(t.TempDir(), "log"), FS: files})
 			store(t, l, 1, 1, 1) // also writes the header of the segment and the metadata
 			files.written.Store(0)
 			files.zeros.Store(0)

@@ -42,7 +42,7 @@ func (f recordingFile) WriteAt(p []byte, at int64) (int, error) {
 func TestSmallWritesReplaceZeros(t *testing.T) {
 	const segment, size, stores = 2 << 20, 5000, 350 // most of a segment
 	files := &recordingFS{VFS: newDataSyncFS()}
-	cfg := Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: segment, vfs: files}
+	cfg := Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: segment, FS: files}
 	l := openTestLog(t, cfg)
 	for i := uint64(1); i <= stores; i++ {
 		data := make([]byte, size)

@@ -38,8 +38,8 @@ type Config struct {
 	Damaged func(error)
 	// Stored is called after each write of entries, when they are durable. It may be nil.
 	Stored func(Position)
-
-	vfs types.VFS // file system of the segments; replaced by tests
+	// FS is the file system of the segments. Tests wrap that of raft-wal. nil means the operating system.
+	FS types.VFS
 }
 
 // Validate returns an error that names the first invalid field.
@@ -60,8 +60,8 @@ func (c Config) withDefaults() Config {
 	if c.Damaged == nil {
 		c.Damaged = func(error) {}
 	}
-	if c.vfs == nil {
-		c.vfs = newDataSyncFS()
+	if c.FS == nil {
+		c.FS = newDataSyncFS()
 	}
 	// Later failures are consequences of the first one.
 	var once sync.Once
@@ -120,6 +120,10 @@ func open(cfg Config) (*Log, error) {
 	if err := durable.MakeDir(disk, cfg.Dir); err != nil {
 		return nil, err
 	}
+	// The previous process may have renamed log.json without a sync. raft-wal deletes the segments that it does not list.
+	if err := durable.SyncDir(disk, cfg.Dir); err != nil {
+		return nil, err
+	}
 	meta, err := openMetaFile(disk, cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -134,7 +138,7 @@ func open(cfg Config) (*Log, error) {
 	if l.wal, err = openWAL(cfg, meta, l.codec, l.files, &l.segments); err != nil {
 		return nil, err
 	}
-	// The previous process may have created a segment without a sync of the directory.
+	// raft-wal may have created a segment without a sync of the directory.
 	if err := errors.Join(durable.SyncDir(disk, cfg.Dir), l.checkBounds()); err != nil {
 		return nil, errors.Join(err, l.wal.Close())
 	}

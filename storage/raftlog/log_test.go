@@ -182,7 +182,7 @@ func TestLogContinuesAfterTooLargeEntry(t *testing.T) {
 func TestEachStoreIsSynced(t *testing.T) {
 	files := &countingFS{VFS: newDataSyncFS()}
 	registry := prometheus.NewRegistry()
-	l := openTestLog(t, Config{Dir: filepath.Join(t.TempDir(), "log"), vfs: files, Metrics: NewMetrics(registry)})
+	l := openTestLog(t, Config{Dir: filepath.Join(t.TempDir(), "log"), FS: files, Metrics: NewMetrics(registry)})
 	for i := uint64(1); i <= 10; i++ {
 		store(t, l, i, i, 1)
 		if got := files.syncs.Load(); got != int64(i) {
@@ -216,7 +216,7 @@ func TestLogRejectsWritesAfterFailedFsync(t *testing.T) {
 	files := &countingFS{VFS: newDataSyncFS()}
 	var fatal []error
 	l := openTestLog(t, Config{
-		Dir: filepath.Join(t.TempDir(), "log"), vfs: files,
+		Dir: filepath.Join(t.TempDir(), "log"), FS: files,
 		Fatal: func(err error) { fatal = append(fatal, err) },
 	})
 	store(t, l, 1, 3, 1)

@@ -3,7 +3,6 @@ package raftlog
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -60,18 +59,11 @@ func LastSegment(dir string) string {
 }
 
 func countEntries(path string) (n uint64, err error) {
-	f, err := os.Open(path)
+	scan, err := scanPath(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, nil // raft-wal lists a segment before it creates the file.
 	}
-	if err != nil {
-		return 0, err
-	}
-	scan, _, err := scanFile(f)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return 0, fmt.Errorf("scan segment %s: %w", path, err)
-	}
-	return uint64(len(scan.offsets)), nil
+	return uint64(len(scan.offsets)), err
 }
 
 // position returns the position of the log if it ends at last. The caller holds mu, or is the only user of m.

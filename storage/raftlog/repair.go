@@ -9,14 +9,16 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
 	"mainstem/internal/durable"
 )
 
-// repairSegments checks and repairs the segments before raft-wal opens them. It handles three cases
+// repairSegments checks and repairs the segments before raft-wal opens them. It handles four cases
 // in which raft-wal fails:
+//   - raft-wal continues after a write whose fsync has failed. repairSegments writes it again.
 //   - raft-wal ignores everything after the first damaged entry of the last segment, without an
 //     error. repairSegments returns an error if this would remove acknowledged entries.
 //   - After a crash between the last write to a segment and the start of the next one, raft-wal
@@ -30,6 +32,11 @@ func repairSegments(cfg Config, m *metaFile, files *segmentFiles) error {
 	for i := range segments {
 		info := &segments[i]
 		path := filepath.Join(cfg.Dir, segment.FileName(*info))
+		if info.SealTime.IsZero() || info.IndexStart == 0 {
+			if err := repeatLastWrite(cfg, *info, m.state.MinLast); err != nil {
+				return err
+			}
+		}
 		switch {
 		case info.SealTime.IsZero():
 			sealed, end, err := repairTail(path, info, m.recordID(), cfg.Log)
@@ -53,6 +60,28 @@ func repairSegments(cfg Config, m *metaFile, files *segmentFiles) error {
 		state = withNextSegment(state, last, cfg.SegmentBytes)
 	}
 	return m.CommitState(state)
+}
+
+// repeatLastWrite makes the valid part of a segment durable. Each write was synced before the next one began, and the
+// entries up to the index synced are known to be durable. The caller must read the segment only afterwards, because the
+// kernel can drop the pages of a failed write at any time.
+func repeatLastWrite(cfg Config, info types.SegmentInfo, synced uint64) error {
+	name := segment.FileName(info)
+	path := filepath.Join(cfg.Dir, name)
+	scan, err := scanPath(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	unsynced := scan.lastWrite
+	if last := info.BaseIndex + uint64(len(scan.offsets)) - 1; last <= synced && scan.indexStart == 0 {
+		unsynced = scan.end
+	}
+	return durable.RewriteWith(vfs.Default, path, unsynced, scan.end, func() (durable.Overwriter, error) {
+		return cfg.FS.OpenWriter(cfg.Dir, name)
+	})
 }
 
 // repairTail checks the last segment. It returns the end of the last valid write, and whether the

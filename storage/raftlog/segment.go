@@ -30,9 +30,23 @@ const (
 // segmentScan describes the valid part of a segment file.
 type segmentScan struct {
 	offsets    []uint32 // of the entries in complete writes
+	lastWrite  int64    // start of the last complete write
 	end        int64    // end of the last complete write, 0 if there is none
 	indexStart uint64   // offset of the index if the segment is complete, 0 otherwise
 	torn       bool     // there is other data after end
+}
+
+// scanPath scans a segment that is not open.
+func scanPath(path string) (segmentScan, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return segmentScan{}, err
+	}
+	scan, _, err := scanFile(f)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return segmentScan{}, fmt.Errorf("scan segment %s: %w", path, err)
+	}
+	return scan, nil
 }
 
 // scanFile scans a segment and returns also the size of the file.
@@ -73,6 +87,7 @@ func scanSegment(f io.ReaderAt, size int64) (s segmentScan, err error) {
 				s.torn = true
 				return s, nil
 			}
+			s.lastWrite = s.end
 			s.offsets, s.end, s.indexStart, s.torn = entries, r.at, indexStart, false
 			continue
 		default:

@@ -36,7 +36,7 @@ type segmentFiles struct {
 
 func newSegmentFiles(cfg Config) *segmentFiles {
 	return &segmentFiles{
-		VFS: cfg.vfs, dir: cfg.Dir, log: cfg.Log, metrics: cfg.Metrics, fatal: cfg.Fatal,
+		VFS: cfg.FS, dir: cfg.Dir, log: cfg.Log, metrics: cfg.Metrics, fatal: cfg.Fatal,
 		open: map[string]*segmentFile{}, ends: map[string]int64{},
 	}
 }

@@ -99,7 +99,7 @@ func (f *fullFS) Create(dir, name string, size uint64) (types.WritableFile, erro
 func TestErrorAfterFailedSegmentCreationHasTheCause(t *testing.T) {
 	files := &fullFS{VFS: newDataSyncFS()}
 	fatal := make(chan error, 10)
-	cfg := Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: 1 << 20, vfs: files,
+	cfg := Config{Dir: filepath.Join(t.TempDir(), "log"), SegmentBytes: 1 << 20, FS: files,
 		Fatal: func(err error) { fatal <- err }}
 	l := openTestLog(t, cfg)
 	files.full.Store(true)

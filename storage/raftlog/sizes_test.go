@@ -31,7 +31,7 @@ func (f readCountingFile) ReadAt(p []byte, at int64) (int, error) {
 
 func TestAReadTakesOnlyTheBytesOfItsEntry(t *testing.T) {
 	cfg, files := testConfig(t), &readCountingFS{VFS: newDataSyncFS()}
-	cfg.vfs = files
+	cfg.FS = files
 	l := openTestLog(t, cfg)
 	const last = 100 // in three segments
 	store(t, l, 1, last, 20)

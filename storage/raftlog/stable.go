@@ -9,9 +9,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -26,6 +28,8 @@ type StableConfig struct {
 	Fatal   func(error) // see Config.Fatal
 	// Stored is called after each write, when it is durable, with the number of all writes. It may be nil.
 	Stored func(writes uint64)
+
+	fs vfs.FS // for the writes that OpenStable repeats; replaced by tests
 }
 
 // Stable implements raft.StableStore. It stores the term and the vote of the node.
@@ -77,15 +81,19 @@ const (
 	stateKey         = "state"
 )
 
-// OpenStable opens the stable store in cfg.Dir. If there is no such directory, it creates an empty
-// store. The error wraps durable.ErrCorrupt if the store is damaged or has lost a write.
+// OpenStable opens the stable store in cfg.Dir. If the directory is missing or has no store, it
+// creates an empty one. The error wraps durable.ErrCorrupt if the store is damaged or has lost a write.
 func OpenStable(cfg StableConfig) (*Stable, error) {
 	if cfg.Dir == "" {
 		return nil, errors.New("raftlog: Dir of the stable store is empty")
 	}
 	cfg.Fatal = orPanic(cfg.Fatal)
+	cfg.fs = cmp.Or(cfg.fs, vfs.Default)
 	s := &Stable{cfg: cfg}
 	err := createStable(cfg.Dir)
+	if err == nil {
+		err = s.repeatLastWrite()
+	}
 	if err == nil {
 		err = s.open(writable)
 	}
@@ -115,7 +123,7 @@ func CountWrites(dir string) (uint64, error) {
 }
 
 func readStable(dir string) (stableState, error) {
-	if found, err := durable.Exists(vfs.Default, dir); err != nil || !found {
+	if found, err := hasStable(dir); err != nil || !found {
 		return stableState{}, err
 	}
 	s := &Stable{cfg: StableConfig{Dir: dir}}
@@ -126,30 +134,84 @@ func readStable(dir string) (stableState, error) {
 	return s.state, err
 }
 
+// hasStable reports whether dir has a store, which may be damaged. A mount point exists before its store.
+func hasStable(dir string) (bool, error) {
+	names, err := vfs.Default.List(dir)
+	if oserror.IsNotExist(err) {
+		return false, nil
+	}
+	has := func(name string) bool { return slices.Contains(names, name) }
+	return has(boltFileName) || has(sequenceFileName) && !has(boltFileName+durable.TempSuffix), err
+}
+
 // createStable creates an empty store if there is none. After a crash, there is either no store or
 // a complete one.
 func createStable(dir string) error {
-	if found, err := durable.Exists(vfs.Default, dir); err != nil || found {
+	if found, err := hasStable(dir); err != nil || found {
 		return err
 	}
-	temp := dir + durable.TempSuffix
+	if found, err := durable.Exists(vfs.Default, dir); err != nil {
+		return err
+	} else if found {
+		return fillStable(dir)
+	}
+	temp := dir + durable.TempSuffix // Release 0.3.0 takes an incomplete store in dir for a damaged one.
 	if err := os.RemoveAll(temp); err != nil {
 		return err
 	}
 	if err := durable.MakeDir(vfs.Default, temp); err != nil {
 		return err
 	}
-	if err := createBolt(filepath.Join(temp, boltFileName), stableState{}); err != nil {
-		return err
-	}
-	// createSequence syncs the directory with both files.
-	if err := createSequence(filepath.Join(temp, sequenceFileName)); err != nil {
+	if err := fillStable(temp); err != nil {
 		return err
 	}
 	if err := os.Rename(temp, dir); err != nil {
 		return err
 	}
 	return durable.SyncDir(vfs.Default, filepath.Dir(dir))
+}
+
+// fillStable creates the files of an empty store, and replaces those of an interrupted attempt.
+func fillStable(dir string) error {
+	path, sequence := filepath.Join(dir, boltFileName), filepath.Join(dir, sequenceFileName)
+	temp := path + durable.TempSuffix
+	// The sequence file never exists alone, because it would show that the other file is lost.
+	for _, step := range []func() error{
+		func() error { return os.RemoveAll(sequence) },
+		func() error { return os.RemoveAll(temp) },
+		func() error { return createBolt(temp, stableState{}) },
+		func() error { return createSequence(sequence) },
+		func() error { return os.Rename(temp, path) },
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+		if err := durable.SyncDir(vfs.Default, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeatLastWrite makes the store durable as it can be read now. The number in the sequence file proves that a write of
+// raft-boltdb was synced. Without it, one of the first two pages can be unsynced: bbolt writes it after it has synced the
+// others. The files must be closed meanwhile, because the kernel drops no page that bbolt has mapped.
+func (s *Stable) repeatLastWrite() error {
+	before := &Stable{cfg: s.cfg}
+	if err := errors.Join(before.open(readOnly), before.closeFiles()); err != nil {
+		return err
+	}
+	for _, name := range [...]string{boltFileName, sequenceFileName} {
+		if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, name), durable.End, durable.End); err != nil {
+			return err
+		}
+	}
+	if before.state.Sequence > before.sequence.number {
+		if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, boltFileName), 0, 2*int64(os.Getpagesize())); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(s.cfg.fs, s.cfg.Dir)
 }
 
 // open opens both files and checks that no write is lost.

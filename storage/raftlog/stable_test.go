@@ -205,6 +205,23 @@ func TestStableIsCreatedAfterCrashDuringCreation(t *testing.T) {
 	vote(t, openTestStable(t, dir), 1, "node-1")
 }
 
+// In a mount point, such a crash leaves a temporary file.
+func TestStableIsCreatedInAnExistingFolder(t *testing.T) {
+	const temp = boltFileName + durable.TempSuffix
+	for _, names := range [][]string{{}, {"lost+found"}, {temp}, {temp, sequenceFileName}} {
+		dir := t.TempDir()
+		for _, name := range names {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte("incomplete"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if writes, err := CountWrites(dir); writes != 0 || err != nil {
+			t.Fatalf("with %q: got %d writes and %v", names, writes, err)
+		}
+		vote(t, openTestStable(t, dir), 1, "node-1")
+	}
+}
+
 func TestStableRejectsWritesAfterFailedWrite(t *testing.T) {
 	var fatal []error
 	s, err := OpenStable(StableConfig{

@@ -17,6 +17,25 @@ var storageMutants = []mutant{
 		caught: []catcher{inUnit("storage/raftlog", "TestLogRejectsWritesAfterFailedFsync")},
 	},
 	{
+		name:   "failed write of the log trusted after a restart",
+		breaks: "after a disk error, a restart and a later reboot, the log has a hole before acknowledged appends",
+		edits:  []edit{{"storage/raftlog/repair.go", "if info.SealTime.IsZero() || info.IndexStart == 0 {", "if false {"}},
+		caught: []catcher{inUnit("storage/raftlog", "TestOpenRepeatsAWriteWhoseFsyncHasFailed"),
+			inUnit("test/sim", "TestARestartAfterAFailedFsyncLosesNothingInAPowerCut")},
+	},
+	{
+		name:   "failed write of the vote trusted after a restart",
+		breaks: "after a disk error, a restart and a later reboot, the node has lost its vote",
+		edits:  []edit{{"storage/raftlog/stable.go", "if before.state.Sequence > before.sequence.number {", "if false {"}},
+		caught: []catcher{inUnit("storage/raftlog", "TestOpenStableRepeatsAWriteWhoseFsyncHasFailed")},
+	},
+	{
+		name:   "failed write of the pending erases trusted after a restart",
+		breaks: "after a disk error, a restart and a later reboot, the list of the pending erases is wrong",
+		edits:  []edit{{"storage/engine.go", "pendingFile), 0, durable.End)", "pendingFile), 0, 0)"}},
+		caught: []catcher{inUnit("storage", "TestOpenRepeatsAWriteWhoseFsyncHasFailed")},
+	},
+	{
 		name:   "applied index stored separately",
 		breaks: "after a power failure, the database has a later applied index than its data",
 		edits: []edit{{"storage/batch.go", "\tb.put([]byte{prefixGlobals}, b.value)\n\tif b.target != e.current.Load() {",

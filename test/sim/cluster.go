@@ -204,7 +204,9 @@ func (c *Cluster) Crash(ids ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
-		c.disks[id].powerCut(c.rng)
+		if err := c.disks[id].powerCut(c.rng); err != nil {
+			c.t.Errorf("cut the power of %s: %v", id, err)
+		}
 	}
 }
 

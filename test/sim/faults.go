@@ -64,6 +64,7 @@ func (f *Faults) all() []fault {
 		{"crash all", func(f *Faults) func() { return f.crash(len(f.cluster.IDs)) }},
 		{"absence", (*Faults).absence},
 		{"isolate and crash", (*Faults).isolateAndCrash},
+		{"failed fsync", (*Faults).failedSync},
 		{"stop", (*Faults).stop},
 		{"changed addresses", (*Faults).move},
 		{"transfer", (*Faults).transfer},

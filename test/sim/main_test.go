@@ -12,7 +12,7 @@ var shortTests = []string{
 	"TestGuaranteesHoldUnderRandomFaults", "TestEveryNodeAcceptsAllRequests", "TestDataSurvivesCrashesOfAllNodes",
 	"TestReadsSeeAcknowledgedWrites", "TestIsolatedNodeNeverClaimsToBeCurrent", "TestLaggingNodeIsRestoredFromASnapshot",
 	"TestReadsRenewTTLWithSkewedClocks", "TestFailuresOfTheTierAreExplained", "TestDeletionWaitsForMembersAndBackups",
-	"TestOnlyFencedObjectsOfThisClusterAreOrphans",
+	"TestOnlyFencedObjectsOfThisClusterAreOrphans", "TestARestartAfterAFailedFsyncLosesNothingInAPowerCut",
 }
 
 // TestMain selects shortTests if the flag -short is set and -run is not.

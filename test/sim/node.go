@@ -96,7 +96,7 @@ func (p parts) config(n *Node) node.Config {
 	cfg := node.Config{
 		ID: p.id, Dir: p.disk.dir, EraseGrace: p.opts.EraseGrace,
 		Database: storage.Config{CacheBytes: databaseBytes, MemTableBytes: databaseBytes},
-		RaftLog:  raftlog.Config{SegmentBytes: segmentBytes},
+		RaftLog:  raftlog.Config{SegmentBytes: segmentBytes, FS: p.disk.segments()},
 		Scrub:    &scrub.Config{},
 		Cluster: cluster.Config{
 			AdvertisePeer: p.addr, AdvertiseHTTP: p.id + ":4437", Version: "sim",
@@ -105,6 +105,9 @@ func (p parts) config(n *Node) node.Config {
 		Environment: node.Environment{
 			FS: p.disk.fs(), Network: p.host, Discovery: p.disco, Now: p.clock.Now, Log: p.opts.Log, Metrics: n.Metrics,
 			Fatal: func(err error) {
+				if errors.Is(err, errFailedSync) {
+					return // The goroutine has locks that the close needs. Cluster.FailSync ends the process.
+				}
 				p.fatal(err)
 				runtime.Goexit()
 			},
@@ -141,7 +144,7 @@ type interceptor struct {
 }
 
 func (i interceptor) Stores(s cluster.Stores) cluster.Stores {
-	s.Log, s.Stable = slowLog{s.Log.(*raftlog.Log), i.disk.pace}, slowStable{s.Stable, i.disk.pace}
+	s.Log, s.Stable = slowLog{s.Log.(*raftlog.Log), i.disk}, slowStable{s.Stable, i.disk.pace}
 	return s
 }
 

@@ -18,10 +18,10 @@ func (p *pace) Set(write time.Duration) { p.write.Store(int64(write)) }
 
 func (p *pace) wait() { time.Sleep(time.Duration(p.write.Load())) }
 
-// slowLog is a Raft log whose writes take time.
+// slowLog is a Raft log whose writes take time. It does not change after a failed fsync of any file.
 type slowLog struct {
 	*raftlog.Log
-	pace *pace
+	disk *disk
 }
 
 // StoreLog implements raft.LogStore.
@@ -29,8 +29,19 @@ func (l slowLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore.
 func (l slowLog) StoreLogs(entries []*raft.Log) error {
-	l.pace.wait()
+	l.disk.pace.wait()
+	if l.disk.hasFailed.Load() {
+		return errFailedSync
+	}
 	return l.Log.StoreLogs(entries)
+}
+
+// DeleteRange implements raft.LogStore.
+func (l slowLog) DeleteRange(first, last uint64) error {
+	if l.disk.hasFailed.Load() {
+		return errFailedSync
+	}
+	return l.Log.DeleteRange(first, last)
 }
 
 // slowStable is a stable store whose writes take time.
