@@ -24,6 +24,8 @@ func (d Dir) TierCache() string { return filepath.Join(string(d), "tier-cache") 
 // Inventory returns the file of package inventory.
 func (d Dir) Inventory() string { return filepath.Join(string(d), "inventory") }
 
+func (d Dir) stores() [4]string { return [...]string{d.Stable(), d.Log(), d.Database(), d.Snapshots()} }
+
 func (d Dir) ballast() string    { return filepath.Join(string(d), "ballast") }
 func (d Dir) damage() string     { return filepath.Join(string(d), "DAMAGED") }
 func (d Dir) identity() string   { return filepath.Join(string(d), "node.json") }

@@ -54,16 +54,21 @@ func StoredNodeID(dir Dir) string {
 
 // checkNoData returns an error if the directory has data although node.json is missing.
 func checkNoData(fs vfs.FS, dir Dir) error {
-	path, err := dir.FirstStore(fs)
-	if path != "" {
-		return durable.Corruptf(dir.identity(), "it is missing, but %s exists", path)
+	for _, path := range dir.stores() {
+		names, err := listStore(fs, path)
+		if err != nil {
+			return fmt.Errorf("search %s: %w", path, err)
+		}
+		if len(names) > 0 {
+			return durable.Corruptf(dir.identity(), "it is missing, but %s exists", path)
+		}
 	}
-	return err
+	return nil
 }
 
-// FirstStore returns the path of a store that exists, or "" if the directory has none.
+// FirstStore returns the folder of a store that exists, or "" if the directory has none. The folder can be empty.
 func (d Dir) FirstStore(fs vfs.FS) (string, error) {
-	for _, path := range [...]string{d.Stable(), d.Log(), d.Database(), d.Snapshots()} {
+	for _, path := range d.stores() {
 		found, err := durable.Exists(fs, path)
 		if err != nil {
 			return "", fmt.Errorf("search %s: %w", path, err)

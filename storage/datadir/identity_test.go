@@ -44,6 +44,9 @@ func TestLostIdentityIsCorrupt(t *testing.T) {
 	if err := durable.MakeDir(fs, dir.Log()); err != nil {
 		t.Fatal(err)
 	}
+	if err := durable.WriteFile(fs, fs.PathJoin(dir.Log(), "log.json"), nil); err != nil {
+		t.Fatal(err)
+	}
 	if _, _, err := LoadIdentity(fs, dir); !errors.Is(err, durable.ErrCorrupt) {
 		t.Fatalf("got %v", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -125,7 +126,11 @@ func Quarantine(fs vfs.FS, dir Dir, j Journal) error {
 	for _, path := range [...]string{
 		dir.Log(), dir.Database(), dir.Stable(), dir.Snapshots(), dir.Inventory(), dir.damage(), dir.identity(),
 	} {
-		if err := moveInto(fs, into, path); err != nil {
+		err := moveInto(fs, into, path)
+		if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EXDEV) {
+			err = quarantineWithin(fs, path, j.Quarantine)
+		}
+		if err != nil {
 			return fmt.Errorf("move %s into quarantine: %w", path, err)
 		}
 	}
@@ -133,6 +138,25 @@ func Quarantine(fs vfs.FS, dir Dir, j Journal) error {
 		return fmt.Errorf("sync quarantine: %w", err)
 	}
 	return nil
+}
+
+// quarantineWithin moves the files of a store into a quarantine in its own folder. The folder is a mount point, which cannot
+// be moved, and the disk of the data directory may have no room for its files.
+func quarantineWithin(fs vfs.FS, store, quarantine string) error {
+	names, err := listStore(fs, store)
+	if err != nil {
+		return err
+	}
+	into := fs.PathJoin(store, quarantine)
+	if err := durable.MakeDir(fs, into); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := moveInto(fs, into, fs.PathJoin(store, name)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(durable.SyncDir(fs, into), durable.SyncDir(fs, store))
 }
 
 // moveInto moves path into a directory. If the name exists there, it adds a number: an interrupted

@@ -14,6 +14,9 @@ const othersMask fs.FileMode = 0o077
 // it. It continues after an error and returns the first one.
 func MakePrivate(dir Dir) (first error) {
 	_ = filepath.WalkDir(string(dir), func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && entry.Name() == lostAndFound { // It belongs to root.
+			return fs.SkipDir
+		}
 		if err == nil {
 			err = makeFilePrivate(path, entry)
 		}

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"mainstem/internal/durable"
 )
@@ -13,6 +14,9 @@ import (
 func (d Dir) ReplicaBytes() (bytes int64) {
 	seen := map[int64][]fs.FileInfo{} // by the time of the last change, which all links of a file share
 	count := func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && strings.HasPrefix(entry.Name(), QuarantinePrefix) {
+			return fs.SkipDir
+		}
 		if err != nil || entry.IsDir() {
 			return nil
 		}

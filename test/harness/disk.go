@@ -40,6 +40,23 @@ type Disk struct {
 // test ends. NewDisk skips the test if this user cannot mount a file.
 func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 	t.Helper()
+	return newDisk(t, dir, name, megabytes, func(mkfs, image string) error {
+		return run(mkfs, "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", image)
+	})
+}
+
+// NewThinDisk is NewDisk for a volume that takes its blocks from pool when they are first written. While pool is full, an
+// fsync of new data fails, although the volume has free space. Its journal and its inodes have their blocks.
+func NewThinDisk(t testing.TB, pool *Disk, name string, megabytes int64) *Disk {
+	t.Helper()
+	return newDisk(t, pool.Mount, name, megabytes, func(mkfs, image string) error {
+		return run("env", "UNIX_IO_NOZEROOUT=1", mkfs, "-q", "-F", "-b", "4096", "-N", "1024", "-J", "size=4",
+			"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", image)
+	})
+}
+
+func newDisk(t testing.TB, dir, name string, megabytes int64, format func(mkfs, image string) error) *Disk {
+	t.Helper()
 	NeedRoot(t)
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		Skip(t, "this machine has no loop devices: %v", err)
@@ -59,7 +76,7 @@ func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 	if err := os.Mkdir(d.Mount, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := run(mkfs, "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
+	if err := format(mkfs, d.image); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
