@@ -61,7 +61,8 @@ export class Credentials {
   async #call(signal: AbortSignal | null | undefined, last?: Token): Promise<Token> {
     const source = this.#source
     const end = childOf(signal)
-    const start = (this.#askedAt = Date.now())
+    const start = Date.now()
+    this.#askedAt = start
     void sleep(times.silenceMs, end.signal).then(() => end.abort(new UnavailableError("The token function hangs.")))
     let text: string
     try {

@@ -96,7 +96,8 @@ export class SharedReads {
     await sleep(times.gatherMs)
     while (this.size) {
       const members = [...this.#members]
-      const request = (this.#request = new AbortController())
+      const request = new AbortController()
+      this.#request = request
       await this.#receive(members, request).catch(noop)
       if (!request.signal.aborted) {
         // One failure after the end of a response can be that of a node. More suggest a proxy that refuses the route.

@@ -197,7 +197,8 @@ export class Writer<T = unknown> {
     const onAbort = () => interrupt(this.signal.reason)
     this.signal.addEventListener("abort", onAbort)
     try {
-      const { next } = (puller = pullerOf(source))
+      puller = pullerOf(source)
+      const { next } = puller
       for (;;) {
         this.signal.throwIfAborted()
         const result = await new Promise<Awaited<ReturnType<typeof next>>>((resolve, reject) => {

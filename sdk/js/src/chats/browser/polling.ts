@@ -104,7 +104,8 @@ export class Poller<V extends Positioned> {
 
   // Over HTTP/1.1, all windows share six connections, so only the one with the focus lets its request wait.
   async #waitForChange(signal: AbortSignal): Promise<Response | undefined> {
-    const wait = (this.#wait = childOf(signal))
+    const wait = childOf(signal)
+    this.#wait = wait
     const interrupt = () => wait.abort()
     const isShared = usesHttp1()
     try {

@@ -117,7 +117,8 @@ class Translator {
   }
 
   #addPiece(kind: TextKind, event: Fields): void {
-    const id = (this.#messageId = stringOf(event, "messageId") || this.#messageId)
+    const id = stringOf(event, "messageId") || this.#messageId
+    this.#messageId = id
     if (["user", "system", "developer"].includes(stringOf(event, "role"))) this.#foreign.add(id)
     const delta = stringOf(event, "delta")
     if (delta && !this.#foreign.has(id)) this.addText(kind, id, delta)

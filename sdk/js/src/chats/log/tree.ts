@@ -150,7 +150,8 @@ export function dropWaiting({ state }: Log, ids: string[]): void {
 
 /** Adds a message that follows the running answer. */
 export function addWaiting(log: Log, message: UIMessage, asks?: "wait" | "steer"): void {
-  const waiting = (log.state.waiting ??= [])
+  log.state.waiting ??= []
+  const waiting = log.state.waiting
   if (waiting.length >= waitingMax)
     throw new ConflictError(`${waitingMax} messages wait for an answer. Try again later.`)
   waiting.push({ id: message.id, entry: log.add({ type: "waiting", message }), asks })
