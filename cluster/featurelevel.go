@@ -80,6 +80,21 @@ func (n *Node) Supports(level byte) bool {
 	return uint32(level) <= n.levels.current.Load() || n.group.Status().Started && level <= n.levels.update()
 }
 
+// NewerVersion returns the version and the level of a member whose level this version does not support, or "". A node
+// can get an entry before the first report, so it waits for the life of a report.
+func (n *Node) NewerVersion() (version string, level byte) {
+	for start := time.Now(); ; time.Sleep(n.cfg.StatusInterval / 10) {
+		for _, r := range n.reports.allRecent() {
+			if r.Level > n.levels.own {
+				return r.Version, r.Level
+			}
+		}
+		if len(n.group.Members()) < 2 || time.Since(start) > n.reports.life {
+			return "", 0
+		}
+	}
+}
+
 // checkEnvelope returns an error if an envelope must not be proposed.
 func (f *featureLevels) checkEnvelope(envelope []byte) error {
 	return f.check(stream.EnvelopeFeatureLevel(envelope))

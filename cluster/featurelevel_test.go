@@ -301,3 +301,16 @@ func TestTheLevelOfTheDatabaseCounts(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeNamesTheVersionOfANewerMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Of(t, 3, withLevels(map[string]byte{"n3": stream.FeatureLevel + 1}))
+		c.Stop("n1")
+		c.Start("n1", 3) // It has no reports yet.
+		for node, want := range map[string]string{"n1": "test", "n3": ""} {
+			if version, level := c.Node(node).NewerVersion(); version != want || want != "" && level != stream.FeatureLevel+1 {
+				t.Errorf("%s: got %q with level %d, want %q", node, version, level, want)
+			}
+		}
+	})
+}

@@ -23,7 +23,7 @@ func LockDir(dir datadir.Dir, nodeID string, log *slog.Logger) (io.Closer, error
 		return nil, err
 	}
 	if _, _, err := datadir.LoadIdentity(vfs.Default, dir); err != nil {
-		return nil, err
+		return nil, withNeededVersion(err, vfs.Default, dir)
 	}
 	lock, err := datadir.LockDir(dir)
 	if err != nil {

@@ -106,7 +106,7 @@ func (n *Node) openMachine() (err error) {
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}
-	c.BackgroundCommits, c.Fatal = true, n.cfg.Fatal
+	c.BackgroundCommits, c.Fatal = true, n.fatalOfMachine
 	if n.Machine, err = fsm.New(n.Engine, c); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"mainstem/storage/inventory"
 	"mainstem/storage/raftlog"
 	"mainstem/storage/scrub"
+	"mainstem/stream"
 )
 
 // Storage is the open data of a node.
@@ -55,7 +56,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	s.opened.Progress = cfg.Progress
 	defer func() {
 		if err != nil {
-			s, err = nil, errors.Join(err, s.Close())
+			s, err = nil, errors.Join(withNeededVersion(err, cfg.FS, cfg.dataDir()), s.Close())
 		}
 	}()
 	dir := cfg.dataDir()
@@ -86,6 +87,10 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	if err := s.checkDatabase(); err != nil {
 		return s, err
 	}
+	if err := s.checkLogLevel(); err != nil {
+		return s, err
+	}
+	s.recordVersion(datadir.Version{Name: cfg.Cluster.Version, Level: stream.FeatureLevel})
 	s.monitorSpace()
 	return s, nil
 }

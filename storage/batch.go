@@ -182,7 +182,9 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 	if err := b.inner.Commit(pebble.NoSync); err != nil {
 		return wrapError(fmt.Sprintf("commit index %d", g.Applied), b.target.dir, err)
 	}
-	b.target.globals.Store(&g)
+	if before := b.target.globals.Swap(&g); before.Level != 0 && g.Level > before.Level {
+		b.target.flushLevel()
+	}
 	for incarnation := range b.unmarked {
 		b.target.erased.dropped = append(b.target.erased.dropped, incarnation)
 	}

@@ -133,3 +133,9 @@ func loadGlobals(r pebble.Reader) (Globals, error) {
 	defer closer.Close()
 	return parseGlobals(v)
 }
+
+// flushLevel begins a flush after the level has risen. The older version then refuses the database when it opens it.
+// Otherwise, 0.3.0 would start, vote and serve until it applies the entry, and its package embed would panic.
+func (in *instance) flushLevel() {
+	_, _ = in.db.AsyncFlush() // After a failure, the entry still stops the older version.
+}

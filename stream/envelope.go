@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 )
@@ -92,6 +93,9 @@ func forEachEnvelope(entry []byte, set func(envelope []byte)) error {
 }
 
 func setHeader(envelope []byte, set func([]byte)) error {
+	if err := checkLevel(envelope); err != nil {
+		return err
+	}
 	if len(envelope) < envelopeHeaderLen || isUnsupported(envelope[0]) {
 		return fmt.Errorf("envelope: %w", errTruncated)
 	}
@@ -102,13 +106,11 @@ func setHeader(envelope []byte, set func([]byte)) error {
 // ParseHeader decodes the header of an envelope. It also returns the encoded commands, for
 // NextCommand.
 func ParseHeader(envelope []byte) (h EnvelopeHeader, commands []byte, err error) {
+	if err := checkLevel(envelope); err != nil {
+		return EnvelopeHeader{}, nil, err
+	}
 	if len(envelope) < envelopeHeaderLen {
 		return EnvelopeHeader{}, nil, fmt.Errorf("envelope: %w", errTruncated)
-	}
-	if isUnsupported(envelope[0]) && envelope[0] != ConvertedFeatureLevel {
-		return EnvelopeHeader{}, nil, fmt.Errorf("an envelope has feature level %d, and this version of "+
-			"mainstem supports levels %d to %d: %w; start the version that wrote it, or upgrade this node",
-			envelope[0], OldestFeatureLevel, FeatureLevel, ErrNewerLevel)
 	}
 	h = EnvelopeHeader{
 		FeatureLevel:  envelope[0],
@@ -122,6 +124,24 @@ func ParseHeader(envelope []byte) (h EnvelopeHeader, commands []byte, err error)
 		},
 	}
 	return h, envelope[envelopeHeaderLen:], nil
+}
+
+// CheckEntryLevel returns an error that wraps ErrNewerLevel if a log entry comes from a newer version.
+func CheckEntryLevel(entry []byte) error {
+	if err := forEachEnvelope(entry, func([]byte) {}); errors.Is(err, ErrNewerLevel) {
+		return err
+	}
+	return nil
+}
+
+// checkLevel precedes all other checks, because the header of a higher level can have another length.
+func checkLevel(envelope []byte) error {
+	if len(envelope) == 0 || envelope[0] <= FeatureLevel {
+		return nil
+	}
+	return fmt.Errorf("an envelope has feature level %d, and this version of "+
+		"mainstem supports levels %d to %d: %w; start the version that wrote it, or upgrade this node",
+		envelope[0], OldestFeatureLevel, FeatureLevel, ErrNewerLevel)
 }
 
 func isUnsupported(level byte) bool { return level < OldestFeatureLevel || level > FeatureLevel }

@@ -180,7 +180,7 @@ func checkDowngradeFails(t *testing.T, n *harness.Node) {
 		t.Fatal("the old version exited with code 0, want an error")
 	}
 	for _, part := range []string{"has format 2 and this version reads 1", "written by a newer version of mainstem",
-		"start the version that wrote it"} {
+		"start the version that wrote it", "you need version "} {
 		if !strings.Contains(n.Log(), part) {
 			t.Fatalf("the log does not contain %q:\n%s", part, n.Log())
 		}

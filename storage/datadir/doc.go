@@ -6,6 +6,7 @@
 //	<data>/database/      the database                    package storage
 //	<data>/snapshots/     snapshots of the database       package storage
 //	<data>/log/, stable/  the state of Raft               package raftlog
+//	<data>/stable/version the newest version that has run version.go
 //	<data>/inventory      detects a lost store            package inventory
 //	<data>/ballast        reserved disk space             space.go
 //	<data>/DAMAGED        describes damage                damage.go
