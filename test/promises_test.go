@@ -16,6 +16,7 @@ import (
 // releases/commits.txt. Most of its subtests wait for elections and timers, so they run at the same time.
 //
 //	promises_data_test.go        what a release has stored opens, and a cluster upgrades under load
+//	promises_back_test.go        a release opens what today's program has stored with a held level
 //	promises_kinds_test.go       the kinds of data that a release stores
 //	promises_names_test.go       the recorded names of the releases exist
 //	promises_record_test.go      records the names of a new release
@@ -51,6 +52,10 @@ func TestPromises(t *testing.T) {
 	for _, r := range releases {
 		if r.since(t, "51a6fae") {
 			run(r.commit+"/rolling", r.checkRollingUpgrade)
+		}
+		if r.since(t, "82e47314") {
+			run(r.commit+"/back", r.checkWayBack)
+			run(r.commit+"/held", r.checkHeldData)
 		}
 		for _, l := range r.layouts(t) {
 			run(r.commit+"/"+l.name, func(t *testing.T) { r.checkStoredData(t, l) })

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,6 +27,8 @@ type kubelet struct {
 	journal *journal
 	stop    chan struct{}
 	wait    sync.WaitGroup
+
+	previous atomic.Pointer[string] // the program in images with previousTag
 
 	mu      sync.Mutex         // guards all fields below
 	workers map[string]*worker // by UID of the pod

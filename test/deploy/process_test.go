@@ -47,7 +47,7 @@ func (w *worker) startProcess(r *containerState) (*process, error) {
 		0o644); err != nil {
 		return nil, err
 	}
-	if err := copyBinary(w.k.binary, w.k.path(filepath.Join(root, "mainstem"))); err != nil {
+	if err := copyBinary(w.k.programOf(r.Image), w.k.path(filepath.Join(root, "mainstem"))); err != nil {
 		return nil, err
 	}
 	env, err := w.environment(r)

@@ -27,14 +27,14 @@ func TestRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := startKubelet(c, binary)
-	c.helm("install", release, chart, "--wait", "--timeout", "3m")
+	c.helm("install", release, chart, "--set", holdLevel, "--wait", "--timeout", "3m")
 	k.waitForVoters(t, 3)
 	k.journal.setQuorum(2)
 	steps := []struct {
 		name string
 		do   func(*testing.T, *kubelet)
 	}{
-		{"rolling upgrade", rollingUpgrade}, {"upgrade with an unready pod", upgradeWithUnreadyPod},
+		{"way back", wayBack}, {"rolling upgrade", rollingUpgrade}, {"upgrade with an unready pod", upgradeWithUnreadyPod},
 		{"TLS between nodes", enablePeerTLS}, {"scale up and down", scaleUpAndDown},
 		{"delete all pods", deleteAllPods}, {"helm test", helmTest},
 	}
@@ -46,7 +46,7 @@ func TestRelease(t *testing.T) {
 	}
 }
 
-// rollingUpgrade changes an annotation of the pods, which restarts each pod with a new address.
+// rollingUpgrade makes the upgrade to today's version final, which restarts each pod with a new address.
 func rollingUpgrade(t *testing.T, k *kubelet) {
 	l := startLoad(t, k, "rolling")
 	before := k.nodePods(t)
@@ -54,8 +54,7 @@ func rollingUpgrade(t *testing.T, k *kubelet) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.helm("upgrade", release, chart, "--reuse-values", "--set-string", "podAnnotations.round=1", "--wait",
-		"--timeout", "5m")
+	k.helm("upgrade", release, chart, "--reset-values", "--wait", "--timeout", "5m")
 	if now, err := k.secret(release+"-join", "join-token"); err != nil || now != token {
 		t.Errorf("the upgrade replaced the join token: %v", err)
 	}
