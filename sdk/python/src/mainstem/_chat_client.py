@@ -32,9 +32,9 @@ from ._chats.routes.answering import (
 )
 from ._chats.routes.responses import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.wire import Reply, Request, header, text_reply
+from ._chats.run.compat.unlogged import run_for
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, check_model
-from ._chats.run.run import Run
 from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
@@ -369,7 +369,7 @@ class Chats:
         if runs:
             return runs._answer(chat, asked, format, data)
         turn = Turn(chat, asked.request, stored_format(format))
-        call = Answering(turn, asked, format, partial(Run, turn, self._runs))
+        call = Answering(turn, asked, format, partial(run_for, turn, self._runs))
         call.data = data
         return call
 

@@ -23,6 +23,7 @@ from mainstem._chats.format.request import ChatRequest
 from mainstem._chats.run.turn import Turn
 from mainstem._chats.store.chat import Chat
 from mainstem.asgi import _readers
+from mainstem.asgi._turn import RouteTurn
 
 from support import Connect
 from support import Model as Source
@@ -37,13 +38,13 @@ pytestmark = pytest.mark.usefixtures("errors")
 async def test_late_response_does_not_replace_a_newer_one(
     client: Mainstem, monkeypatch: pytest.MonkeyPatch, announcing_seconds: float
 ) -> None:
-    model, gates, announce = Model(allowed=1), [], Turn.announce
+    model, gates, announce = Model(allowed=1), [], RouteTurn.announce
 
-    async def announce_late(turn: Turn, log: Any) -> Any:
+    async def announce_late(turn: RouteTurn, log: Any) -> Any:
         await asyncio.sleep(announcing_seconds)
         return await announce(turn, log)
 
-    monkeypatch.setattr(Turn, "announce", announce_late)
+    monkeypatch.setattr(RouteTurn, "announce", announce_late)
 
     async def prepares(scope: Any, receive: Any, send: Any) -> None:
         gates.append(asyncio.Event())

@@ -27,8 +27,7 @@ from .._chats.routes.request import Question
 from .._chats.routes.sse import EventId, Interruption
 from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._chats.run.local_runs import LocalRuns
-from .._chats.run.run import Run, State, patience_of
-from .._chats.run.turn import Turn
+from .._chats.run.run import State, patience_of
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _readers
@@ -38,7 +37,9 @@ from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import with_body
 from ._request import Request
+from ._run import RouteRun, UnloggedRouteRun
 from ._stoppable import end_graph
+from ._turn import RouteTurn
 from ._waiting import Waiting
 
 
@@ -106,7 +107,9 @@ class Answer:
         chat, has_header = place.chat, bool(header(scope["headers"], b"answer-id"))
         is_by_body = bool(question.chat_id) and not has_header
         # Only Answer-Id and a history ask for one answer at a time. A page can ask two models with one ID in its body.
-        self.turn = Turn(chat, question.request, question.format, is_parallel=is_by_body and not chat.options.history)
+        self.turn = RouteTurn(
+            chat, question.request, question.format, is_parallel=is_by_body and not chat.options.history
+        )
         self.answer_id = id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
         self._place = place
         self._question = question
@@ -118,7 +121,7 @@ class Answer:
         self._send_to_server: Send | None = None
         # Without an ID of the client, nobody can ask for the answer before its response.
         self._is_named = has_header or is_by_body
-        self.run = Run(self.turn, local, self._on_stop)
+        self.run = (RouteRun if self.turn.needs_log else UnloggedRouteRun)(self.turn, local, self._on_stop)
         self._body: Body | None = None
         self._timer: asyncio.TimerHandle | None = None
         # The beginning of a response whose route can still refuse the question.
@@ -155,7 +158,7 @@ class Answer:
         if self.turn.chat.options.overlap != "steer" or not (body and body.count and self.run.is_active):
             return []
         try:
-            messages = await _connection.impatiently(self.run.take_steering())
+            messages = await _connection.impatiently(self.run.steering.take())
         except MainstemError as error:
             log.error("The answer %s cannot read new questions. %s", self.turn.chat.name, error)
             return []

@@ -1,6 +1,8 @@
 """Finds the events in the body with which a route answers."""
 
 import uuid
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from dataclasses import dataclass
 
 from .._chats.format.fields import Json, type_of
@@ -9,7 +11,7 @@ from .._chats.format.records import control_of
 from .._chats.routes import sse
 from .._chats.routes.delivery import Delivery
 from .._chats.routes.sse import EventId, Interruption
-from .._chats.routes.wire import Headers, header
+from .._chats.routes.wire import BrokenResponseError, Headers, header
 from .._chats.run.run import Run
 from .._messages import encode
 from ..errors import InvalidRequestError
@@ -39,6 +41,8 @@ class Body(Delivery):
         is_expected = expects_events(scope["headers"]) or run.turn.format == "ag-ui"
         is_plain = label == "sse" and earlier.had_plain_text and not (earlier.headers_of_events or is_expected)
         super().__init__(run, start, "raw" if is_plain else label, stored, is_for_sdk=sse.is_from_sdk(scope["headers"]))
+        self.has_last_part = False
+        """The application has ended the response properly, even if the answer is incomplete."""
         self._earlier = earlier
         if label == "ai-sdk":
             earlier.headers_of_events = sse.AI_SDK_HEADERS
@@ -46,6 +50,7 @@ class Body(Delivery):
         self._splitter = EventSplitter()
         # The first bytes of the body, until they show whether it has events.
         self._beginning: bytes | None = b"" if label == "sse" else None
+        # A failure can become an event, because a status can no longer report it.
         self._has_begun = False
         # EventSource would repeat the question if its connection broke before the first ID.
         is_event_source = scope["method"] == "GET" and header(scope["headers"], b"accept") == "text/event-stream"
@@ -83,6 +88,21 @@ class Body(Delivery):
         else:
             self._add_text(rest)
         super().end(interruption)
+
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
+        """After a failure, the response breaks where that of the application alone would."""
+        async with aclosing(super().chunks()) as chunks:
+            async for chunk in chunks:
+                yield chunk
+        # The closing events of the other formats are errors in their own protocols.
+        if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
+            raise BrokenResponseError
+
+    def _last_chunks(self) -> AsyncGenerator[bytes, None]:
+        # Until the first byte of a body, a server or a middleware can still respond with status 500.
+        if self._interruption == "incomplete" and not (self._has_begun or self._run.is_silent):
+            raise BrokenResponseError
+        return super()._last_chunks()
 
     def _correct_format(self, has_events: bool) -> None:
         if has_events:

@@ -8,12 +8,13 @@ from .._chats.routes import sse
 from .._chats.routes.delivery import error_event
 from .._chats.routes.replay import Replay
 from .._chats.routes.wire import NO_STORE, Headers, KeepAlive
-from .._chats.run.run import Run, State
+from .._chats.run.run import State
 from .._connection import impatience
 from ..errors import MainstemError
 from ._body import EarlierBodies
 from ._events import format_of
 from ._http import Message, Send
+from ._run import RouteRun
 
 # The event for a late refusal has this much of its body.
 _REFUSAL_BYTES_MAX = 1024
@@ -26,7 +27,7 @@ class Waiting:
     events can have keep-alives. If the route then sends something else, the client gets this as an error event.
     """
 
-    def __init__(self, run: Run, send: Send, own_headers: Headers, earlier: EarlierBodies) -> None:
+    def __init__(self, run: RouteRun, send: Send, own_headers: Headers, earlier: EarlierBodies) -> None:
         self.headers_of_route: Headers | None = None
         self._run = run
         self._send = send

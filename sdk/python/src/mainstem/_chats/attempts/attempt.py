@@ -54,9 +54,9 @@ class Attempt(StepwiseCall):
         self._terms = terms
         self._has_started = stored.progress.has_started
         self._init_steps(terms.kept)
-        self.run._steered.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
+        self.run.steering.taken.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
         # The run takes over the writer, also if no model is ever called.
-        self.run.accept()
+        self.run.begin()
 
     @property
     def awaits_retry(self) -> bool:

@@ -23,10 +23,6 @@ class JobTurn(Turn):
     lease: InnerWriter | None = None
     """The lease stream of an attempt of `Runs`."""
 
-    @property
-    def needs_log(self) -> bool:
-        return True
-
 
 class JobRun(Run):
     """Another attempt can have taken over at any time. So no model goes on without the stream, a stop takes its way
@@ -66,7 +62,7 @@ class JobRun(Run):
 
     def _fail(self, cause: object) -> None:
         self.cause = self.cause or cause
-        self._notify()
+        self.notify()
 
     # A stopped job must not keep its worker. The next reader of the log gives its question an empty answer.
     async def _wait_for_turn(self) -> bool:

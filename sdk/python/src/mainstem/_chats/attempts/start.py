@@ -44,8 +44,8 @@ class StartingTurn(JobTurn):
         self._job |= present({"key": key, "data": plan.data})
         if plan.format and request.answer_id:
             self._job["files"] = True
-        if self._overlap != "replace" or request.has_approval:
-            settings = {"overlap": self._overlap, "context": options.context}
+        if self.overlap != "replace" or request.has_approval:
+            settings = {"overlap": self.overlap, "context": options.context}
             self._job["waits"] = {
                 "request": asdict(replace(request, messages=request.messages[-1:], answer_id=None)),
                 **settings,

@@ -45,9 +45,9 @@ class StepwiseCall(ModelCall):
     async def end_within(self, seconds: float) -> None:
         """Limits `hand_over`. A request first enters the log, or it would be lost."""
         run = self.run
-        await run._until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
+        await run.until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
         if run.state is State.RUNNING:
-            await run._until(lambda: not run.is_active, seconds)
+            await run.until(lambda: not run.is_active, seconds)
         run.release()
 
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
@@ -66,7 +66,7 @@ class StepwiseCall(ModelCall):
         if id in self._unknown:
             self._unknown.remove(id)
             calls.running[id] = None
-        if not await run._until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
+        if not await run.until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
             remedy = "Yield each call of a tool, and let the tool wait with the same ID."
             raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
         await self._store()
@@ -115,7 +115,7 @@ class StepwiseCall(ModelCall):
         self._has_end |= kind in ENDS
         self._calls.add(event)
         if id:
-            self.run._notify()
+            self.run.notify()
         return [*errors, event]
 
     def _on_repeated(self, result: Json) -> None:

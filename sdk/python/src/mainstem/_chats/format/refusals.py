@@ -5,7 +5,7 @@ from typing import Literal
 # blocked       a deletion has blocked the folder of the chat
 # unavailable   the model needs the log, and the store has failed. JavaScript throws the error instead
 # the others    see `Entrance`
-Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "repeated", "blocked", "unavailable"]
+Refusal = Literal["late", "stale", "unpermitted", "deleted", "repeated", "blocked", "unavailable"]
 
 STALE_TEXT = "The chat has changed on another page. Reload this one."
 UNPERMITTED_TEXT = (

@@ -35,7 +35,7 @@ class Reservation(JobRun):
     async def enter(self) -> None:
         chat = self.turn.chat
         try:
-            self.accept()
+            self.begin()
             await self.placed()
             # No writer watches the stream of a job that waits in its queue, so this is the only look for a deletion.
             if self.is_active and not await chat.mainstem.info(chat.runs.name_of(self.turn.id)):

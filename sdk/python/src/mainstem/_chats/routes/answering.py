@@ -101,7 +101,7 @@ class Answering(ModelCall):
         self.run = run_of(self._on_stop)
         start = EventId(id_in_events(turn.chat), turn.id, 0)
         self._delivery = self._delivery_type(self.run, start, turn.format, EVENT_HEADERS)
-        self.run.accept()
+        self.run.begin()
 
     async def reply(self) -> Reply:
         """Returns when the log has the question, even if it waits there, or has refused it."""

@@ -81,8 +81,6 @@ class Delivery:
         self.count = 0
         """The number of events, or of chunks if the body has no events."""
         self.outbox = Outbox()
-        self.has_last_part = False
-        """The application has ended the response properly, even if the answer is incomplete."""
         self.start = start
         """The position before the first event."""
         self._run = run
@@ -91,8 +89,6 @@ class Delivery:
         self._is_for_sdk = is_for_sdk
         self._last = b""
         self._interruption: Interruption | None = None
-        # A failure can become an event, because a status can no longer report it.
-        self._has_begun = True
         if format != "ai-sdk":
             self._set_format(format)
 
@@ -115,28 +111,22 @@ class Delivery:
         self.outbox.end()
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
-        """Returns the response. After a failure, it breaks where that of the application alone would."""
+        """Returns the body of the response."""
         while chunk := await self.outbox.take():
             yield chunk
-        if self.outbox.has_overflowed:
-            async with aclosing(self._stored_chunks()) as chunks:
-                async for chunk in chunks:
-                    yield chunk
-        else:
-            # Until the first byte of a body, a server or a middleware can still respond with status 500.
-            if self._interruption == "incomplete" and not (self._has_begun or self._run.is_silent):
-                raise BrokenResponseError
-            # A short unlogged answer can end before the log has refused its request.
-            turn = self._turn
-            if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
-                await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
-                self._interruption = "stale" if self._run.refusal == "stale" else None
-            if self._interruption:
-                yield self._closing_event(self._interruption)
-            await asyncio.wait([self._run.task], timeout=_times.END_SECONDS)
-        # The closing events of the other formats are errors in their own protocols.
-        if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
-            raise BrokenResponseError
+        async with aclosing(self._stored_chunks() if self.outbox.has_overflowed else self._last_chunks()) as rest:
+            async for chunk in rest:
+                yield chunk
+
+    async def _last_chunks(self) -> AsyncGenerator[bytes, None]:
+        # A short answer can end before the log has refused its request.
+        turn = self._turn
+        if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
+            await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
+            self._interruption = "stale" if self._run.refusal == "stale" else None
+        if self._interruption:
+            yield self._closing_event(self._interruption)
+        await asyncio.wait([self._run.task], timeout=_times.END_SECONDS)
 
     def _closing_event(self, interruption: Interruption) -> bytes:
         end = self.start.at(None)

@@ -54,8 +54,7 @@ class LocalRuns:
     async def settle(self, chat: Chat, seconds: float) -> None:
         """Waits at most this time until the log has the last run of this process."""
         for run in self.of(chat)[-1:]:
-            if run._entering and run.is_accepted and run.state is not State.WAITING and not run.cause:
-                await run._until_logged(run._entering, seconds)
+            await run.settle(seconds)
 
     def _remove(self, run: Run) -> None:
         name = run.turn.chat.name

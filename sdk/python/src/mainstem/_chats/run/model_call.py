@@ -201,7 +201,7 @@ class ModelCall:
         if not self.run.is_active or (self._encoder.format == "ag-ui" and not self._has_events):
             return []
         try:
-            messages = await impatiently(self.run.take_steering())
+            messages = await impatiently(self.run.steering.take())
         except MainstemError as error:
             logger.error("The answer %s cannot read new questions. %s", self.run.turn.chat.name, error)
             return []
@@ -255,7 +255,7 @@ class ModelCall:
         raise NotImplementedError
 
     async def _begin(self) -> ModelRun | None:
-        await self.run.enter()
+        await self.run.ready()
         await self._open()
         if self.run.is_active:
             await self.run.turn.load_files()

@@ -1,15 +1,14 @@
 """One call of a model, from its request to its end in the log.
 
-    await run.preview()     only for a caller whose checks are still to come: reads the messages, and changes nothing
-    await run.enter()       creates the stream of the run while it reads the log, and then appends to the log
-    if run.is_active:       the caller sends the headers with the ID, and starts the model
+    run.begin()             creates the stream of the run while it reads the log, and then appends to the log
+    await run.placed()      the log has the request, or has refused it. The caller sends the headers with the ID
+    await run.ready()       no other run goes first
+    if run.is_active:       the caller starts the model
         run.add(event)      for each event
         run.end("finished") closes the stream with the outcome, and appends the end to the log
 
 A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
-with which the caller ends its model.
-
-`Chats.answer` (../routes/answering.py), ../attempts and `Resumable` (../../asgi/_answer.py) are the callers.
+with which the caller ends its model. ../routes/answering.py is the caller for `Chats.answer`.
 """
 
 import asyncio
@@ -24,29 +23,29 @@ from ... import _connection, _times
 from ..._tasks import both, is_set_within, keep
 from ..._writer import InnerWriter
 from ...errors import MainstemError
-from ..format.fields import Json
+from ..format.events import Events
 from ..format.records import WILL, Outcome
 from ..format.refusals import REFUSAL_TEXTS, Refusal
 from ..log.log import Log
-from ..log.tree import waiting_messages
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
 from .recording import Recording
+from .steering import Steering
 from .turn import Turn
 
-_NO_RESPONSE = "The store does not respond."
+NO_RESPONSE = "The store does not respond."
 
 
 class State(enum.Enum):
     ENTERING = "entering"
     """The request is on its way into the log. No model runs."""
     WAITING = "waiting"
-    """Another run goes first. The log has the question, except after `preview`. An approval waits without an entry."""
+    """Another run goes first. The log has the user message. An approval waits without an entry."""
     RUNNING = "running"
     """The log has the run, and the model runs."""
     UNLOGGED = "unlogged"
-    """The store has not responded in time, or has refused the run. The model runs, and the log catches up."""
+    """The model runs before the log has the run. No request of the hook gets here; see compat/unlogged.py."""
     ENDING = "ending"
     """The model has ended or was stopped, and the end is on its way into the log."""
     ENDED = "ended"
@@ -55,8 +54,8 @@ class State(enum.Enum):
     """The log has refused the request, and no model has run. `Run.refusal` has the reason."""
 
 
-# Unlike in JavaScript, ENDING can follow ENTERING and WAITING. The route of the application can withdraw a request, and
-# a stopped one takes its place in the log in a task that outlasts these states.
+# Unlike in JavaScript, ENDING can follow ENTERING and WAITING, because a stopped request takes its place in the log in
+# a task that outlasts these states.
 _TRANSITIONS = {
     State.ENTERING: (State.WAITING, State.RUNNING, State.UNLOGGED, State.ENDING, State.REFUSED),
     State.WAITING: (State.RUNNING, State.ENDING, State.REFUSED),
@@ -81,25 +80,22 @@ class Run:
         self.turn = turn
         self.state = State.ENTERING
         self.refusal: Refusal | None = None
-        """Why the log has refused the request. An unlogged run can learn of it late, and then ends as stopped."""
+        """Why the log has refused the request. A run that learns of it after its start ends as stopped."""
         self.outcome: Outcome | None = None
-        """How the run has ended. A request that its caller has withdrawn has none."""
+        """How the run has ended."""
         self.cause: object = None
         """The first failure of the store."""
         self.has_lost_client = False
         """The client that has asked has left, so no page has more of the answer than its stream."""
-        self.is_accepted = False
-        """The checks of the caller have passed."""
         self.failure = WILL
         """The last event of a run that fails."""
         self.is_silent = False
         """The run has failed, because its model has sent nothing for `silence_seconds`."""
+        self.steering = Steering(turn.chat, turn.id)
         self._heard_at = 0.0
         self._local = local
         self._on_stop = on_stop
         self._recording = Recording(turn.chat.options.history)
-        self._steered: set[str] = set()
-        self._steering_room = turn.chat.files.room()
         self._changed = asyncio.Event()
         self._entering: asyncio.Task[None] | None = None
         self.task = keep(asyncio.create_task(self._live()))
@@ -126,46 +122,28 @@ class Run:
         """The model has to wait for `room`."""
         return self._recording.is_full
 
-    async def preview(self) -> None:
-        """Gives the turn the messages that it would get now. It refuses a request that the log would not take."""
-        try:
-            entrance = await asyncio.wait_for(self.turn.preview(), self._patience())
-        except Exception as error:  # The token function of the application can raise anything.
-            self._fail(_NO_RESPONSE if isinstance(error, asyncio.TimeoutError) else error)
-            return self.refuse("unavailable")
-        if entrance == "waiting":
-            self._move(State.WAITING)
-        elif entrance == "repeated":
-            await self.enter()
-        elif entrance != "running":
-            self.refuse(entrance)
-        return None
-
-    def announce(self) -> None:
-        """Lets reloads and stops find a request that its caller can still withdraw. It changes no message."""
+    def begin(self) -> None:
+        """Begins to enter the log. From now on, the run can call `on_stop`."""
         self._entering = self._entering or keep(asyncio.create_task(self._enter()))
-
-    def accept(self) -> None:
-        """States that the checks have passed, and begins to enter the log."""
-        if self.is_active and not self.is_accepted:
-            self._accept()
-            self._notify()
 
     async def placed(self) -> None:
         """Returns when the model may start, the request waits for another run, or the run is no longer active."""
-        if not self.turn.needs_log:
-            await self._until(lambda: self.state is not State.ENTERING or self.cause, _times.UNLOGGED_SECONDS)
-            self._move(State.UNLOGGED)
-        elif not await self._until(lambda: self.state is not State.ENTERING, self._patience()):
-            self._fail(_NO_RESPONSE)
+        if not await self.until(lambda: self.state is not State.ENTERING, self._patience()):
+            self._fail(NO_RESPONSE)
             self.refuse("unavailable")
             self._cancel_entering()
 
-    async def enter(self) -> None:
+    async def ready(self) -> None:
         """Returns when the model may start, or when the run is no longer active."""
-        self.accept()
         await self.placed()
-        await self._until(lambda: self.state is not State.WAITING)
+        await self.until(lambda: self.state is not State.WAITING)
+
+    async def settle(self, seconds: float) -> None:
+        """Waits at most this time until the log has a request that is on its way there."""
+        if (entering := self._entering) and self.state is not State.WAITING and not self.cause:
+            # The task of a run that has to wait lasts until its turn, but the log has its message long before.
+            entering.add_done_callback(lambda _: self.notify())
+            await self.until(lambda: entering.done() or self.state is State.WAITING, seconds)
 
     def add(self, record: object) -> None:
         if self.is_active:
@@ -177,7 +155,7 @@ class Run:
         recording = self._recording
         while recording.is_full and self.is_active:
             seconds = _times.STALL_SECONDS if self.is_stored else 0
-            if not await self._until(lambda: recording.writer or not self.is_active, seconds):
+            if not await self.until(lambda: recording.writer or not self.is_active, seconds):
                 self._cancel_entering()
             elif not self.is_active or await recording.drain(seconds):
                 continue
@@ -216,59 +194,27 @@ class Run:
             self._on_stop()
         self.stop()
 
-    async def withdraw(self, *, takes_back: bool) -> None:
-        """Ends a request that gets no answer. With `takes_back`, its messages also leave the history."""
-        if takes_back and self.turn.is_logged:
-            try:
-                await _connection.impatiently(self.turn.take_back())
-            except MainstemError as error:
-                logger.error("The history of %s keeps a refused user message. %s", self.turn.chat.name, error)
-        if self.is_accepted:
-            self.end("failed")
-        self._move(State.ENDING)
+    def notify(self) -> None:
+        """Lets `until` check its conditions again."""
+        self._changed.set()
+        self._changed = asyncio.Event()
 
-    async def take_steering(self) -> list[tuple[Json, Json]]:
-        """Returns the questions for the running answer that no earlier call has returned.
-
-        Each one comes as it is stored, and with its files for the model.
-        """
-        log = await self.turn.chat.state()
-        if log.run.get("id") != self.turn.id:
-            return []
-        ids = {one["id"] for one in log.waiting if one.get("asks") == "steer"} - self._steered
-        taken, room = [], self._steering_room
-        for message in await waiting_messages(log):
-            if message["id"] in ids and not room.is_exceeded:
-                [whole] = await self.turn.chat.files.inline([message], room)
-                # With its own answer, a question gets all its files.
-                taken += [] if room.is_exceeded else [(message, whole)]
-        # A concurrent call can have been first.
-        taken = [pair for pair in taken if pair[0]["id"] not in self._steered]
-        self._steered.update(message["id"] for message, _ in taken)
-        return taken
+    async def until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Waits for a condition, but at most for a time, and reports whether it holds."""
+        start = time.monotonic()
+        while not condition():
+            rest = None if seconds is None else start + seconds - time.monotonic()
+            if not await is_set_within(rest, self._changed):
+                return bool(condition())
+        return True
 
     def _move(self, state: State) -> bool:
         """Changes the state, and returns False if the run is beyond this step."""
         if state not in _TRANSITIONS.get(self.state, ()):
             return False
         self.state = state
-        self._notify()
+        self.notify()
         return True
-
-    # The runs of one process keep their order without the store.
-    def _accept(self) -> None:
-        turn, (earlier, later) = self.turn, self._local.around(self)
-        if not turn.needs_log and not turn.is_parallel:
-            if any(one.is_accepted and not (one.turn.needs_log or one.turn.is_parallel) for one in later):
-                self._move(State.ENDING)
-                self._on_stop()
-                return
-            # The log refuses no question, but it can refuse an edit or a regeneration.
-            if turn.request.is_question or not turn.chat.options.history:
-                for other in earlier:
-                    other.stop()
-        self.is_accepted = True
-        self.announce()
 
     async def _live(self) -> None:
         watching = keep(asyncio.create_task(self._watch()))
@@ -291,12 +237,12 @@ class Run:
     # The time in which a request waits for another run is no silence of its model.
     async def _until_end(self) -> None:
         limit = self.turn.chat.options.silence_seconds
-        await self._until(lambda: self.state not in (State.ENTERING, State.WAITING))
+        await self.until(lambda: self.state not in (State.ENTERING, State.WAITING))
         self._heard_at = time.monotonic()
         while self.is_active:
             rest = self._heard_at + limit - time.monotonic() if limit else None
             if rest is None or rest > 0:
-                await self._until(lambda: not self.is_active, rest)
+                await self.until(lambda: not self.is_active, rest)
                 continue
             text = f"The model has sent nothing for {limit:g} seconds."
             logger.error(
@@ -310,30 +256,27 @@ class Run:
         return patience_of(self.turn.chat)
 
     async def _enter(self) -> None:
-        while True:
-            try:
-                return await self._try_to_enter()
-            except Exception as error:  # The token function of the application can raise anything.
-                if is_blocked(error):
-                    self.cause = error
-                    return self.refuse("blocked")
-                self._fail(error)
-            if self.turn.needs_log:
-                return self.refuse("unavailable")
-            if await self._until(lambda: not self.is_active, _times.WATCH_SECONDS):
-                return None
+        if not await self._try_to_enter():
+            self.refuse("unavailable")
 
-    async def _try_to_enter(self) -> None:
+    # Returns False after a failure of the store.
+    async def _try_to_enter(self) -> bool:
+        try:
+            _, log = await both(self._create_stream(), self.turn.read())
+            if self._recording.writer:
+                await self._enter_log(log)
+            elif self.turn.preceded_by:
+                await self._yield_to_first()
+        except Exception as error:  # The token function of the application can raise anything.
+            if not is_blocked(error):
+                self._fail(error)
+                return False
+            self.cause = error
+            self.refuse("blocked")
+        return True
+
+    async def _enter_log(self, log: Log | None) -> None:
         turn = self.turn
-        log: Log | None
-        _, log = await both(self._create_stream(), turn.read())
-        if not self._recording.writer:
-            return await self._yield_to_first() if turn.preceded_by else None
-        if not self.is_accepted:
-            log = await turn.announce(log)
-            await self._until(lambda: self.is_accepted or not self.is_active)
-            if not self.is_accepted:
-                return None
         if await self._let_earlier_runs_write():
             log = None
         if self.refusal:
@@ -365,7 +308,7 @@ class Run:
         if writer := await self.turn.create_stream():
             writer.on_abort(lambda: self._on_abort(writer))
             self._recording.attach(writer)
-            self._notify()
+            self.notify()
             if writer.error:
                 self._on_abort(writer)
         elif not self.turn.preceded_by:
@@ -373,12 +316,12 @@ class Run:
 
     # A stop or the same request has created the stream.
     async def _yield_to_first(self) -> None:
+        if self.turn.preceded_by == "request" and self.outcome == "stopped":
+            await self.turn.chat.stop(self.turn.id)
+        await self._end_without_stream()
+
+    async def _end_without_stream(self) -> None:
         turn = self.turn
-        if turn.preceded_by == "request" and self.outcome == "stopped":
-            await turn.chat.stop(turn.id)
-        await self._until(lambda: self.is_accepted or not self.is_active)
-        if not self.is_accepted:
-            return
         entrance = "repeated" if turn.preceded_by == "request" else await turn.enter_stopped()
         if entrance in ("running", "waiting"):
             self.stop()
@@ -387,13 +330,17 @@ class Run:
 
     # Reports whether this process has any.
     async def _let_earlier_runs_write(self) -> bool:
-        earlier = [] if self.turn.is_parallel else self._local.around(self)[0]
+        earlier = self._earlier_runs()
         for other in earlier:
-            if other._entering and other.is_accepted and not (other.turn.needs_log or self.turn.needs_log):
-                await asyncio.wait([other._entering])
-            if not other.is_active:
-                await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
+            await self._let_write(other)
         return bool(earlier)
+
+    def _earlier_runs(self) -> list["Run"]:
+        return self._local.around(self)[0]
+
+    async def _let_write(self, other: "Run") -> None:
+        if not other.is_active:
+            await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
 
     def _on_abort(self, writer: InnerWriter) -> None:
         error = writer.error
@@ -406,12 +353,7 @@ class Run:
             self._fail(error)
 
     async def _finish(self) -> None:
-        turn, events, outcome = self.turn, self._recording.events, self.outcome
-        # A reader that finds the stream closed looks into the log again.
-        if not outcome and self._recording.writer:
-            with suppress(MainstemError):
-                await turn.withdraw()
-        writer = self._recording.writer
+        turn, writer, events, outcome = self.turn, self._recording.writer, self._recording.events, self.outcome
         if writer and writer.error and self.cause:
             # The stream lacks events. If it remained open, the next question would call the run stopped.
             with suppress(MainstemError):
@@ -420,16 +362,16 @@ class Run:
         await self._free_id()
         if self.is_deleted:
             await turn.undo()
-            return
-        if not (events and outcome and self.is_accepted):
-            return
+        elif events and outcome:
+            await self._store_end(events, outcome)
+
+    async def _store_end(self, events: Events, outcome: Outcome) -> None:
+        turn = self.turn
         if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
             await turn.chat.change(turn.chat.runs.end)
         elif turn.is_logged:
             # A writer that has failed notices no deletion, so only the log can show one.
             await turn.end(events, outcome, reads_log=bool(self.cause))
-        elif not turn.needs_log and self.refusal in (None, "overtaken"):
-            await turn.catch_up(events, outcome)
 
     # A page repeats a request that has failed before its model, with the same ID.
     async def _free_id(self) -> None:
@@ -456,33 +398,17 @@ class Run:
 
     def _fail(self, cause: object) -> None:
         if not self.cause:
-            is_refused = self.turn.needs_log and self.state in (State.ENTERING, State.WAITING)
-            effect = "cannot begin" if is_refused else "continues, but cannot be resumed"
+            effect = "cannot begin" if self._awaits_log() else "continues, but cannot be resumed"
             logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
             self.cause = cause
-            self._notify()
+            self.notify()
+
+    def _awaits_log(self) -> bool:
+        return self.state in (State.ENTERING, State.WAITING)
 
     def _cancel_entering(self) -> None:
         if self._entering:
             self._entering.cancel()
-
-    # The task of a run that has to wait lasts until its turn, but the log has its message long before.
-    async def _until_logged(self, entering: asyncio.Task[None], seconds: float) -> None:
-        entering.add_done_callback(lambda _: self._notify())
-        await self._until(lambda: entering.done() or self.state is State.WAITING, seconds)
-
-    def _notify(self) -> None:
-        self._changed.set()
-        self._changed = asyncio.Event()
-
-    async def _until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
-        """Waits for a condition, but at most for a time, and reports whether it holds."""
-        start = time.monotonic()
-        while not condition():
-            rest = None if seconds is None else start + seconds - time.monotonic()
-            if not await is_set_within(rest, self._changed):
-                return bool(condition())
-        return True
 
 
 def patience_of(chat: Chat) -> float:

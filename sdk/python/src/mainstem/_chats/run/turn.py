@@ -21,11 +21,11 @@ from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
-from ..log.log import Log, expecting_format
+from ..log.log import Log
 from ..log.placement import RECENT_MESSAGES, find_run, place
-from ..log.tree import add_waiting, drop_waiting, last_nodes, move_head, take_waiting
+from ..log.tree import add_waiting, drop_waiting, last_nodes, take_waiting
 from ..store.chat import Chat
-from ..store.compat.announcements import announced_runs, set_announced
+from ..store.compat.announcements import forget_announced_runs
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, page_of
@@ -36,19 +36,15 @@ T = TypeVar("T")
 # running     the log has the run
 # waiting     the question or the approval follows another run
 # late, stale, unpermitted   see `Placement`
-# overtaken   a request that was announced later, or not at all, has entered the log first. JavaScript has no such
-#             refusal: its handler checks a request before the adapter gets it, so it announces none
 # deleted     the chat was deleted after the request had found it
 # repeated    a request with the same `answerId` was first, and the stream of the run has its answer
-Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overtaken", "deleted", "repeated"]
+Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "deleted", "repeated"]
 
 
 class _Step(enum.IntEnum):
     """What the log has of a request."""
 
     NOTHING = enum.auto()
-    ANNOUNCED = enum.auto()
-    """The state has the ID of its run."""
     QUEUED = enum.auto()
     """Its question is a `waiting` entry."""
     LOGGED = enum.auto()
@@ -59,7 +55,7 @@ class Turn:
     outlives_process = False
     """Nothing but its stream shows that the run has ended, also while its question waits."""
 
-    def __init__(self, chat: Chat, request: ChatRequest, format: Format, *, is_parallel: bool = False) -> None:
+    def __init__(self, chat: Chat, request: ChatRequest, format: Format) -> None:
         if request.context:
             chat = copy.copy(chat)
             chat.options = dataclasses.replace(chat.options, context=request.context)
@@ -67,8 +63,8 @@ class Turn:
         self.chat = chat
         self.request = request
         self.format = format
-        self.is_parallel = is_parallel
-        """The run stops no other one, and a later one only takes its place in the log. It has no history."""
+        self.overlap = chat.options.overlap if request.is_question else "replace"
+        """What the request does to a running answer."""
         self.context: list[Json] | None = None
         """The messages for the model, if they come from the store."""
         self.preceded_by: Literal["stop", "request"] | None = None
@@ -78,20 +74,11 @@ class Turn:
         self._window: Context | None = None
         # The log can have the start, although the attempt seems to have failed.
         self._has_sent_start = False
-        # A page of useChat that has loaded an answer from a database would show it a second time.
-        self._replays = not (is_parallel and format == "ai-sdk")
-        self._overlap = chat.options.overlap if request.is_question else "replace"
-        self.follows_run = False
-        """A preview has found a run that the question has to wait for, so its page lacks the end of that answer."""
-        # The log of a preview, for the first attempt to enter it.
-        self._previewed: Log | None = None
-        self._previewed_context: list[Json] | None = None
         self._step = _Step.NOTHING
         self._files: Loaded = {}
         # The log as this turn has last seen or written it.
         self._log: Log | None = None
         self._has_created_log = False
-        self._replaces_released = False
         self._idle_since: float | None = None
         # The fields of the state before the messages of the request.
         self._before: Json = {}
@@ -114,21 +101,6 @@ class Turn:
         return self._log.run.get("id") if self._log else None
 
     @property
-    def needs_log(self) -> bool:
-        """The model may start only when the log has the request."""
-        options = self.chat.options
-        is_ordered = self._overlap != "replace" or options.context == "store" or self.request.has_approval
-        return options.history and (is_ordered or bool(self.request.answer_id))
-
-    @property
-    def can_preview(self) -> bool:
-        """A route can get its messages before the log has the request.
-
-        An approval must be used up before its tool can run, and a question that waits needs the whole earlier answer.
-        """
-        return self._overlap != "wait" and not self.request.has_approval
-
-    @property
     def message_id(self) -> str:
         """The ID of the message that the run writes or continues, unless its model chooses one."""
         return self.request.continues or self.id
@@ -146,9 +118,7 @@ class Turn:
     @property
     def stored_prompt(self) -> list[Json]:
         """`prompt` with the references to its files."""
-        # A route can read them while its run enters the log.
-        context = self.context if self.is_logged else self._previewed_context or self.context
-        return prompt_of(context or settle_earlier_tools(self.request.messages))
+        return prompt_of(self.context or settle_earlier_tools(self.request.messages))
 
     async def load_files(self) -> None:
         if files_of(messages := self.stored_prompt):
@@ -176,68 +146,17 @@ class Turn:
         return writer
 
     async def read(self) -> Log:
-        """Returns the log for `announce` or `enter`, and looks for an answer of version 0.1.0 at the same time."""
-        if log := self._previewed:
-            self._previewed = None
-            return log
-        if not self.chat.options.has_released_answers:
-            return await self.chat.tail()
-        log, released = await both(self.chat.tail(), self.chat.mainstem.info(self.chat.name))
-        self._replaces_released = bool(released)
-        return log
-
-    async def preview(self) -> Entrance:
-        """Returns what `enter` would return now, and finds the messages for the model. It changes nothing."""
-        chat, request = self.chat, self.request
-        if request.answer_id:
-            log, stream = await both(self.read(), chat.mainstem.info(chat.runs.name_of(self.id)))
-        else:
-            log, stream = await self.read(), None
-        roll_back = log.mark()
-        with expecting_format(chat.log_name):
-            # After an early stop, the log still takes the question, so the route has to check it.
-            is_taken = stream and ("request" in stream.labels or not stream.closed)
-            if is_taken or (request.answer_id and await find_run(log, request, self.id) is not None):
-                return "repeated"
-            is_free = await chat.runs.end(log, assumes_stop=True) and not any("asks" in one for one in log.waiting)
-            self.follows_run = self._overlap != "replace" and not is_free
-            if request.is_question:
-                await take_waiting(log)
-            placement = await place(log, request, chat.options)
-            if placement != "placed":
-                return placement
-            await (self._relate_page(log) if chat.options.trusts_page else self._read_context(log))
-        roll_back()
-        self._previewed, self._previewed_context = log, self.context
-        return "waiting" if self.follows_run else "running"
+        """Returns the log for `enter`."""
+        return await self.chat.tail()
 
     def take_over(self, id: str) -> None:
         """Continues the turn of another process, with which the log has the run or the waiting question."""
         self.id = id
-        if self._overlap != "replace":
+        if self.overlap != "replace":
             self._step = _Step.QUEUED
-
-    async def announce(self, log: Log) -> Log | None:
-        """Lets readers and stops find a run whose request can still be withdrawn. Returns the log for `enter`."""
-
-        async def edit(log: Log) -> None:
-            if self.id not in (ids := announced_runs(log)):
-                set_announced(log, [*ids, self.id])
-
-        is_deleted = await self._change(edit, log)
-        self._step = _Step.ANNOUNCED
-        return None if is_deleted else self._log
-
-    async def withdraw(self) -> None:
-        async def edit(log: Log) -> None:
-            if self.id in (ids := announced_runs(log)):
-                set_announced(log, [id for id in ids if id != self.id])
-
-        await self._change(edit)
 
     async def enter(self, log: Log | None = None) -> Entrance:
         """Tries to enter the log. The stream of the run must exist, because readers take a missing one for lost."""
-        chat = self.chat
 
         async def edit(log: Log) -> Entrance:
             can_repeat = self.request.answer_id and not (self.is_queued or self._has_sent_start)
@@ -248,31 +167,12 @@ class Turn:
             if log.run.get("id") == self.id:
                 return "running"
             self.context = self._window = None
-            is_announced = self.id in announced_runs(log)
-            if self._step is _Step.ANNOUNCED and self._overlap == "replace" and not is_announced:
-                return "running" if self.is_parallel else "overtaken"
-            if chat.options.history:
-                entrance = await self._add_messages(log)
-                # A reload and a stop must find the running answer.
-                if entrance == "waiting" and is_announced:
-                    set_announced(log, [id for id in announced_runs(log) if id != self.id])
-                if entrance != "running":
-                    return entrance
-            elif self.is_parallel:
-                # Another server can keep a history, whose run must remain in the log until its end.
-                if not await chat.runs.end(log):
-                    return "running"
-            elif log.run:
-                await chat.runs.close(log.run["id"])
-                await chat.runs.end(log, assumes_stop=True)
-            await self._add_start(log)
-            self._has_sent_start = True
-            return "running"
+            return await self._add_request(log)
 
-        entrance = await self._change(edit, log)
+        entrance = await self.change(edit, log)
         if entrance == "running":
             self._step = _Step.LOGGED
-        elif entrance == "waiting" and self._overlap != "replace":
+        elif entrance == "waiting" and self.overlap != "replace":
             self._step = _Step.QUEUED
         return entrance
 
@@ -292,11 +192,11 @@ class Turn:
                 return placement
             events = Events()
             events.add(ABORT)
-            await self._add_start(log)
+            await self.add_start(log)
             await add_end(log, events, "stopped")
             return "running"
 
-        return await self._change(edit)
+        return await self.change(edit)
 
     async def end(self, events: Events, outcome: str, *, reads_log: bool = False) -> None:
         """Adds the end, unless another run has followed.
@@ -306,16 +206,16 @@ class Turn:
 
         async def edit(log: Log) -> None:
             if log.run.get("id") == self.id:
-                await _end(log, self.id, events, outcome)
+                await add_own_end(log, self.id, events, outcome)
 
-        await self._change(edit, None if reads_log else self._log)
+        await self.change(edit, None if reads_log else self._log)
 
     async def is_stopped(self) -> bool:
         """Reports whether a run whose writer has failed was stopped, replaced or deleted."""
         info, log = await both(self.chat.mainstem.info(self.chat.runs.name_of(self.id)), self.chat.state())
         if info and ("stop" in info.labels or info.labels.get("outcome") == "stopped"):
             return True
-        return self.is_logged and (not info or (not self.is_parallel and log.run.get("id") != self.id))
+        return self.is_logged and (not info or self._is_replaced(log))
 
     async def undo(self) -> None:
         """Removes what this run has created after the deletion of the chat."""
@@ -325,7 +225,7 @@ class Turn:
         await chat.mainstem.delete(chat.runs.name_of(self.id))
 
     async def take_back(self) -> None:
-        """Removes a request that the route has refused from the history, so that no later model gets it.
+        """Removes a request that gets no answer from the history, so that no later model gets it.
 
         An approval becomes open again.
         """
@@ -336,41 +236,15 @@ class Turn:
                 title = (self._before if "message" in log.state.get("title", {}) else log.state).get("title")
                 log.state.update(self._before, title=title, run=present({**log.run, "entry": None}))
 
-        await self._change(edit)
-        # A visitor whom the route does not know must not fill the store.
+        await self.change(edit)
+        # A visitor whom the application refuses must not fill the store.
         if self._has_created_log:
             log = await self.chat.state()
             if log.run.get("id") == self.id and log.head is None and not log.waiting:
                 await log.delete()
 
-    async def catch_up(self, events: Events, outcome: str) -> None:
-        """Adds the whole turn, if it could not enter the log while it was running. It stops no other run."""
-        request = self.request
-
-        async def edit(log: Log) -> None:
-            if log.run.get("id") == self.id:
-                return await _end(log, self.id, events, outcome)
-            is_idle = await self.chat.runs.end(log)
-            # The next request of the page can have brought the answer.
-            recent = await last_nodes(log, RECENT_MESSAGES)
-            if any(node.id == events.message_id != request.continues for node in recent):
-                return None
-            if is_idle and await place(log, request, self.chat.options) == "placed":
-                await self._add_start(log)
-                await add_end(log, events, outcome)
-            elif not is_idle and request.is_question:
-                # The turn becomes a branch beside the running one.
-                head, log.state["head"] = log.head, recent[:2][-1].parent if recent else None
-                log.extend({"type": "message", "message": request.messages[-1]})
-                log.extend({"type": "run", "id": self.id, "format": self.format})
-                await add_end(log, events, outcome)
-                move_head(log, head)
-            return None
-
-        await self._change(edit)
-
-    # Like `Chat.change`, but it does not bring back a deleted chat.
-    async def _change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T | Literal["deleted"]:
+    async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T | Literal["deleted"]:
+        """Like `Chat.change`, but it does not bring back a deleted chat."""
         is_new = False
 
         async def guarded(log: Log) -> T | Literal["deleted"]:
@@ -384,9 +258,41 @@ class Turn:
         self._has_created_log |= is_new and bool(self.offset)
         return result
 
+    async def add_start(self, log: Log) -> None:
+        """Adds the start of the run, and finds the messages for its model."""
+        if self.chat.options.context == "store" and not self.context:
+            await self._read_context(log)
+        run: Json = {"id": self.id}
+        if self.chat.options.history:
+            await opening_of(log)
+            if not self._window:
+                await self._relate_page(log)
+            start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
+            if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
+                start["isVersion"] = True
+            run["entry"] = log.extend({**start, "window": self._window and self._window.start})
+        else:
+            run["unrecorded"] = True
+        log.state["run"] = run
+        forget_announced_runs(log)
+
+    def _is_replaced(self, log: Log) -> bool:
+        return log.run.get("id") != self.id
+
+    async def _add_request(self, log: Log) -> Entrance:
+        if self.chat.options.history:
+            if (entrance := await self._add_messages(log)) != "running":
+                return entrance
+        elif log.run:
+            await self.chat.runs.close(log.run["id"])
+            await self.chat.runs.end(log, assumes_stop=True)
+        await self.add_start(log)
+        self._has_sent_start = True
+        return "running"
+
     async def _add_messages(self, log: Log) -> Entrance:
         runs, options = self.chat.runs, self.chat.options
-        if self._overlap != "replace" and (entrance := await self._wait(log)):
+        if self.overlap != "replace" and (entrance := await self._wait(log)):
             return entrance
         while True:
             # A request that is refused must not stop the running answer. So the first pass only assumes the stop.
@@ -429,7 +335,7 @@ class Turn:
             recent = await last_nodes(log, RECENT_MESSAGES)
             if any(node.is_same(message) or message["id"] in node.steered for node in recent):
                 return None
-            add_waiting(log, message, self._overlap)
+            add_waiting(log, message, self.overlap)
         index = [one["id"] for one in log.waiting].index(message["id"])
         # A repetition of the question takes the place of the first request.
         if not self.is_queued:
@@ -471,29 +377,6 @@ class Turn:
             if stored["id"] == self.request.continues:
                 self.context = settle_earlier_tools([*self.request.messages[:-1], stored])
 
-    async def _add_start(self, log: Log) -> None:
-        if (self.chat.options.context == "store" or self.follows_run) and not self.context:
-            await self._read_context(log)
-        run: Json = {"id": self.id, "replays": None if self._replays else False}
-        if self.chat.options.history:
-            await opening_of(log)
-            if not self._window:
-                await self._relate_page(log)
-            start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
-            if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
-                start["isVersion"] = True
-            run["entry"] = log.extend({**start, "window": self._window and self._window.start})
-        else:
-            run["unrecorded"] = True
-        if self._replaces_released:
-            await self.chat.mainstem.delete(self.chat.name)
-            log.state["released"] = True
-        # This run overtakes those that were announced before it.
-        ids = announced_runs(log)
-        later = ids[ids.index(self.id) + 1 :] if self.id in ids else []
-        log.state["run"] = present(run)
-        set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
-
 
 # A run whose stream has gone before its end is lost.
 def _chunks_of_run(steps: list[Json]) -> list[Json]:
@@ -506,7 +389,8 @@ def _chunks_of_run(steps: list[Json]) -> list[Json]:
     return [*chunks, ABORT if end["outcome"] == "stopped" else WILL]
 
 
-async def _end(log: Log, id: str, events: Events, outcome: str) -> None:
+async def add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
+    """Adds the end of the last run from the events of its own process."""
     if "entry" not in log.run:
         # A reader has taken the end from the stream, which can lack tokens that the user has got.
         end = {} if log.head is None else await log.get(log.head)

@@ -20,3 +20,8 @@ def set_announced(log: Log, ids: list[str]) -> None:
     # Version 0.2.0 fails without the field `at`, and ignores a number that no entry has.
     fields = {"after": log.run.get("id"), "earlier": ids[-_ANNOUNCED_MAX:-1] or None, "at": -1}
     log.state["next"] = present({"id": ids[-1], **fields}) if ids else None
+
+
+def forget_announced_runs(log: Log) -> None:
+    """A run that enters the log overtakes them."""
+    set_announced(log, [])

@@ -1,0 +1,1 @@
+"""Frozen: it gets corrections, but no features."""
