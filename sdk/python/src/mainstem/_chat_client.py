@@ -21,15 +21,8 @@ from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation, reserve
 from ._chats.log import metadata, summary
 from ._chats.routes import frameworks, serve
-from ._chats.routes.answering import (
-    Answering,
-    Asked,
-    asked_of,
-    failure_of_refusal,
-    is_body,
-    refusal_of_files,
-    stored_format,
-)
+from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
+from ._chats.routes.request import chat_for, is_body, request_of
 from ._chats.routes.responses import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.wire import Reply, Request, header, text_reply
 from ._chats.run.compat.unlogged import run_for
@@ -270,14 +263,14 @@ class Chats:
             check_format(format)
         plan = Plan(format, self._deadline_seconds, checked_data(data))
         one = self._chat(chat, lease_seconds=self._deadline_seconds, overlap=overlap)
-        asked = Asked(ChatRequest(), {}) if question is None else asked_of(question, format, one)
-        if not asked.body:
+        request = ChatRequest() if question is None else request_of(question, format, one.options)
+        if not request.body:
             one.options = replace(one.options, history=question is not None, context="page")
-        await impatiently(one.files.check(last for last in asked.request.messages[-1:] if last["role"] == "user"))
-        reservation = await impatiently(reserve(asked.chat_for(one) if asked.body else one, asked, plan))
+        await impatiently(one.files.check(last for last in request.messages[-1:] if last["role"] == "user"))
+        reservation = await impatiently(reserve(chat_for(request, one) if request.body else one, request, plan))
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
-        if asked.body and (failure := failure_of_refusal(reservation)):
+        if request.body and (failure := failure_of_refusal(reservation)):
             raise ConflictError(failure[1])
         return reservation.turn.id
 
@@ -358,18 +351,18 @@ class Chats:
         data = checked_data(data)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
         try:
-            asked = asked_of(question, format, chat)
+            request = request_of(question, format, chat.options)
         except InvalidRequestError as error:
             return text_reply(400, str(error))
-        if refusal := await refusal_of_files(chat, asked.request):
+        if refusal := await refusal_of_files(chat, request):
             return refusal
-        chat = asked.chat_for(chat)
+        chat = chat_for(request, chat)
         if job:
-            return await impatiently(reserve(chat, asked, Plan(format, self._deadline_seconds, data)))
+            return await impatiently(reserve(chat, request, Plan(format, self._deadline_seconds, data)))
         if runs:
-            return runs._answer(chat, asked, format, data)
-        turn = Turn(chat, asked.request, stored_format(format))
-        call = Answering(turn, asked, format, partial(run_for, turn, self._runs))
+            return runs._answer(chat, request, format, data)
+        turn = Turn(chat, request, stored_format(format))
+        call = Answering(turn, format, partial(run_for, turn, self._runs))
         call.data = data
         return call
 

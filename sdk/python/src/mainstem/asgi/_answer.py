@@ -20,10 +20,10 @@ from typing import Any, Literal
 
 from .. import _connection, _times
 from .._chats.format.fields import Json
+from .._chats.format.request import ChatRequest
 from .._chats.routes import sse
 from .._chats.routes.answering import interruption_of, reply_to_refusal
 from .._chats.routes.place import Place, id_of_run
-from .._chats.routes.request import Question
 from .._chats.routes.sse import EventId, Interruption
 from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._chats.run.local_runs import LocalRuns
@@ -35,8 +35,8 @@ from ._body import Body, EarlierBodies
 from ._events import format_of
 from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
-from ._question import with_body
 from ._request import Request
+from ._request_body import body_for_model, with_body
 from ._run import RouteRun, UnloggedRouteRun
 from ._stoppable import end_graph
 from ._turn import RouteTurn
@@ -101,18 +101,23 @@ def answer_of(scope: Mapping[str, Any]) -> RunningAnswer:
 
 class Answer:
     def __init__(
-        self, place: Place, question: Question, local: LocalRuns, headers: Headers, scope: Scope, earlier: EarlierBodies
+        self,
+        place: Place,
+        request: ChatRequest,
+        local: LocalRuns,
+        headers: Headers,
+        scope: Scope,
+        earlier: EarlierBodies,
+        *,
+        has_chat_id: bool,
     ) -> None:
-        """`headers` are added to a streaming response."""
+        """`headers` are added to a streaming response. `has_chat_id` states that the body names the chat."""
         chat, has_header = place.chat, bool(header(scope["headers"], b"answer-id"))
-        is_by_body = bool(question.chat_id) and not has_header
+        is_by_body = has_chat_id and not has_header
         # Only Answer-Id and a history ask for one answer at a time. A page can ask two models with one ID in its body.
-        self.turn = RouteTurn(
-            chat, question.request, question.format, is_parallel=is_by_body and not chat.options.history
-        )
+        self.turn = RouteTurn(chat, request, request.format, is_parallel=is_by_body and not chat.options.history)
         self.answer_id = id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
         self._place = place
-        self._question = question
         self._headers = [*headers, (b"answer-id", self.answer_id.encode())]
         if chat.options.history:
             self._headers.append((b"mainstem-answer", self.turn.id.encode()))
@@ -227,7 +232,7 @@ class Answer:
             return await send_reply(self._send, refusal)
         # The question is stopped, or another answer has taken it. useChat throws at a response without a body, and
         # also reads a route that lacks the header of the AI SDK.
-        if "ai-sdk" in (self._question.format, self.turn.format):
+        if "ai-sdk" in (self.turn.request.format, self.turn.format):
             content_type, *others = sse.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
@@ -251,7 +256,7 @@ class Answer:
         self._timer = asyncio.get_running_loop().call_later(_times.QUESTION_SECONDS, self._announce)
         if self.turn.chat.options.history:
             await self.turn.load_files()
-            receive = with_body(scope, receive, lambda: self._question.with_messages(self.turn))
+            receive = with_body(scope, receive, lambda: body_for_model(self.turn))
         await app(scope, receive, send)
 
     async def _receive(self) -> Message:

@@ -17,12 +17,12 @@ from .. import _times
 from .._chats.format.fields import Json
 from .._chats.format.file_parts import FILE_PARAMETER
 from .._chats.format.options import FILE_BYTES_MAX, Options, Overlap
+from .._chats.format.request import ChatRequest
 from .._chats.log.browser_input import check_question
 from .._chats.routes import serve
 from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.place import Place, has_event, split_id
-from .._chats.routes.request import Question, question_of
 from .._chats.routes.responses import until_disconnect
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.routes.wire import Reply, Request, header, text_reply
@@ -37,8 +37,8 @@ from ._answer import Answer
 from ._body import EarlierBodies
 from ._http import App, Message, Receive, Scope, Send, always_responding, read_bytes, reply, send_reply
 from ._owner import Owner, default_owner
-from ._question import read_body
 from ._readers import show_reader
+from ._request_body import chat_request_of, read_body
 
 OwnerId = str | int | UUID | None
 
@@ -183,24 +183,25 @@ class Resumable:
             return await (until_disconnect(guarded, receive) if scope["method"] in ("GET", "POST") else guarded)
 
     async def _ask(self, owner: Owner, route: str, answer_id: str, scope: Scope, receive: Receive, send: Send) -> None:
-        question, has_history = Question(), self._options.history
+        chat_id, request, has_history = "", ChatRequest(), self._options.history
         if has_history or not answer_id:
             try:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
-                question = question_of(body, has_history=has_history, has_own_agent=True)
-                if self._options.context == "store" and question.request.messages:
-                    check_question(question.request.messages[-1])
+                chat_id, request = chat_request_of(body, has_history=has_history)
+                if self._options.context == "store" and request.messages:
+                    check_question(request.messages[-1])
             except InvalidRequestError as error:
                 return await reply(send, 400, str(error))
             except Exception as error:
                 return await _refuse(error, scope, receive, send)
-        answer_id = answer_id or question.chat_id or secrets.token_urlsafe(12)
+        answer_id = answer_id or chat_id or secrets.token_urlsafe(12)
         if not re.fullmatch(ANSWER_ID, answer_id):
             return await reply(send, 400, _INVALID_ID)
         place = self._place(owner.id, route, split_id(answer_id)[0])
-        if has_history and (refusal := await refusal_of_files(place.chat, question.request)):
+        if has_history and (refusal := await refusal_of_files(place.chat, request)):
             return await send_reply(send, refusal)
-        answer = Answer(place, question, self._runs, owner.headers, scope, self._earlier_bodies(route))
+        earlier = self._earlier_bodies(route)
+        answer = Answer(place, request, self._runs, owner.headers, scope, earlier, has_chat_id=bool(chat_id))
         return await answer.serve(self.app, receive, send, self._answers)
 
     def _folder(self, owner: str | int | UUID, route: str) -> str:

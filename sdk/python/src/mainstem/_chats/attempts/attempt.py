@@ -1,7 +1,7 @@
 """An attempt that has found its run in the store: each one of a job, and the later ones of `Runs`."""
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from ... import parts
@@ -14,7 +14,7 @@ from ..format.progress import has_end, interrupted_ids, is_complete
 from ..format.prompts import name_of, prompt_of
 from ..format.records import COMPLETE, Format, outcome_of_event
 from ..format.refusals import Refusal
-from ..format.request import ChatRequest, Resume
+from ..format.request import ChatRequest
 from ..log.log import Log
 from ..routes.answering import stored_format
 from ..run.turn import Entrance
@@ -126,9 +126,7 @@ class _AttemptTurn(JobTurn):
         waits, options = job.get("waits"), replace(chat.options, history=job["history"], context=context)
         request = ChatRequest()
         if waits:
-            known = {field.name for field in fields(ChatRequest)}
-            request = ChatRequest(**{field: value for field, value in waits["request"].items() if field in known})
-            request.resume = Resume(**waits["request"]["resume"]) if request.resume else None
+            request = ChatRequest.of_stored(waits["request"])
             options = replace(options, overlap=waits["overlap"], context=waits["context"])
         if not terms.has_model:
             options = replace(options, silence_seconds=0)

@@ -10,7 +10,8 @@ from ..._connection import impatiently
 from ...errors import MainstemError
 from ..format.fields import Json
 from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, control_of
-from ..routes.answering import Answering, Asked
+from ..format.request import ChatRequest
+from ..routes.answering import Answering
 from ..routes.delivery import Delivery
 from ..routes.sse import text_of
 from ..routes.wire import BrokenResponseError
@@ -72,14 +73,14 @@ class FirstAttempt(StepwiseCall, Answering):
     _delivery_type = _Delivery
     continues = True
 
-    def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
+    def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         assert plan.format
-        turn = StartingTurn(chat, asked, plan)
-        super().__init__(turn, asked, plan.format, partial(JobRun, turn, has_client=True))
+        turn = StartingTurn(chat, request, plan)
+        super().__init__(turn, plan.format, partial(JobRun, turn, has_client=True))
         self.data = plan.data
         self._init_steps([])
         self._delivery.add_placeholder()
-        self._can_resume = "mainstem" in asked.body or "seen" in asked.body
+        self._can_resume = "mainstem" in request.body or "seen" in request.body
 
     def _on_stop(self) -> None:
         if self.run.refusal == "unavailable":

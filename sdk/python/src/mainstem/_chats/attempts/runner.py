@@ -17,8 +17,8 @@ from ...parts import InterruptedCall
 from ..format.declared import DeclaredFormat, check_format
 from ..format.options import Options
 from ..format.progress import Cause
+from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
-from ..routes.answering import Asked
 from ..routes.wire import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
@@ -161,8 +161,8 @@ class Runs:
         loop = asyncio.get_running_loop()
         return self._takers.get(loop) or self._takers.setdefault(loop, Taker(self._settings))
 
-    def _answer(self, chat: Chat, asked: Asked, format: DeclaredFormat, data: object) -> FirstAttempt:
-        call = FirstAttempt(chat, asked, Plan(format, self._deadline_seconds, data, self._settings.leases))
+    def _answer(self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object) -> FirstAttempt:
+        call = FirstAttempt(chat, request, Plan(format, self._deadline_seconds, data, self._settings.leases))
         self._taker.add(call)
         return call
 

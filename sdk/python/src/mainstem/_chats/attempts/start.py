@@ -2,7 +2,7 @@
 
 import secrets
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass
 
 from ..._connection import impatiently
 from ..._messages import decode, encode
@@ -12,7 +12,8 @@ from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json, present
 from ..format.records import response_record
-from ..routes.answering import EVENT_HEADERS, Asked, stored_format
+from ..format.request import ChatRequest
+from ..routes.answering import EVENT_HEADERS, stored_format
 from ..run.turn import Turn
 from ..store.chat import Chat
 from .leases import LeaseFolder, Ticket
@@ -33,23 +34,19 @@ class Plan:
 
 
 class StartingTurn(JobTurn):
-    def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
-        super().__init__(chat, asked.request, stored_format(plan.format) if plan.format else "sse")
-        request, options = asked.request, self.chat.options
+    def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
+        super().__init__(chat, request, stored_format(plan.format) if plan.format else "sse")
+        options = self.chat.options
         self._plan = plan
         self._job: Json = {"deadline": plan.deadline_seconds, "history": options.history}
-        body = {field: value for field, value in asked.body.items() if field not in ("messages", "message")}
+        body = {field: value for field, value in request.body.items() if field not in ("messages", "message")}
         key = secrets.token_hex(16) if plan.leases else None
         self._job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
         self._job |= present({"key": key, "data": plan.data})
         if plan.format and request.answer_id:
             self._job["files"] = True
         if self.overlap != "replace" or request.has_approval:
-            settings = {"overlap": self.overlap, "context": options.context}
-            self._job["waits"] = {
-                "request": asdict(replace(request, messages=request.messages[-1:], answer_id=None)),
-                **settings,
-            }
+            self._job["waits"] = {"request": request.stored(), "overlap": self.overlap, "context": options.context}
 
     async def create_stream(self) -> InnerWriter | None:
         writer = None

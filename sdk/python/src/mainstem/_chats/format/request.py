@@ -1,5 +1,6 @@
 """What a request asks of its chat."""
 
+import copy
 import uuid
 from dataclasses import dataclass, field
 from typing import Literal
@@ -8,12 +9,32 @@ from ...errors import InvalidRequestError
 from .fields import Json, type_of
 from .file_parts import refer_to_files
 from .messages import approved_of, tools_of
+from .records import Format
 
 # Each append repeats the ID of the first question.
 _ID_LENGTH_MAX = 1024
 # Python copies and decodes with recursion, and could store a message that it cannot read.
 _DEPTH_MAX = 200
 _RESULT_STATES = ("output-available", "output-error", "output-denied")
+# These names are part of the stored format.
+_STORED_FIELDS = (
+    "messages",
+    "trigger",
+    "message_id",
+    "seen",
+    "answer_id",
+    "context",
+    "results",
+    "resume",
+    "heeds_interrupts",
+)
+_STORED_RESUME = {
+    "entries": "entries",
+    "user_message": "question",
+    "ends_with_user_message": "ends_with_question",
+    "known": "known",
+    "continues": "continues",
+}
 
 
 @dataclass
@@ -22,8 +43,8 @@ class Resume:
 
     entries: list[Json]
     # The last question of the page, and whether no message follows it.
-    question: Json | None
-    ends_with_question: bool
+    user_message: Json | None
+    ends_with_user_message: bool
     # The placement sets these two: the entries that respond to an open interrupt, and the ID of the continued answer.
     known: list[Json] = field(default_factory=list)
     continues: str | None = None
@@ -31,7 +52,7 @@ class Resume:
 
 @dataclass
 class ChatRequest:
-    """The body that `useChat` sends. Without a history, it has no messages."""
+    """What a tab or an application asks of a chat. Without a history, it has no messages."""
 
     messages: list[Json] = field(default_factory=list)
     trigger: object = None
@@ -47,6 +68,29 @@ class ChatRequest:
     # Its responses to interrupts, and whether a request without them must wait for them.
     resume: Resume | None = None
     heeds_interrupts: bool = False
+    # The JSON that a tab has posted. It is empty if the application has passed only a text or a message.
+    body: Json = field(default_factory=dict)
+    # The format of the events that the tab expects.
+    format: Format = "sse"
+
+    @staticmethod
+    def of_stored(fields: Json) -> "ChatRequest":
+        """Returns the request in the first message of a run. It ignores the fields of later versions."""
+        request = ChatRequest(**{name: fields[name] for name in _STORED_FIELDS if name in fields})
+        if stored := fields.get("resume"):
+            request.resume = Resume(**{name: stored[key] for name, key in _STORED_RESUME.items() if key in stored})
+        return request
+
+    def stored(self) -> Json:
+        """Returns what a later attempt needs to place the request: its last message, without the ID of its run."""
+        fields = {name: getattr(self, name) for name in _STORED_FIELDS}
+        resume = self.resume and {key: getattr(self.resume, name) for name, key in _STORED_RESUME.items()}
+        return copy.deepcopy(fields | {"messages": self.messages[-1:], "answer_id": None, "resume": resume})
+
+    @property
+    def has_all_messages(self) -> bool:
+        """The body has a list of the messages of the AI SDK or of AG-UI, and not only the last one."""
+        return self.format != "sse" and isinstance(self.body.get("messages"), list)
 
     @property
     def continues(self) -> str | None:

@@ -8,8 +8,8 @@ from ...errors import MainstemError
 from ..attempts.run import JobRun
 from ..attempts.start import Plan, StartingTurn
 from ..format.records import FAILURE
+from ..format.request import ChatRequest
 from ..routes import answering
-from ..routes.answering import Asked
 from ..routes.wire import Reply, text_reply
 from ..store.chat import Chat
 from ..store.logger import logger
@@ -23,10 +23,10 @@ _UNSENT_MESSAGES = 2
 class Reservation(JobRun):
     """A question that has to wait stays in the log, and its job waits for its turn."""
 
-    def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
+    def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         # No model runs here, so a slow store is no silence.
         chat = Chat(chat.mainstem, chat.name, replace(chat.options, silence_seconds=0))
-        super().__init__(StartingTurn(chat, asked, plan), lambda: None)
+        super().__init__(StartingTurn(chat, request, plan), lambda: None)
 
     @property
     def needs_job(self) -> bool:
@@ -75,7 +75,7 @@ class Reservation(JobRun):
         return False
 
 
-async def reserve(chat: Chat, asked: Asked, plan: Plan) -> Reservation:
-    reservation = Reservation(chat, asked, plan)
+async def reserve(chat: Chat, request: ChatRequest, plan: Plan) -> Reservation:
+    reservation = Reservation(chat, request, plan)
     await reservation.enter()
     return reservation

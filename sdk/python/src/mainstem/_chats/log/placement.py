@@ -96,7 +96,7 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
 
 async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options: Options) -> Placement:
     recent = await last_nodes(log, RECENT_MESSAGES)
-    question = resume.question
+    question = resume.user_message
     resume.known, resume.continues = resume.entries, None
     # The log cannot tell a new chat from one that has expired or comes from another database.
     if not recent:
@@ -111,7 +111,7 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
     resume.known = [entry for entry in resume.entries if entry["interruptId"] in interrupts]
     decisions = decisions_in(resume.known, interrupts)
     ids = {id for node in recent for id in (node.id, *node.steered)}
-    new_question = question if question and resume.ends_with_question and question["id"] not in ids else None
+    new_question = question if question and resume.ends_with_user_message and question["id"] not in ids else None
     # The result of a call belongs to its answer, which a new question ends. A repeated resume has no known entry.
     if any(map(approved_of, decisions)) if new_question else entries and not resume.known:
         return "stale"

@@ -1,22 +1,20 @@
 """`Chats.answer`: the run of a question whose route has made its checks, and the response with its events."""
 
 import asyncio
-import json
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from ... import _times
 from ..._connection import impatiently
 from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat, encoder_of
-from ..format.fields import Json, type_of
+from ..format.fields import type_of
 from ..format.file_parts import files_of
 from ..format.records import PLACEHOLDER, Format, control_of, is_attempt
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
-from ..format.request import ChatRequest, message_of
-from ..log.browser_input import check_question
+from ..format.request import ChatRequest
 from ..run.model_call import ModelCall
 from ..run.run import Run, State
 from ..run.turn import Turn
@@ -25,43 +23,12 @@ from ..store.logger import logger
 from . import ag_ui, resume, sse
 from .delivery import Delivery, error_event
 from .place import Place, id_in_events
-from .request import question_of
 from .serve import failure_of
 from .sse import EventId, Interruption
 from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
 _REFUSED_RESUME = sse.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
-
-
-@dataclass(frozen=True)
-class Asked:
-    """The argument `question` of `Chats`."""
-
-    request: ChatRequest
-    # The body of a page, or nothing for a text or a message.
-    body: Json
-    # The request has the earlier messages too.
-    has_context: bool = False
-
-    def chat_for(self, chat: Chat) -> Chat:
-        """Without `has_context`, the model gets its messages from the store, whatever the option is."""
-        return chat if self.has_context else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
-
-
-def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
-    """Raises an InvalidRequestError whose text suits the page."""
-    value = _plain(question)
-    if not is_body(value):
-        asked = Asked(ChatRequest([message_of(value)]), {})
-    else:
-        parsed = question_of(value, has_history=True)
-        if parsed.format != "sse" and (parsed.format == "ag-ui") != (format == "ag-ui"):
-            raise InvalidRequestError(f'The browser expects the events of {parsed.format}, but format is "{format}".')
-        asked = Asked(parsed.request, value, parsed.format == "ai-sdk" and bool(parsed.fields))
-    if format and asked.request.messages and not (asked.has_context and chat.options.trusts_page):
-        check_question(asked.request.messages[-1])
-    return asked
 
 
 async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
@@ -78,26 +45,15 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
     return None
 
 
-def is_body(question: object) -> bool:
-    """Reports whether a question is the body of a request, and not a text or a message."""
-    value = _plain(question)
-    if not isinstance(value, dict):
-        return False
-    # A page can add a field with the name `role` to its body.
-    has_messages = isinstance(value.get("messages"), list) or isinstance(value.get("message"), dict)
-    return "role" not in value or (has_messages and "parts" not in value)
-
-
 class Answering(ModelCall):
     """The run does not depend on its request, so it goes on when the page leaves."""
 
     _delivery_type = Delivery
 
-    def __init__(
-        self, turn: Turn, asked: Asked, format: DeclaredFormat, run_of: Callable[[Callable[[], object]], Run]
-    ) -> None:
+    def __init__(self, turn: Turn, format: DeclaredFormat, run_of: Callable[[Callable[[], object]], Run]) -> None:
         """`run_of` gets the argument `on_stop` of the run."""
-        super().__init__(encoder_of(format, turn.message_id), asked.body, extracts_files=bool(asked.request.answer_id))
+        request = turn.request
+        super().__init__(encoder_of(format, turn.message_id), request.body, extracts_files=bool(request.answer_id))
         self.run = run_of(self._on_stop)
         start = EventId(id_in_events(turn.chat), turn.id, 0)
         self._delivery = self._delivery_type(self.run, start, turn.format, EVENT_HEADERS)
@@ -213,14 +169,3 @@ async def reply_from_stream(turn: Turn) -> Reply:
 
 def _misses_interrupts(run: Run) -> bool:
     return run.refusal == "stale" and bool(run.turn.request.resume or run.turn.request.heeds_interrupts)
-
-
-def _plain(question: Any) -> Any:
-    if hasattr(question, "model_dump") and not isinstance(question, type):
-        return question.model_dump(mode="json", by_alias=True, exclude_none=True)
-    if not isinstance(question, bytes):
-        return question
-    try:
-        return json.loads(question)
-    except (ValueError, RecursionError):
-        raise InvalidRequestError("The body is no JSON. Post JSON with messages.") from None

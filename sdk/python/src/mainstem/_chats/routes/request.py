@@ -1,102 +1,92 @@
-"""What the body of a request says about its chat."""
+"""Checks the body that a tab has posted, or the message that an application has passed, and returns its request."""
 
+import json
 import re
-from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import replace
 from typing import Any
 
 from ..._messages import encode
 from ...errors import InvalidRequestError
+from ..format.declared import DeclaredFormat
 from ..format.fields import Json
-from ..format.file_parts import files_of
-from ..format.prompts import has_steering
+from ..format.options import Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
 from ..log.browser_input import check_question
-from ..run.turn import Turn
+from ..store.chat import Chat
 from . import ag_ui
-from .ag_ui import is_ag_ui
-from .sse import ANSWER_ID
 
-# A larger body passes unread.
 BODY_BYTES_MAX = 32 * 1024 * 1024
 
 
-@dataclass
-class Question:
-    # The ID of the chat in the body.
-    chat_id: str = ""
-    # The format that the client expects.
-    format: Format = "sse"
-    request: ChatRequest = field(default_factory=ChatRequest)
-    # The fields of a body that has a list of messages of the AI SDK or of AG-UI.
-    fields: Json | None = None
-
-    def with_messages(self, turn: Turn) -> Json | None:
-        """Returns the body with the messages for the model, or None if it has them already."""
-        fields, resume = self.fields, self.request.resume
-        if not fields or not turn.chat.options.history:
-            return None
-        if self.format == "ai-sdk":
-            differs = turn.context or has_steering(self.request.messages) or files_of(self.request.messages)
-            return {**fields, "messages": turn.prompt} if differs else None
-        changed = {**fields, "resume": resume.known} if resume and resume.entries else {**fields}
-        # The prompt has a result for each call before a new question. An agent expects the calls of `resume` open.
-        if turn.context and not (resume and resume.known and not resume.continues):
-            trusts_page = turn.chat.options.trusts_page
-            changed["messages"] = ag_ui.with_history(fields["messages"], turn.prompt, trusts_page=trusts_page)
-        return None if changed == fields else changed
+def request_of(argument: object, format: DeclaredFormat | None, options: Options) -> ChatRequest:
+    """Takes the argument `question` of `Chats`. It raises an InvalidRequestError whose text suits the tab."""
+    value = _plain(argument)
+    request = request_in(value) if is_body(value) else ChatRequest([message_of(value)])
+    # The messages of such a tab are no UI messages, so a model can get only the stored ones.
+    if request.format == "ag-ui":
+        request.context, request.heeds_interrupts = "store", True
+        for message in request.messages:
+            check_question(message)
+    if request.format != "sse" and (request.format == "ag-ui") != (format == "ag-ui"):
+        raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
+    if format and request.messages and not (_has_context(request) and options.trusts_page):
+        check_question(request.messages[-1])
+    return request
 
 
-def question_of(body: Any, *, has_history: bool, has_own_agent: bool = False) -> Question:
-    """Knows the bodies of useChat and of AG-UI. With a history, any other body needs a list of messages.
+def chat_for(request: ChatRequest, chat: Chat) -> Chat:
+    """If the request lacks the earlier messages, the model gets them from the store, whatever the option is."""
+    return chat if _has_context(request) else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
 
-    With `has_own_agent`, a route gets the body, and decides on a question that ignores an interrupt of AG-UI.
-    """
-    fields = body if isinstance(body, dict) else {"messages": body}
-    messages = fields.get("messages", [fields.get("message")])
-    last = messages[-1] if isinstance(messages, list) and messages else None
-    whole = fields if isinstance(fields.get("messages"), list) else None
-    if is_ag_ui(fields):
-        question = Question(fields["threadId"], "ag-ui", fields=whole)
-    elif isinstance(last, dict) and "parts" in last and "id" in last:
-        question = Question(fields.get("id", ""), "ai-sdk", fields=whole)
-    else:
-        question = Question(fields.get("id", "") if has_history else "")
-    if not has_history:
-        if not (isinstance(question.chat_id, str) and re.fullmatch(ANSWER_ID, question.chat_id)):
-            question.chat_id = ""
-        if question.format == "ai-sdk":
-            with suppress(InvalidRequestError):
-                question.request = ChatRequest([message_of(last)])
-        return question
 
-    resume = fields.get("resume") if question.format == "ag-ui" and whole else None
+def is_body(argument: object) -> bool:
+    """Reports whether the argument `question` is the body of a request, and not a text or a message."""
+    value = _plain(argument)
+    if not isinstance(value, dict):
+        return False
+    # A page can add a field with the name `role` to its body.
+    has_messages = isinstance(value.get("messages"), list) or isinstance(value.get("message"), dict)
+    return "role" not in value or (has_messages and "parts" not in value)
+
+
+def request_in(body: Json) -> ChatRequest:
+    """Knows the bodies of useChat and of AG-UI. Any other body needs a list of messages."""
+    format, messages, last = format_of_body(body), body.get("messages", [body.get("message")]), last_message_in(body)
+    resume = body.get("resume") if format == "ag-ui" and isinstance(body.get("messages"), list) else None
     if last is None and not (isinstance(resume, list) and resume):
         raise InvalidRequestError(
             f"The request has no question. Post up to {BODY_BYTES_MAX} bytes of JSON with messages."
         )
     encode([messages, resume])  # Python reads numbers that JSON cannot hold.
-    question.chat_id = str(question.chat_id or "")
     role = last.get("role") if isinstance(last, dict) else None
-    if question.format == "ai-sdk":
-        seen = fields["seen"] if isinstance(fields.get("seen"), list) else None
-        question.request = ChatRequest(
-            [*map(message_of, messages)], fields.get("trigger"), fields.get("messageId"), seen
-        )
-        _take_own_fields(question.request, fields)
-    elif question.format == "ag-ui" or role == "tool":
-        question.request = ag_ui.request_of(messages, resume)
-        # The messages of such a page are no UI messages, so a model can get only the stored ones.
-        if question.format == "ag-ui" and not has_own_agent:
-            question.request.context, question.request.heeds_interrupts = "store", True
-            for message in question.request.messages:
-                check_question(message)
+    if format == "ai-sdk":
+        seen = body["seen"] if isinstance(body.get("seen"), list) else None
+        request = ChatRequest([*map(message_of, messages)], body.get("trigger"), body.get("messageId"), seen)
+        _take_own_fields(request, body)
+    elif format == "ag-ui" or role == "tool":
+        request = ag_ui.request_of(messages, resume)
     else:
-        question.request = ChatRequest([message_of(last)])
-    if any(message["role"] == "system" for message in question.request.messages[-1:]):
+        request = ChatRequest([message_of(last)])
+    if any(message["role"] == "system" for message in request.messages[-1:]):
         raise InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
-    return question
+    return replace(request, body=body, format=format)
+
+
+def format_of_body(body: Json) -> Format:
+    """Returns the format of the events that the sender of a body expects."""
+    last = last_message_in(body)
+    is_ui_message = isinstance(last, dict) and "parts" in last and "id" in last
+    return "ag-ui" if ag_ui.is_ag_ui(body) else "ai-sdk" if is_ui_message else "sse"
+
+
+def last_message_in(body: Json) -> object:
+    messages = body.get("messages", [body.get("message")])
+    return messages[-1] if isinstance(messages, list) and messages else None
+
+
+def _has_context(request: ChatRequest) -> bool:
+    return request.format == "ai-sdk" and request.has_all_messages
 
 
 # Takes the object `mainstem` from a body. Its presence selects the context of the store.
@@ -110,3 +100,14 @@ def _take_own_fields(request: ChatRequest, body: Json) -> None:
         )
     check_question(request.messages[-1])
     request.answer_id, request.context = id, "store"
+
+
+def _plain(argument: Any) -> Any:
+    if hasattr(argument, "model_dump") and not isinstance(argument, type):
+        return argument.model_dump(mode="json", by_alias=True, exclude_none=True)
+    if not isinstance(argument, bytes):
+        return argument
+    try:
+        return json.loads(argument)
+    except (ValueError, RecursionError):
+        raise InvalidRequestError("The body is no JSON. Post JSON with messages.") from None

@@ -1,15 +1,23 @@
-"""Reads and replaces the body of a question."""
+"""Reads the body of a request, finds its chat and its messages, and gives the route those for its model."""
 
 import json
+import re
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 from .._chats.format.fields import Json
-from .._chats.routes.request import BODY_BYTES_MAX
+from .._chats.format.file_parts import files_of
+from .._chats.format.prompts import has_steering
+from .._chats.format.request import ChatRequest, message_of
+from .._chats.routes import ag_ui
+from .._chats.routes.request import BODY_BYTES_MAX, format_of_body, last_message_in, request_in
+from .._chats.routes.sse import ANSWER_ID
 from .._chats.routes.wire import header
+from .._chats.run.turn import Turn
 from .._messages import encode
+from ..errors import InvalidRequestError
 from ._http import Message, Receive, Scope
 
 
@@ -28,6 +36,7 @@ async def read_body(scope: Scope, receive: Receive, *, is_needed: bool) -> tuple
             raise message
         return message
 
+    # A larger body passes unread.
     body = bytearray()
     while len(body) <= BODY_BYTES_MAX:
         try:
@@ -45,6 +54,38 @@ async def read_body(scope: Scope, receive: Receive, *, is_needed: bool) -> tuple
                 return json.loads(body), replay
             break
     return None, replay
+
+
+def chat_request_of(value: Any, *, has_history: bool) -> tuple[str, ChatRequest]:
+    """Returns the ID of the chat in a body, if any, and the request. Without a history, each body is valid."""
+    body = value if isinstance(value, dict) else {"messages": value}
+    format = format_of_body(body)
+    id = body["threadId"] if format == "ag-ui" else body.get("id")
+    if has_history:
+        return str(id or ""), request_in(body)
+    request = ChatRequest(format=format)
+    if format == "ai-sdk":
+        with suppress(InvalidRequestError):
+            request.messages = [message_of(last_message_in(body))]
+    is_id = format != "sse" and isinstance(id, str) and re.fullmatch(ANSWER_ID, id)
+    return str(id) if is_id else "", request
+
+
+def body_for_model(turn: Turn) -> Json | None:
+    """Returns the body with the messages for the model, or None if it has them already."""
+    request = turn.request
+    body, resume = request.body, request.resume
+    if not request.has_all_messages:
+        return None
+    if request.format == "ai-sdk":
+        differs = turn.context or has_steering(request.messages) or files_of(request.messages)
+        return {**body, "messages": turn.prompt} if differs else None
+    changed = {**body, "resume": resume.known} if resume and resume.entries else {**body}
+    # The prompt has a result for each call before a new user message. An agent expects the calls of `resume` open.
+    if turn.context and not (resume and resume.known and not resume.continues):
+        trusts_page = turn.chat.options.trusts_page
+        changed["messages"] = ag_ui.with_history(body["messages"], turn.prompt, trusts_page=trusts_page)
+    return None if changed == body else changed
 
 
 def with_body(scope: Scope, receive: Receive, fields: Callable[[], Json | None]) -> Receive:
