@@ -1,17 +1,26 @@
-"""`Runs`: answers that another server continues after a crash or a deploy."""
+"""`Runs`: answers that another server continues after a crash or a deploy.
+
+SIGTERM arrives here: `_Runner._watch` sees the sign of the server, and calls `hand_over`. `_Runner._follow` finds the
+runs that need a server, and gives them to takeover.py.
+"""
 
 import asyncio
 import inspect
 import math
+import random
+import threading
 import weakref
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import aclosing
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Protocol
 
+from ... import _times
 from ..._client import Mainstem
 from ..._connection import impatiently
 from ..._names import escape_name
-from ..._tasks import keep
+from ..._tasks import is_set_within, keep
 from ...errors import InvalidRequestError, MainstemError, WebhookError
 from ...parts import InterruptedCall
 from ..format.declared import DeclaredFormat, check_format
@@ -19,15 +28,17 @@ from ..format.options import Options
 from ..format.progress import Cause
 from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
+from ..routes.answering import stored_format
 from ..routes.wire import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger
-from .attempt import Attempt
+from .attempt import Attempt, Terms
 from .first import FirstAttempt
 from .leases import LeaseFolder
 from .start import Plan
-from .taker import Settings, Taker
+from .steps import StepwiseCall
+from .takeover import Taken, Takeover
 
 # A wake lists at most 1,000 streams.
 _WAKE_BYTES_MAX = 4 * 1024 * 1024
@@ -107,7 +118,7 @@ class Runs:
         self._on_attempt = on_attempt
         # The blocking class replaces it.
         self._start_model: Callable[[Attempt], None] = self._start_task
-        self._settings = Settings(
+        self._settings = _Settings(
             chats._mainstem,
             chats._chat,
             LeaseFolder(chats._mainstem, escape_name(folder), chats._options.lease_seconds),
@@ -118,7 +129,7 @@ class Runs:
             self._report,
         )
         # A forked process has another event loop.
-        self._takers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, Taker] = weakref.WeakKeyDictionary()
+        self._runners: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Runner] = weakref.WeakKeyDictionary()
 
     async def __aenter__(self) -> "Runs":
         await self.start()
@@ -129,11 +140,11 @@ class Runs:
 
     async def start(self) -> None:
         """Checks the rights for the folder, and then continues each run there that needs a server."""
-        if self._taker.leaving.is_set():
+        if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
         await self._settings.leases.check_rights()
         shutdown.end_readers_too()
-        self._taker.follow()
+        self._runner.follow()
 
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
         """Leaves all runs to other servers, and takes no more. It first waits for running tools, within the grace.
@@ -142,7 +153,7 @@ class Runs:
         """
         if grace_seconds is not None:
             _check_grace(grace_seconds)
-        self._taker.hand_over(grace_seconds)
+        self._runner.hand_over(grace_seconds)
         await self.idle()
 
     async def handle_wake(self, request: object) -> Any:
@@ -154,16 +165,16 @@ class Runs:
 
     async def idle(self) -> None:
         """Returns when this object has no run."""
-        await self._taker.idle()
+        await self._runner.idle()
 
     @property
-    def _taker(self) -> Taker:
+    def _runner(self) -> "_Runner":
         loop = asyncio.get_running_loop()
-        return self._takers.get(loop) or self._takers.setdefault(loop, Taker(self._settings))
+        return self._runners.get(loop) or self._runners.setdefault(loop, _Runner(self._settings))
 
     def _answer(self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object) -> FirstAttempt:
         call = FirstAttempt(chat, request, Plan(format, self._deadline_seconds, data, self._settings.leases))
-        self._taker.add(call)
+        self._runner.add(call)
         return call
 
     async def _wake(self, request: Request) -> Reply:
@@ -172,13 +183,13 @@ class Runs:
             return text_reply(413, "The body is too large for a wake.")
         try:
             wake = await impatiently(self._settings.mainstem.verify_webhook(body=body, signature=signature))
-            await self._taker.take_now([stream.path for stream in wake.streams if stream.closed])
+            await self._runner.take_now([stream.path for stream in wake.streams if stream.closed])
         except WebhookError as error:
             return text_reply(401, str(error))
         except MainstemError as error:
             logger.error("This server cannot continue the runs of a wake. %s", error)
             return text_reply(503, "The runs cannot continue at the moment. Try again.")
-        if self._taker.leaving.is_set():
+        if self._runner.leaving.is_set():
             return text_reply(503, "This server has handed over its runs. Try again.")
         return json_reply({"done": True})
 
@@ -193,6 +204,142 @@ class Runs:
                 await result
         except Exception:
             logger.exception("on_attempt has failed for %s.", turn.chat.name)
+
+
+@dataclass(frozen=True)
+class _Settings:
+    """The arguments of `Runs`."""
+
+    mainstem: Mainstem
+    chat_of: Callable[[str], Chat]
+    leases: LeaseFolder
+    format: DeclaredFormat | None
+    max_attempts: int
+    grace_seconds: float
+    start_model: Callable[[Attempt], None]
+    on_start: Callable[[Attempt, Cause], Awaitable[None]]
+
+
+class _Runner:
+    """The work of `Runs` in one event loop."""
+
+    def __init__(self, settings: _Settings) -> None:
+        self.leaving = asyncio.Event()
+        """Is set from the hand-over on."""
+        self._settings = settings
+        self._grace_seconds = settings.grace_seconds
+        self._calls: set[StepwiseCall] = set()
+        # What `idle` waits for: the runs, and the attempts to take one.
+        self._work: set[asyncio.Task[None]] = set()
+        self._takeover = Takeover(
+            settings.leases, settings.chat_of, settings.max_attempts, self.leaving, self._continue
+        )
+        self._following: asyncio.Task[None] | None = None
+        self._watching: asyncio.Task[None] | None = None
+
+    def follow(self) -> None:
+        if not (self.leaving.is_set() or (self._following and not self._following.done())):
+            self._following = self._start(self._follow())
+            self._watch()
+
+    def add(self, call: StepwiseCall) -> None:
+        """Includes an attempt in the hand-over, also if this has begun."""
+        self._calls.add(call)
+        call.run.task.add_done_callback(lambda _: self._calls.discard(call))
+        self._track(call.run.task)
+        if self.leaving.is_set():
+            self._hand_over(call)
+        self._watch()
+
+    def hand_over(self, grace_seconds: float | None) -> None:
+        """A further call can shorten the grace."""
+        self._grace_seconds = self._grace_seconds if grace_seconds is None else grace_seconds
+        self.leaving.set()
+        for task in self._following, self._watching:
+            if task and task.cancel():
+                self._track(task)
+        for call in self._calls:
+            self._hand_over(call)
+
+    async def idle(self) -> None:
+        while self._work:
+            await asyncio.wait(self._work)
+
+    async def take_now(self, names: list[str]) -> None:
+        """Returns when each of these lease streams has a successor or needs none. It raises the first failure."""
+        tasks = [self._track(self._start(self._takeover.take(name))) for name in names]
+        for result in await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True)):
+            if isinstance(result, BaseException):
+                raise result
+
+    def _hand_over(self, call: StepwiseCall) -> None:
+        call.hand_over()
+        self._track(self._start(call.end_within(self._grace_seconds)))
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        return self._settings.mainstem._connection.start(work)
+
+    def _track(self, task: asyncio.Task[None]) -> asyncio.Task[None]:
+        self._work.add(task)
+        task.add_done_callback(self._work.discard)
+        return task
+
+    def _watch(self) -> None:
+        # A server first waits for its requests, and only then ends the lifespan. A script waits for its threads.
+        async def watch() -> None:
+            while self._calls or self._following:
+                if shutdown.has_begun() or not threading.main_thread().is_alive():
+                    return self.hand_over(None)
+                await asyncio.sleep(_times.RUNS_SIGNAL_SECONDS)
+            return None
+
+        if not self.leaving.is_set() and (not self._watching or self._watching.done()):
+            shutdown.watch()
+            self._watching = self._start(watch())
+
+    async def _follow(self) -> None:
+        mainstem, prefix = self._settings.mainstem, self._settings.leases.prefix
+        seen: set[str] = set()
+
+        async def follow() -> None:
+            nonlocal seen
+            async with aclosing(mainstem.follow(prefix, shallow=True)) as folders:
+                async for folder in folders:
+                    closed = {stream.name for stream in folder.streams if stream.closed}
+                    for name in closed - seen:
+                        self._track(self._start(self._take_soon(name)))
+                    seen = closed
+
+        await self._persist(follow, f"follow the folder {prefix}")
+
+    async def _take_soon(self, name: str) -> None:
+        await asyncio.sleep(_times.SPREAD_SECONDS * random.random())
+        await self._persist(partial(self._takeover.take, name), f"continue the run of {name}")
+
+    async def _persist(self, work: Callable[[], Awaitable[None]], purpose: str) -> None:
+        seconds = _times.TAKE_RETRY_SECONDS
+        while not self.leaving.is_set():
+            try:
+                return await work()
+            except Exception as error:  # The token function of the application can raise anything.
+                logger.error("This server cannot %s, and tries again. %s", purpose, error)
+            await is_set_within(seconds, self.leaving)
+            seconds = min(2 * seconds, _times.TAKE_RETRY_SECONDS_MAX)
+        return None
+
+    def _continue(self, taken: Taken) -> None:
+        own = self._settings.format
+        format = own if own and stored_format(own) == stored_format(taken.stored.job["format"]) else None
+
+        async def on_start(attempt: Attempt) -> None:
+            await self._settings.on_start(attempt, taken.cause)
+
+        terms = Terms(
+            taken.number, taken.kept, continues=True, is_last=True, format=format, lease=taken.lease, on_start=on_start
+        )
+        attempt = Attempt(taken.stored, terms)
+        self.add(attempt)
+        self._settings.start_model(attempt)
 
 
 def _check_grace(seconds: object) -> None:

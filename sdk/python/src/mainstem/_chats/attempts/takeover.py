@@ -1,20 +1,33 @@
-"""The stream of a run as its next attempt finds it."""
+"""From a closed lease stream to the next attempt of its run.
+
+`Takeover.take` reads the run, wins the next lease stream, and fences the earlier attempts with an append.
+`StoredRun` does the read and the append, also for a job.
+"""
 
 import asyncio
 import secrets
-from contextlib import aclosing
+from collections.abc import Callable, Iterator
+from contextlib import aclosing, contextmanager
+from dataclasses import dataclass
+from typing import Any
 
-from ..._connection import NO_RULES, Response
+from ..._connection import NO_RULES, Response, impatiently
 from ..._labels import label_headers
 from ..._messages import encode
 from ..._reader import batches
 from ..._writer import InnerWriter, Lease
 from ...errors import GoneError, InvalidRequestError, MainstemError
+from ...errors import PermissionError as DeniedError
 from ..format.fields import Json
-from ..format.progress import Cause, Progress
+from ..format.progress import Cause, Progress, is_complete
 from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
+from ..log.placement import RECENT_MESSAGES
+from ..log.tree import last_nodes
 from ..store.chat import Chat
-from ..store.run_streams import is_removed
+from ..store.logger import logger
+from ..store.run_streams import close_stream, is_removed
+from .leases import LeaseFolder, Ticket
+from .run import is_superfluous, record_end
 
 # The stream has this label from the failure of a job's model until the next attempt.
 RETRY_LABEL = "retry"
@@ -22,9 +35,12 @@ RETRY_LABEL = "retry"
 _RANDOM_BITS = 24
 # A larger copy takes several appends.
 _APPEND_BYTES_MAX = 1024 * 1024
+_TAKINGS_MAX = 8
 
 
 class StoredRun:
+    """The stream of a run as its next attempt finds it."""
+
     def __init__(self, chat: Chat, id: str) -> None:
         self.chat = chat
         self.id = id
@@ -96,6 +112,131 @@ class StoredRun:
         writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
         writer.label_rejection(outcome_label("failed"))
         return writer
+
+
+@dataclass(frozen=True)
+class Taken:
+    """A run whose stream has the beginning of the attempt of this server."""
+
+    stored: StoredRun
+    number: int
+    cause: Cause
+    kept: list[Json]
+    lease: InnerWriter
+
+
+class Takeover:
+    def __init__(
+        self,
+        leases: LeaseFolder,
+        chat_of: Callable[[str], Chat],
+        max_attempts: int,
+        leaving: asyncio.Event,
+        start: Callable[[Taken], None],
+    ) -> None:
+        """`start` calls the model. Once `leaving` is set, this server takes no further run."""
+        self._leases = leases
+        self._chat_of = chat_of
+        self._max_attempts = max_attempts
+        self._leaving = leaving
+        self._start = start
+        self._room = asyncio.Semaphore(_TAKINGS_MAX)
+
+    async def take(self, name: str) -> None:
+        """Begins the next attempt after a closed lease stream, unless another server does or the run has ended."""
+        leases = self._leases
+        # The reads precede the election, so a server that lacks a right keeps no other one from the run.
+        async with self._room:
+            if self._leaving.is_set() or not (found := await impatiently(leases.read_closed(name))):
+                return
+            ticket, cause = found
+            stored = StoredRun(self._chat_of(ticket.chat), ticket.answer_id)
+            with _naming_rights(ticket.chat):
+                is_open = await impatiently(self._is_open(stored, ticket))
+            if is_open and stored.progress.number <= ticket.number:
+                if self._leaving.is_set():
+                    return
+                if lease := await leases.hold(ticket.next, stored.job["deadline"]):
+                    with _naming_rights(ticket.chat):
+                        await self._continue(stored, ticket.next, cause, lease)
+            await impatiently(leases.delete(ticket))
+
+    # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
+    async def _is_open(self, stored: StoredRun, ticket: Ticket) -> bool:
+        try:
+            is_open = await stored.read()
+        except GoneError as error:
+            logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
+            await stored.chat.runs.close_as_lost(stored.id)
+            is_open = False
+        if not is_open:
+            await record_end(stored.chat, stored.id)
+        return is_open and stored.job.get("key") == ticket.key
+
+    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: InnerWriter) -> None:
+        try:
+            kept = await self._begin(stored, ticket, cause)
+        except BaseException:
+            # The lease runs out, and a server tries again then.
+            lease.end_heartbeats()
+            raise
+        if kept is None:
+            lease.end_heartbeats()
+            return await impatiently(self._leases.delete(ticket))
+        return self._start(Taken(stored, ticket.number, cause, kept, lease))
+
+    # Returns the events that the attempt keeps, or None if the run has ended.
+    async def _begin(self, stored: StoredRun, ticket: Ticket, cause: Cause) -> list[Any] | None:
+        limit = self._max_attempts
+        if not await impatiently(_is_in_log(stored)):
+            await stored.chat.runs.close_as_lost(stored.id)
+            return None
+        while True:
+            kept = stored.progress.finished_steps()
+            is_spent = stored.progress.number < ticket.number and stored.progress.spent_after(cause) >= limit
+            if is_spent and not is_complete(kept):
+                text = f"The answer is incomplete, because its server has stopped {limit} times."
+                logger.error(
+                    "The answer %s has failed. %s Raise max_attempts if it needs more.", stored.chat.name, text
+                )
+                failure = {"type": "error", "errorText": f"{text} Ask again."}
+                await close_stream(stored.chat.mainstem, stored.name, failure, "failed")
+            else:
+                try:
+                    if await stored.append_attempt(ticket.number, cause, kept, is_exact=True):
+                        return kept
+                except MainstemError as error:
+                    if isinstance(error, InvalidRequestError) and not await stored.read():
+                        logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
+                    elif not is_superfluous(error):
+                        raise
+            # Only this server can have appended its own number. The response was lost then.
+            if not await self._is_open(stored, ticket) or stored.progress.number > ticket.number:
+                return None
+
+
+# `Runs.start` cannot check these rights, because only a request names its chat.
+@contextmanager
+def _naming_rights(chat: str) -> Iterator[None]:
+    try:
+        yield
+    except DeniedError as error:
+        text = f"Give the key the scopes read, append, create and delete for the chat {chat} and its streams. {error}"
+        raise DeniedError(text, status=error.status, reason=error.reason) from error
+
+
+# A server can die between the stream and the log. An approval waits without an entry.
+async def _is_in_log(stored: StoredRun) -> bool:
+    log, waits = await stored.chat.tail(), stored.job.get("waits")
+    if log.run.get("id") == stored.id:
+        return "entry" in log.run
+    if not (waits and log.offset):
+        return False
+    if waits["overlap"] == "replace":
+        return True
+    # A running answer can have taken the question. The attempt then ends without events.
+    id, recent = waits["request"]["messages"][-1]["id"], await last_nodes(log, RECENT_MESSAGES)
+    return any(one["id"] == id for one in log.waiting) or any(id in (node.id, *node.steered) for node in recent)
 
 
 def _appends_of(records: list[Json]) -> list[list[bytes]]:
