@@ -13,7 +13,7 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
-from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap
+from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, message_of
 from ._chats.format.views import Branch, ChatList, History
 from ._chats.jobs import event_source
@@ -84,25 +84,10 @@ class Chats:
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the client for asyncio. Use mainstem.blocking.Chats with it.")
-        if type(deadline_seconds) is not int or not 1 <= deadline_seconds <= 86_400:
-            raise InvalidRequestError(f"deadline_seconds is {deadline_seconds!r}. Pass an int from 1 to 86400.")
-        if type(ttl_seconds) is not int or ttl_seconds < deadline_seconds:
-            raise InvalidRequestError(f"ttl_seconds is {ttl_seconds!r}. Pass an int of at least deadline_seconds.")
+        check_deadline(deadline_seconds, ttl_seconds)
         self._mainstem = mainstem
         self._deadline_seconds = deadline_seconds
-        self._options = Options(
-            ttl_seconds,
-            lease_seconds,
-            history=True,
-            history_ttl_seconds=history_ttl_seconds,
-            context=context,
-            context_turns=context_turns,
-            page_tools=page_tools,
-            max_file_bytes=max_file_bytes,
-            max_context_file_bytes=max_context_file_bytes,
-            silence_seconds=silence_seconds,
-            poll_seconds=poll_seconds,
-        )
+        self._options = Options.of(locals())
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
 

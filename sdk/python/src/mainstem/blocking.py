@@ -385,20 +385,9 @@ class Chats:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the blocking client. Pass mainstem.blocking.Mainstem(url).")
         self._mainstem = mainstem
-        self._chats = _chat_client.Chats(
-            mainstem._client,
-            context=context,
-            context_turns=context_turns,
-            page_tools=page_tools,
-            max_file_bytes=max_file_bytes,
-            max_context_file_bytes=max_context_file_bytes,
-            silence_seconds=silence_seconds,
-            poll_seconds=poll_seconds,
-            lease_seconds=lease_seconds,
-            deadline_seconds=deadline_seconds,
-            ttl_seconds=ttl_seconds,
-            history_ttl_seconds=history_ttl_seconds,
-        )
+        options = locals().copy()
+        del options["self"], options["mainstem"]
+        self._chats = _chat_client.Chats(mainstem._client, **options)
         # A server with threads calls no view in its main thread.
         shutdown.watch()
 

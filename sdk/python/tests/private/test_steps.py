@@ -18,10 +18,8 @@ from mainstem import (
     Chats,
     Mainstem,
 )
-from mainstem._chats.format.options import Options
 from mainstem._chats.format.request import ChatRequest
 from mainstem._chats.run.turn import Turn
-from mainstem._chats.store.chat import Chat
 from mainstem.asgi import _readers
 from mainstem.asgi._turn import RouteTurn
 
@@ -154,7 +152,7 @@ async def test_model_can_load_older_messages(
     await app.chats.add_messages(app.name, [NOTE, *map(message, turns(0, stored))])
     messages = [*map(message, turns(stored if sent is None else sent, stored)), message("q")]
     request = ChatRequest(messages, context="store" if sent is None else None)
-    turn = Turn(Chat(client, app.name, Options(60, 60, history=True)), request, "ai-sdk")
+    turn = Turn(Chats(client, context="page")._chat(app.name), request, "ai-sdk")
     assert await turn.enter() == "running"
     seen = [(summary(turn.prompt), turn.has_older)]
     for limit in 2, 1000:

@@ -1,16 +1,21 @@
-"""The rules for the imports and the folders of the package, and for the private members of a writer."""
+"""The rules for the imports, the folders and the options of the package, and for the private members of a writer."""
 
 import ast
 import graphlib
+import inspect
 import re
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import MISSING, fields
 from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
 
 import mainstem
+from mainstem import Chats, blocking
+from mainstem._chats.format.options import Options
+from mainstem.asgi import Resumable
 
 SOURCE = Path(mainstem.__file__).parent
 # From the top. The client lies below them, and the entry points above.
@@ -109,6 +114,21 @@ def test_rule_finds_an_import(source: str) -> None:
 def test_no_folder_has_too_many_files() -> None:
     counts = Counter(path.parent for path in PATHS.values() if path.name != "__init__.py")
     assert {folder.name: count for folder, count in counts.items() if count > FILES_MAX} == {}
+
+
+def test_each_entry_point_has_each_option_and_one_describes_it() -> None:
+    own, of_blocking, of_middleware = (
+        inspect.signature(kind).parameters for kind in (Chats, blocking.Chats, Resumable)
+    )
+    assert [*own.values()][1:] == [*of_blocking.values()][1:]
+    shared = {one.name for one in fields(Options) if one.default is MISSING}
+    assert own.keys() & of_middleware.keys() == {"mainstem", *shared}
+    described = [set(re.findall(r"^ +(\w+): ", kind.__doc__ or "", re.MULTILINE)) for kind in (Chats, Resumable)]
+    assert described == [own.keys() - {"mainstem"}, of_middleware.keys() - own.keys() - {"app"}]
+    assert {name for name in shared if own[name].default != of_middleware[name].default} == {
+        "context",
+        "silence_seconds",
+    }
 
 
 def test_only_its_own_file_uses_the_private_members_of_a_writer() -> None:

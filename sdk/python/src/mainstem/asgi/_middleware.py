@@ -63,23 +63,14 @@ class Resumable:
             and stop the answer, and with None nobody can. Default: the header `Authorization` and a cookie.
         prefix: The folder of the streams. It has a folder for each owner, and in it one for each path. With `{owner}`,
             as in `users/{owner}/chats/`, it is the folder of the chats itself.
-        ttl_seconds: For how long an answer remains after its last read or write.
-        lease_seconds: After this time, the readers of a dead worker get the end of the answer.
         replay_ended: With False, a GET without `Last-Event-ID` gets status 204 for an answer that has ended. This suits
-            a page that loads such answers from a database.
+            a tab that loads such answers from a database.
         unread_seconds: Stops an answer that no client has read for this time. Default: it runs to its end.
-        history: Stores the questions and the answers, and serves them and the list of chats to pages.
-        history_ttl_seconds: For how long a history remains after its last read or write. Default: no limit.
-        context: With "store", the messages for the model come from the history, and the route waits for it.
-        context_turns: The number of questions, each with its answer, that a model gets from the history.
-        page_tools: The names of all tools that run on the page. With context="store", a page can supply only their
-            results. Default: the tools that a finished answer could have run, and has left without a result.
-        max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
-        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
-        overlap: A question stops the running answer of its chat, waits for its end, or enters it.
-        silence_seconds: An answer fails when its route has sent no event for this time. Default: no limit.
-        poll_seconds: For how long the request of a page waits for a change, at most 25. Lower it if your host ends
-            requests earlier.
+        history: Stores the user messages and the answers, and serves them and the list of chats to tabs.
+        overlap: A user message stops the running answer of its chat, waits for its end, or enters it.
+
+    `mainstem.Chats` describes the other arguments. Two have other defaults here: the browser owns the `context`, and
+    `silence_seconds` has no limit.
     """
 
     def __init__(
@@ -118,21 +109,7 @@ class Resumable:
         self._routes = _pattern_of(paths)
         self._owner = owner
         self._prefix = prefix
-        self._options = Options(
-            ttl_seconds,
-            lease_seconds,
-            history,
-            history_ttl_seconds,
-            context,
-            context_turns,
-            overlap,
-            page_tools,
-            silence_seconds=silence_seconds,
-            has_released_answers=True,
-            max_file_bytes=max_file_bytes,
-            max_context_file_bytes=max_context_file_bytes,
-            poll_seconds=poll_seconds,
-        )
+        self._options = Options.of(locals(), has_released_answers=True)
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended
         self._runs = LocalRuns()

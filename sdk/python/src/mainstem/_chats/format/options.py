@@ -1,9 +1,9 @@
 """The options of chats, and their check."""
 
 import math
-from collections.abc import Collection
-from dataclasses import dataclass, field
-from typing import Literal
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, fields
+from typing import Any, Literal
 
 from ... import _times
 from ...errors import InvalidRequestError
@@ -13,24 +13,29 @@ Overlap = Literal["replace", "wait", "steer"]
 FILE_BYTES_MAX = 10 * 2**20
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Options:
-    """The arguments of `Resumable` and `Chats` that concern the store."""
+    """The options that all entry points share. `Chats` describes them, and its signature has the defaults."""
 
     ttl_seconds: int
     lease_seconds: int
-    history: bool
-    history_ttl_seconds: int | None = None
-    context: Literal["page", "store"] = "page"
-    context_turns: int = 50
+    history_ttl_seconds: int | None
+    context: Literal["page", "store"]
+    context_turns: int
+    page_tools: Collection[str] | None
+    silence_seconds: float
+    poll_seconds: float
+    max_file_bytes: int
+    max_context_file_bytes: int | None
+    history: bool = True
     overlap: Overlap = "replace"
-    page_tools: Collection[str] | None = None
-    silence_seconds: float = 0
-    # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
+    # Only for ../routes/compat: version 0.1.0 stored an answer under the name of its chat.
     has_released_answers: bool = False
-    poll_seconds: float = field(default_factory=lambda: _times.POLL_SECONDS_MAX)
-    max_file_bytes: int = field(default=FILE_BYTES_MAX, kw_only=True)
-    max_context_file_bytes: int | None = field(default=None, kw_only=True)
+
+    @staticmethod
+    def of(arguments: Mapping[str, Any], **others: Any) -> "Options":
+        """Takes its fields from the arguments of a constructor, and checks them."""
+        return Options(**{one.name: arguments[one.name] for one in fields(Options) if one.name in arguments}, **others)
 
     def __post_init__(self) -> None:
         tools = () if self.page_tools is None else self.page_tools
@@ -63,3 +68,11 @@ class Options:
     @property
     def log_ttl_seconds(self) -> int | None:
         return self.history_ttl_seconds if self.history else self.ttl_seconds
+
+
+def check_deadline(deadline_seconds: int, ttl_seconds: int) -> None:
+    """The stream of a job's answer must outlast the wait for its attempt."""
+    if type(deadline_seconds) is not int or not 1 <= deadline_seconds <= 86_400:
+        raise InvalidRequestError(f"deadline_seconds is {deadline_seconds!r}. Pass an int from 1 to 86400.")
+    if type(ttl_seconds) is not int or ttl_seconds < deadline_seconds:
+        raise InvalidRequestError(f"ttl_seconds is {ttl_seconds!r}. Pass an int of at least deadline_seconds.")
