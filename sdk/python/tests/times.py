@@ -36,7 +36,9 @@ OTHERS = """
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
 
-CONSTANTS = {name.replace("_SECONDS", "").lower(): name for name in vars(_times) if name.isupper()}
+# These times keep the names that they had in 0.3.0.
+_RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}
+CONSTANTS = {_RENAMED.get(name, name.replace("_SECONDS", "").lower()): name for name in vars(_times) if name.isupper()}
 DEFAULTS: dict[str, float] = {name: getattr(_times, constant) for name, constant in CONSTANTS.items()}
 
 

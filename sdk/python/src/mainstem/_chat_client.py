@@ -44,19 +44,19 @@ SendJob = Callable[[str, str], object]
 
 
 class Chats:
-    """Answers questions in routes and jobs, serves the pages of chats, and reads and changes their histories.
+    """Answers user messages in routes and jobs, serves the requests of tabs, and reads and changes histories.
 
     `chat` is always the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`. The name decides who can
     read and stop an answer, so build it from the user of the request.
 
     Args:
-        context: With "page", a model gets the messages of the request, if the page sends them all. A page can then
-            invent a history. Default: they come from the store.
-        context_turns: The largest number of questions, each with its answer, that a model gets from the store.
-        page_tools: The names of all tools that run on the page. A page can supply only their results. Default: the
-            tools that a finished answer could have run, and has left without a result.
+        context: With "page", a model gets the messages of the request, if the browser sends them all. A browser can
+            then invent a history. Default: they come from the store.
+        context_turns: The largest number of user messages, each with its answer, that a model gets from the store.
+        page_tools: The names of all tools that run in the browser. A browser can supply only their results. Default:
+            the tools that a finished answer could have run, and has left without a result.
         silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
-        poll_seconds: For how long the request of a page waits for a change, at most 25.
+        poll_seconds: For how long the request of a tab waits for a change, at most 25.
         max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
         max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
@@ -102,20 +102,20 @@ class Chats:
         overlap: Overlap = "replace",
         data: object = None,
     ) -> Any:
-        """Stores a question and answers it. Call it after the checks of a route, and return its result.
+        """Stores a user message and answers it. Call it after the checks of a route, and return its result.
 
-        The result is a response of FastAPI, Starlette or Django, or else an ASGI application. A bad question, a refusal
-        and a failure of the store become its status. The answer goes on if the page leaves.
+        The result is a response of FastAPI, Starlette or Django, or else an ASGI application. A bad request, a refusal
+        and a failure of the store become its status. The answer goes on if the tab leaves.
 
         Args:
-            question: The body that a page has posted, as a dict, a pydantic model or bytes. Or a text, or a message.
-            model: A generator function, async or not, that gets a `ModelRun`. It is called only if the question needs
+            question: The body that a tab has posted, as a dict, a pydantic model or bytes. Or a text, or a message.
+            model: A generator function, async or not, that gets a `ModelRun`. It is called only if the request needs
                 an answer of its own. With `Runs` in its place, another server continues the answer if this one stops.
             job: In place of `model`: a function such as `task.delay`, which gets `chat` and the ID of the answer. Its
                 task passes them to `write`.
             format: What the model yields. Default: the format of `Runs`, or else "text".
-            overlap: The question stops the running answer of the chat, waits for its end, or enters it.
-            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No page can set it.
+            overlap: The user message stops the running answer of the chat, waits for its end, or enters it.
+            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No browser can set it.
                 Put no secret into it: a token that can read the streams of the chat can read it.
         """
         framework = frameworks.calling_framework()
@@ -147,7 +147,7 @@ class Chats:
     async def history(
         self, chat: str, *, before: str | None = None, limit: int = 25, branch: str | None = None
     ) -> History:
-        """Returns the last `limit` questions with their answers, or those before an earlier page or of a branch."""
+        """Returns the last `limit` user messages with their answers, or those before an earlier page or of a branch."""
         page, _ = await impatiently(history.read_page(self._chat(chat), before or branch, limit))
         # A resumed response has the earlier part of a continued answer.
         if page.answer_id and page.messages and page.messages[-1]["role"] == "assistant":
@@ -191,7 +191,7 @@ class Chats:
         return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
 
     async def rename(self, chat: str, title: str) -> None:
-        """Replaces the title, which is at first the beginning of the first question."""
+        """Replaces the title, which is at first the beginning of the first user message."""
         await impatiently(self._chat(chat).change(lambda log: summary.rename(log, title)))
 
     async def set_metadata(self, chat: str, values: Mapping[str, object], *, message_id: str | None = None) -> None:
@@ -213,7 +213,7 @@ class Chats:
     async def delete(self, chat: str, *, erase: bool = False, block_seconds: int | None = None) -> None:
         """Stops the current answer, and deletes all streams of the chat.
 
-        `block_seconds` refuses questions for this chat for a time, so that none that is on its way brings it back.
+        `block_seconds` refuses user messages for this chat for a time, so that none that is on its way brings it back.
         """
         await impatiently(self._runs.delete(self._chat(chat), erase=erase, block_seconds=block_seconds))
 
@@ -240,8 +240,8 @@ class Chats:
     ) -> str:
         """Begins an answer for a job, and returns its ID. Clients can read and stop it at once.
 
-        The arguments are those of `answer`. Without a question, the history gets nothing. Without `format`, the model
-        of a text or a message can yield any JSON values, and that of a body yields text.
+        The arguments are those of `answer`. Without a user message, the history gets nothing. Without `format`, the
+        model of a text or a message can yield any JSON values, and that of a body yields text.
         """
         format = format or ("text" if is_body(question) else None)
         if format:
@@ -312,11 +312,11 @@ class Chats:
     def _chat(self, name: str, **options: Any) -> Chat:
         return Chat(self._mainstem, name, replace(self._options, **options) if options else self._options)
 
-    # Returns the run of a question, or the response to a bad one.
+    # Returns the run of a request, or the response to a bad one.
     async def _ask(
         self,
         name: str,
-        question: object,
+        argument: object,
         model: object,
         job: object,
         format: DeclaredFormat | None,
@@ -336,7 +336,7 @@ class Chats:
         data = checked_data(data)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
         try:
-            request = request_of(question, format, chat.options)
+            request = request_of(argument, format, chat.options)
         except InvalidRequestError as error:
             return text_reply(400, str(error))
         if refusal := await refusal_of_files(chat, request):
@@ -360,7 +360,7 @@ class Chats:
             nonlocal reply
             reply = await route(plain)
 
-        # Unlike Django, Starlette lets a route go on after its page has left, so a poll would keep its read.
+        # Unlike Django, Starlette lets a route go on after its tab has left, so a poll would keep its read.
         is_watched = framework == "starlette" and plain.method == "GET"
         await (until_disconnect(work(), request.receive) if is_watched else work())
         return frameworks.response_for(framework, response_of(reply))

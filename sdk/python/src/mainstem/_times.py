@@ -79,7 +79,7 @@ PARTIAL_SECONDS = 1.0
 MISSING_LOG_SECONDS = 1.0
 # A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
 RESCUE_SECONDS = 2.0
-# A question waits this long for each earlier one, whose server can have died. It then answers them together.
+# A user message waits this long for each earlier one, whose server can have died. It then answers them together.
 PRECEDENCE_SECONDS = 2.0
 
 # Runs
@@ -99,7 +99,7 @@ LOCAL_RUN_SECONDS = 1.0
 # The end of a response waits this long for the store, so that the next request finds the answer ended.
 END_SECONDS = 1.0
 # A refusal waits this long for the deletion of the run's stream, so that a repeated request finds its ID free.
-RELEASE_SECONDS = 1.0
+FREE_ID_SECONDS = 1.0
 # A client can have the ID of an unlogged run before the store has its stream. Its request waits for the first of these
 # times, and looks for the stream at the interval of the second.
 KNOWN_RUN_SECONDS = 5.0
@@ -115,7 +115,7 @@ POLL_SECONDS_MAX = 25
 KEEP_ALIVE_SECONDS = 3.0
 # While the store is away, the response of a job tries it again at this interval.
 RESPONSE_RETRY_SECONDS = 1.0
-# A signal handler must take no lock, so a request looks for its sign at this interval. A page that asks again while
+# A signal handler must take no lock, so a request looks for its sign at this interval. A tab that asks again while
 # the server still accepts requests also waits this long.
 POLL_SIGNAL_SECONDS = 1.0
 # A process that is still alive after this time has ignored the signal.
@@ -138,7 +138,7 @@ RUNS_SIGNAL_SECONDS = 0.2
 # The middleware
 
 # Most handlers begin or refuse their response within this time. They need no announcement.
-QUESTION_SECONDS = 0.05
+ANNOUNCE_SECONDS = 0.05
 # After a stop, the handler has this time to notice the disconnect. Then `send` can raise OSError.
 STOP_SECONDS = 1.0
 # After the end, `send` returns at once, as in a server. After this time, it lets other tasks run first.
@@ -162,7 +162,7 @@ CLAIM_SECONDS = 15
 EARLY_STOP_SECONDS = 300
 # A lease stream outlasts the deadline of its run by this time, in which a server can still add the end to the log.
 LEASE_SPARE_SECONDS = 3600
-# The time in which a page must send the question for an upload. Until then, no user can free its part of a quota.
+# The time in which a tab must send the user message for an upload. Until then, no user can free its part of a quota.
 UPLOAD_SECONDS = 900
 # A file that no message of the log names yet outlasts the stream of its answer by this time.
 FILE_SPARE_SECONDS = 86_400

@@ -1,4 +1,4 @@
-"""Tokens with which a page can use some streams."""
+"""Tokens with which a browser can use some streams."""
 
 import base64
 import functools

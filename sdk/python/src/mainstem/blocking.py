@@ -491,7 +491,7 @@ class Chats:
 
     def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = frameworks.framework_of(request)
-        frameworks.release_databases(framework)
+        frameworks.close_databases(framework)
         shutdown.watch()
         reply = self._mainstem._thread.run(route(frameworks.request_of(request)))
         return frameworks.response_for(framework, self._response_of(reply))

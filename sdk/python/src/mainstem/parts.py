@@ -97,7 +97,7 @@ class Reasoning:
 
 @dataclass(frozen=True)
 class ToolCall:
-    """A complete call. If the answer ends without a result or an approval request for it, the page runs the tool."""
+    """A complete call. If the answer ends without a result or an approval request for it, the browser runs the tool."""
 
     id: str
     name: str
@@ -120,7 +120,7 @@ class ApprovalRequest:
 
     call_id: str
     details: Any = None
-    """Any JSON value. The page gets it as `approval.descriptor`, and the next run as `Decision.details`."""
+    """Any JSON value. The tab gets it as `approval.descriptor`, and the next run as `Decision.details`."""
 
 
 @dataclass(frozen=True)
@@ -158,7 +158,7 @@ class Source:
 
 @dataclass(frozen=True)
 class Data:
-    """A value for the page, in a part of the type `data-NAME`. It replaces an earlier one with the same name and ID."""
+    """A value for the tab, in a part of the type `data-NAME`. It replaces an earlier one with the same name and ID."""
 
     name: str
     value: Any

@@ -6,7 +6,7 @@ import pytest
 from test_agent_attempts import Deploy, deploy
 from test_agents import FRAMEWORKS, open_page
 
-from mainstem._chats.attempts.run import JobRun
+from mainstem._chats.attempts.run import ContinuingRun
 
 __all__ = ["deploy", "open_page"]
 
@@ -14,14 +14,14 @@ __all__ = ["deploy", "open_page"]
 @pytest.fixture
 def slow_store(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Returns a list that gets "stored" for each call or result. An agent that does not wait has time to go ahead."""
-    flush, steps = JobRun.flush, []
+    flush, steps = ContinuingRun.flush, []
 
-    async def slow_flush(run: JobRun) -> None:
+    async def slow_flush(run: ContinuingRun) -> None:
         await asyncio.sleep(0.1)
         await flush(run)
         steps.append("stored")
 
-    monkeypatch.setattr(JobRun, "flush", slow_flush)
+    monkeypatch.setattr(ContinuingRun, "flush", slow_flush)
     return steps
 
 

@@ -1,8 +1,8 @@
 """Calls the application as the model of a run.
 
-The route can refuse a question, so the run enters the log when the response begins: that `send` returns once the log
+The route can refuse a request, so the run enters the log when the response begins: that `send` returns once the log
 has the run and the headers have left. A slow route is announced before that. If the route needs messages from the log,
-it gets them from a preview. Only an approval and a question with `overlap="wait"` enter the log before the route is
+it gets them from a preview. Only an approval and a user message with `overlap="wait"` enter the log before the route is
 called, and a refusal takes them back. A response that is no answer passes unchanged.
 
 The handler gets no disconnect when the client leaves, and gets one when a client stops the answer. So the framework
@@ -53,7 +53,7 @@ class _Response(enum.Enum):
     PASSED = enum.auto()
     """It is no answer, and goes to the client unchanged."""
     DROPPED = enum.auto()
-    """The question needs no answer of its own, or its folder is blocked. The middleware responds instead."""
+    """The user message needs no answer of its own, or its folder is blocked. The middleware responds instead."""
 
 
 class RunningAnswer:
@@ -78,13 +78,13 @@ class RunningAnswer:
     async def accept(self) -> list[Json]:
         """With `overlap="steer"`, call it after the checks of the route, and before the model.
 
-        It lets the question steer the running answer, and waits for the end of this answer. It returns `messages`, or
-        none if the question needs no answer of its own.
+        It lets the user message steer the running answer, and waits for the end of this answer. It returns `messages`,
+        or none if the user message needs no answer of its own.
         """
         return self._answer.turn.prompt if await self._answer.pass_check() else []
 
     async def steering(self) -> list[Json]:
-        """Returns the questions that have arrived since the last call, with `overlap="steer"`.
+        """Returns the user messages that have arrived since the last call, with `overlap="steer"`.
 
         They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
         """
@@ -114,7 +114,7 @@ class Answer:
         """`headers` are added to a streaming response. `has_chat_id` states that the body names the chat."""
         chat, has_header = place.chat, bool(header(scope["headers"], b"answer-id"))
         is_by_body = has_chat_id and not has_header
-        # Only Answer-Id and a history ask for one answer at a time. A page can ask two models with one ID in its body.
+        # Only Answer-Id and a history ask for one answer at a time. A tab can ask two models with one ID in its body.
         self.turn = RouteTurn(chat, request, request.format, is_parallel=is_by_body and not chat.options.history)
         self.answer_id = id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
         self._place = place
@@ -129,7 +129,7 @@ class Answer:
         self.run = (RouteRun if self.turn.needs_log else UnloggedRouteRun)(self.turn, local, self._on_stop)
         self._body: Body | None = None
         self._timer: asyncio.TimerHandle | None = None
-        # The beginning of a response whose route can still refuse the question.
+        # The beginning of a response whose route can still refuse the request.
         self._held: Message | None = None
         self._starting: asyncio.Task[None] | None = None
         self._sending: asyncio.Task[None] | None = None
@@ -142,14 +142,14 @@ class Answer:
         # A `send` holds it while it waits. The disconnect comes between two calls, as in a server with a fast client.
         self._sending_lock = asyncio.Lock()
         # The handler may get a disconnect: the answer has ended, or the response is no answer.
-        self._released = asyncio.Event()
+        self._may_disconnect = asyncio.Event()
 
     def cancel(self) -> None:
         self._handler.cancel()
 
     async def pass_check(self) -> bool:
-        """Waits for the turn of the question, and reports whether the route has to answer it."""
-        self._release_start()
+        """Waits for the turn of the user message, and reports whether the route has to answer it."""
+        self._pass_on_start()
         if self.turn.needs_log and not self.turn.is_logged:
             await self.run.enter()
             if not self.run.is_active and self._response is _Response.AWAITED:
@@ -230,7 +230,7 @@ class Answer:
             if refusal.status == 200 and self.turn.request.answer_id:
                 refusal.headers += [one for one in self._headers if one not in refusal.headers]
             return await send_reply(self._send, refusal)
-        # The question is stopped, or another answer has taken it. useChat throws at a response without a body, and
+        # The request is stopped, or another answer has taken it. useChat throws at a response without a body, and
         # also reads a route that lacks the header of the AI SDK.
         if "ai-sdk" in (self.turn.request.format, self.turn.format):
             content_type, *others = sse.AI_SDK_HEADERS
@@ -253,7 +253,7 @@ class Answer:
         await self._call(app, scope, receive, send)
 
     async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
-        self._timer = asyncio.get_running_loop().call_later(_times.QUESTION_SECONDS, self._announce)
+        self._timer = asyncio.get_running_loop().call_later(_times.ANNOUNCE_SECONDS, self._announce)
         if self.turn.chat.options.history:
             await self.turn.load_files()
             receive = with_body(scope, receive, lambda: body_for_model(self.turn))
@@ -263,7 +263,7 @@ class Answer:
         while self._request.has_body:
             if message := await self._request.body():
                 return message
-        await self._released.wait()
+        await self._may_disconnect.wait()
         if self._response is _Response.PASSED and self._ended_at is None:
             await self._request.left.wait()
         async with self._sending_lock:
@@ -301,7 +301,7 @@ class Answer:
         if self._timer:
             self._timer.cancel()
 
-    # A question that waits must not hide the running answer.
+    # A user message that waits must not hide the running answer.
     def _announce(self) -> None:
         if self._is_named and self.run.state is State.ENTERING:
             self.run.announce()
@@ -309,7 +309,7 @@ class Answer:
     async def _pass(self, start: Message) -> None:
         self._cancel_timer()
         self._held, self._response = None, _Response.PASSED
-        self._released.set()
+        self._may_disconnect.set()
         await self.run.withdraw(takes_back=self._is_refusal(start["status"]))
         await self._send(start)
 
@@ -318,14 +318,14 @@ class Answer:
     def _is_refusal(self, status: int) -> bool:
         return status >= 300 and (status < 500 if self.turn.request.has_approval else status != 500)
 
-    # FastAPI begins the response of a generator before its first line. A question that steers would reach the running
-    # model at once, so it waits for `accept` or for the first event.
+    # FastAPI begins the response of a generator before its first line. A user message that steers would reach the
+    # running model at once, so it waits for `accept` or for the first event.
     def _checks_in_generator(self) -> bool:
-        steers = self.turn.chat.options.overlap == "steer" and self.turn.request.is_question
+        steers = self.turn.chat.options.overlap == "steer" and self.turn.request.is_new_user_message
         route = self._scope.get("endpoint")
         return steers and not self.run.is_accepted and bool(route and inspect.isasyncgenfunction(inspect.unwrap(route)))
 
-    def _release_start(self) -> None:
+    def _pass_on_start(self) -> None:
         if start := self._held:
             self._held = None
             self._cancel_timer()
@@ -333,7 +333,7 @@ class Answer:
 
     # The earlier answer of the chat remains until the response begins, because the handler can still refuse.
     async def _begin(self) -> None:
-        self._release_start()
+        self._pass_on_start()
         assert self._starting
         # A framework cancels this call if its generator fails meanwhile. The client still gets the headers.
         await asyncio.shield(self._starting)
@@ -397,7 +397,7 @@ class Answer:
 
     # The handler gets its disconnect, and the client the event for a stop.
     def _on_stop(self) -> None:
-        self._release(interruption_of(self.run))
+        self._end_response(interruption_of(self.run))
         if self.run.refusal == "blocked" and self._response is _Response.AWAITED:
             self._response = _Response.DROPPED
         # A reload must not get the earlier answer of the chat.
@@ -406,13 +406,13 @@ class Answer:
 
     def _end(self, interruption: Literal["incomplete"] | None) -> None:
         if self.run.is_active:
-            self._release(interruption)
+            self._end_response(interruption)
             self.run.end("failed" if interruption else "finished")
 
-    def _release(self, interruption: Interruption | None) -> None:
+    def _end_response(self, interruption: Interruption | None) -> None:
         self._ended_at, self._interruption = time.monotonic(), interruption
         self.run.has_lost_client = self._request.left.is_set()
-        self._released.set()
+        self._may_disconnect.set()
         if self._body:
             self._body.end(interruption)
 

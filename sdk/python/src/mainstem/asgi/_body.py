@@ -52,7 +52,7 @@ class Body(Delivery):
         self._beginning: bytes | None = b"" if label == "sse" else None
         # A failure can become an event, because a status can no longer report it.
         self._has_begun = False
-        # EventSource would repeat the question if its connection broke before the first ID.
+        # EventSource would repeat the request if its connection broke before the first ID.
         is_event_source = scope["method"] == "GET" and header(scope["headers"], b"accept") == "text/event-stream"
         if is_event_source and self.format != "raw":
             self.outbox.add(start.line() + b"\n\n", 0)
@@ -119,9 +119,9 @@ class Body(Delivery):
             is_done = event.replace(b" ", b"") == b"data:[DONE]"
             self.outbox.add(sse.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
             return
-        # A page that resumes replaces the message with the same ID. Without one, it would show the answer twice.
+        # A tab that resumes replaces the message with the same ID. Without one, it would show the answer twice.
         if self._turn.request.messages and chunk["type"] == "start":
-            # Without a history, the page can store the message itself, in a column for UUIDs.
+            # Without a history, the tab can store the message itself, in a column for UUIDs.
             new_id = self._turn.id if self._turn.chat.options.history else str(uuid.uuid4())
             self._message_id = self._message_id or chunk.get("messageId") or new_id
             if chunk.get("messageId") != self._message_id:

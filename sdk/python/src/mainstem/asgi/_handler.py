@@ -1,4 +1,4 @@
-"""Runs the application for one question, as its server would."""
+"""Runs the application for one request, as its server would."""
 
 import asyncio
 import contextvars

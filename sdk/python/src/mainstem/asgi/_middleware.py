@@ -18,7 +18,7 @@ from .._chats.format.fields import Json
 from .._chats.format.file_parts import FILE_PARAMETER
 from .._chats.format.options import FILE_BYTES_MAX, Options, Overlap
 from .._chats.format.request import ChatRequest
-from .._chats.log.browser_input import check_question
+from .._chats.log.browser_input import check_user_message
 from .._chats.routes import serve
 from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answering import refusal_of_files
@@ -131,8 +131,8 @@ class Resumable:
         last_text = header(scope["headers"], b"last-event-id")
         last = EventId.parse(last_text)
         is_list = self._options.history and not answer_id and not last and scope["method"] != "POST"
-        is_question = not answer_id and not last and not is_list
-        # With Last-Event-ID, a client can repeat its question to get the rest of the answer.
+        starts_run = not answer_id and not last and not is_list
+        # With Last-Event-ID, a client can repeat its request to get the rest of the answer.
         method = "GET" if last and not answer_id and scope["method"] != "DELETE" else scope["method"]
         if answer_id and last_text and not (last and has_event(answer_id, last)):
             return await reply(send, 400, serve.FOREIGN_EVENT)
@@ -144,11 +144,11 @@ class Resumable:
             owner = await self._owner_of(scope)
         except Exception as error:
             return await _refuse(error, scope, receive, send)
-        if owner is None and is_question:
+        if owner is None and starts_run:
             return await self.app(scope, receive, send)
         if owner is None:
             return await reply(send, 403, "The request has no user. Sign in.")
-        if is_question:
+        if starts_run:
             return await self._ask(owner, route, answer_id, scope, receive, send)
         request = _request_of(method, scope, receive, reconnection)
         async with always_responding(send) as send:
@@ -166,7 +166,7 @@ class Resumable:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
                 chat_id, request = chat_request_of(body, has_history=has_history)
                 if self._options.context == "store" and request.messages:
-                    check_question(request.messages[-1])
+                    check_user_message(request.messages[-1])
             except InvalidRequestError as error:
                 return await reply(send, 400, str(error))
             except Exception as error:
@@ -199,7 +199,7 @@ class Resumable:
             await kept_tasks(_times.SHUTDOWN_SECONDS)
         return message
 
-    # Returns the path of the question, and the ID if the path names an answer. Other requests have no path.
+    # Returns the path of the route, and the ID if the path names an answer. Other requests have no path.
     def _route_of(self, scope: Scope) -> tuple[str, str]:
         if scope["type"] != "http":
             return "", ""
@@ -262,7 +262,7 @@ class Resumable:
         is_stop = request.method == "DELETE"
         if last or request.method not in ("GET", "DELETE") or (self._options.history and "after" in request.query):
             return place
-        # With the cookie, a page can resume an answer whose headers it never got.
+        # With the cookie, a tab can resume an answer whose headers it never got.
         return Reply(204, [*owner.headers, *serve.stopped_header(False) * is_stop])
 
     async def _exists(self, chat: Chat) -> bool:

@@ -50,7 +50,7 @@ def _owner_with_cookies(scope: Scope) -> Owner:
     others = "; ".join(one for one in cookies if not one.startswith(f"{_COOKIE}="))
     own = [match[1] for one in cookies if (match := re.fullmatch(rf"{_COOKIE}=([0-9a-f]{{32}})", one))]
     is_shared = bool(_SHARED_JAR.search(agent))
-    # A page on another site never gets the cookie back.
+    # A web page on another site never gets the cookie back.
     is_browser = agent.startswith("Mozilla/") and header(scope["headers"], b"sec-fetch-site") != "cross-site"
     plain_id = _hash(f"authorization {authorization}") if authorization else None
 

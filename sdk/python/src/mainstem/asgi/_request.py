@@ -1,4 +1,4 @@
-"""The messages of the client that has asked."""
+"""The messages of the sender."""
 
 import asyncio
 from contextlib import suppress

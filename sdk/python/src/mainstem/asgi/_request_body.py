@@ -83,8 +83,8 @@ def body_for_model(turn: Turn) -> Json | None:
     changed = {**body, "resume": resume.known} if resume and resume.entries else {**body}
     # The prompt has a result for each call before a new user message. An agent expects the calls of `resume` open.
     if turn.context and not (resume and resume.known and not resume.continues):
-        trusts_page = turn.chat.options.trusts_page
-        changed["messages"] = ag_ui.with_history(body["messages"], turn.prompt, trusts_page=trusts_page)
+        trusts_browser = turn.chat.options.trusts_browser
+        changed["messages"] = ag_ui.with_history(body["messages"], turn.prompt, trusts_browser=trusts_browser)
     return None if changed == body else changed
 
 

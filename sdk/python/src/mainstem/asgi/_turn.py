@@ -73,12 +73,12 @@ class RouteTurn(Turn):
                 return "repeated"
             is_free = await chat.runs.end(log, assumes_stop=True) and not any("asks" in one for one in log.waiting)
             self.follows_run = self.overlap != "replace" and not is_free
-            if request.is_question:
+            if request.is_new_user_message:
                 await take_waiting(log)
             placement = await place(log, request, chat.options)
             if placement != "placed":
                 return placement
-            await (self._relate_page(log) if chat.options.trusts_page else self._read_context(log))
+            await (self._relate_browser(log) if chat.options.trusts_browser else self._read_context(log))
         roll_back()
         self._previewed, self._previewed_context = log, self.context
         return "waiting" if self.follows_run else "running"

@@ -1,4 +1,4 @@
-"""Keeps the connection of a question alive while it waits for another answer."""
+"""Keeps the connection of a request alive while it waits for another answer."""
 
 import asyncio
 from contextlib import suppress
@@ -79,7 +79,7 @@ class Waiting:
 
     async def _early_headers(self) -> Headers | None:
         turn, own = self._run.turn, self.headers_of_route
-        # Until the question is accepted, its route can still refuse it with a status.
+        # Until the request is accepted, its route can still refuse it with a status.
         if self._run.state is not State.WAITING or not self._run.is_accepted:
             return None
         if own is not None and format_of(own) != "sse":

@@ -16,7 +16,7 @@ from ..errors import InvalidRequestError
 from ._langgraph_nodes import TOOLS_NODE, Path
 from ._signatures import signed
 
-# The page sees an interrupt without a tool call as a call of this name. No model gets it.
+# The tab sees an interrupt without a tool call as a call of this name. No model gets it.
 INTERRUPT_TOOL = "interrupt"
 POSTPONED_TEXT = "The call waits for the approval of another one."
 # Under this key of `additional_kwargs`, LangChain's model for Gemini has the thought signature of each call.
@@ -112,7 +112,7 @@ class Answer:
             for interrupt in unnamed:
                 call = parts.ToolCall(secrets.token_hex(8), INTERRUPT_TOOL, _json_of(interrupt.value))
                 yield from (call, parts.ApprovalRequest(call.id, _details(thread, [interrupt])))
-        # Without a result or a request, a call would be left to the page.
+        # Without a result or a request, a call would be left to the browser.
         for id in self.open if self.interrupts else ():
             yield (
                 parts.ApprovalRequest(id, _details(thread, unnamed)) if unnamed else parts.ToolError(id, POSTPONED_TEXT)

@@ -32,7 +32,7 @@ _RUN_KEY = "mainstem_run"
 
 
 async def steering(state: Any, config: RunnableConfig) -> dict[str, list[BaseMessage]]:
-    """A node that adds the questions which have arrived during the answer. Put it before the node of the model."""
+    """A node that adds the user messages which have arrived during the answer. Put it before the node of the model."""
     run: ModelRun | None = config.get("configurable", {}).get(_RUN_KEY)
     messages = await run.steering() if run else []
     # Otherwise a checkpoint could have a message that the next attempt takes a second time.
@@ -82,7 +82,7 @@ async def stream(
         start = _with_approvals(start, requests, answer) or _without_repetition(start, graph, run, answer)
     for request in requests:
         yield request
-    # The graph has taken another way. Without a result, such a call would be left to the page.
+    # The graph has taken another way. Without a result, such a call would be left to the browser.
     for id in () if answer.interrupts else [id for id in answer.open if id in answer.expected]:
         yield parts.ToolError(id, INTERRUPTED_TEXT)
     if has_saver and not answer.interrupts:

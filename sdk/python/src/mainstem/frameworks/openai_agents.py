@@ -1,6 +1,6 @@
 """Runs an agent of the OpenAI Agents SDK.
 
-The SDK resumes an approval from a `RunState`, which has the application's context and so must not reach a page. This
+The SDK resumes an approval from a `RunState`, which has the application's context and so must not reach a browser. This
 module builds that state from the chat instead: a model that repeats the stored calls runs for one turn.
 """
 
@@ -264,7 +264,7 @@ class _Repetition(Model):
 
 
 class _Steering:
-    """Adds the questions of a run to the input of its model. The SDK does not keep what a filter has added."""
+    """Adds the user messages of a run to the input of its model. The SDK does not keep what a filter has added."""
 
     def __init__(self, run: ModelRun, history: _History, gate: Gate, next_filter: Any) -> None:
         self._run = run
@@ -277,10 +277,10 @@ class _Steering:
     async def filter(self, data: CallModelData[Any]) -> ModelInputData:
         await self._gate.catch_up()
         items = self._history.for_model(data.model_data.input)
-        if questions := messages_of(await self._run.steering()):
-            self._taken.insert(0, (len(items), questions))
-        for index, questions in self._taken:
-            items[index:index] = questions
+        if user_messages := messages_of(await self._run.steering()):
+            self._taken.insert(0, (len(items), user_messages))
+        for index, user_messages in self._taken:
+            items[index:index] = user_messages
         steered = replace(data.model_data, input=items)
         result = self._next_filter(replace(data, model_data=steered)) if self._next_filter else steered
         return await result if inspect.isawaitable(result) else result

@@ -53,7 +53,7 @@ def stream(
 def stream_ag_ui(
     agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
 ) -> AsyncGenerator[Any, None]:
-    """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the page."""
+    """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the browser."""
     from ag_ui.core import RunAgentInput
     from pydantic_ai.ui.ag_ui import AGUIAdapter
 
@@ -91,7 +91,7 @@ async def _events_of(
             # The answer has a repeated call already. A later call can have the same ID.
             is_known = id in repeated and event.type == "tool-input-available"
             repeated = [one for one in repeated if one != id]
-            # The adapter turns an exception into events for the page. A job needs it for its retry.
+            # The adapter turns an exception into events for the tab. A job needs it for its retry.
             if not (errors or is_known):
                 yield event
     if errors:

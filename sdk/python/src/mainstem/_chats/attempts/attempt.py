@@ -19,7 +19,7 @@ from ..log.log import Log
 from ..routes.answering import stored_format
 from ..run.turn import Entrance
 from ..store.chat import Chat
-from .run import JobRun, JobTurn
+from .run import ContinuingRun, ContinuingTurn
 from .steps import INTERRUPTED_TEXT, StepwiseCall
 from .takeover import RETRY_LABEL, StoredRun
 
@@ -89,17 +89,17 @@ class Attempt(StepwiseCall):
         self.run.end("finished")
 
     def _abandon(self) -> None:
-        self.run.end("failed") if self._terms.is_last else self.run.release()
+        self.run.end("failed") if self._terms.is_last else self.run.leave()
 
 
-class _AttemptRun(JobRun):
-    def __init__(self, turn: JobTurn, on_stop: Callable[[], object], *, is_last: bool) -> None:
+class _AttemptRun(ContinuingRun):
+    def __init__(self, turn: ContinuingTurn, on_stop: Callable[[], object], *, is_last: bool) -> None:
         super().__init__(turn, on_stop)
         self._is_last = is_last
 
     # Another attempt can follow a failure of the store.
     def refuse(self, refusal: Refusal) -> None:
-        self.release() if refusal == "unavailable" else super().refuse(refusal)
+        self.leave() if refusal == "unavailable" else super().refuse(refusal)
 
     def _patience(self) -> float | None:
         return None
@@ -108,7 +108,7 @@ class _AttemptRun(JobRun):
     async def _wait_for_turn(self) -> bool:
         if not self._is_last and await self._waits_for_retry():
             self._fail("The user message waits for the retry of an earlier answer, which needs a worker.")
-            self.release()
+            self.leave()
         return await super()._wait_for_turn()
 
     async def _waits_for_retry(self) -> bool:
@@ -117,7 +117,7 @@ class _AttemptRun(JobRun):
         return bool(info and not info.closed and RETRY_LABEL in info.labels)
 
 
-class _AttemptTurn(JobTurn):
+class _AttemptTurn(ContinuingTurn):
     """Continues the turn of the first request, which the log has as a run or as a waiting request."""
 
     def __init__(self, stored: StoredRun, terms: Terms) -> None:

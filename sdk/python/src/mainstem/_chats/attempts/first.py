@@ -1,4 +1,4 @@
-"""The first attempt of `Runs`. The user who has asked gets its events directly, as from any other route."""
+"""The first attempt of `Runs`. The sender gets its events directly, as from any other route."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -17,7 +17,7 @@ from ..routes.sse import text_of
 from ..routes.wire import BrokenResponseError
 from ..store.chat import Chat
 from ..store.logger import logger
-from .run import JobRun
+from .run import ContinuingRun
 from .start import Plan, StartingTurn
 from .steps import StepwiseCall
 
@@ -29,7 +29,7 @@ class _MovedError(Exception):
 
 
 class _Delivery(Delivery):
-    _run: JobRun
+    _run: ContinuingRun
 
     def add_event(self, record: Json) -> None:
         if control_of(record):
@@ -76,7 +76,7 @@ class FirstAttempt(StepwiseCall, Answering):
     def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         assert plan.format
         turn = StartingTurn(chat, request, plan)
-        super().__init__(turn, plan.format, partial(JobRun, turn, has_client=True))
+        super().__init__(turn, plan.format, partial(ContinuingRun, turn, has_client=True))
         self.data = plan.data
         self._init_steps([])
         self._delivery.add_placeholder()

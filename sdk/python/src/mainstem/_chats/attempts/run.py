@@ -18,19 +18,19 @@ from ..store.logger import logger
 from ..store.run_streams import is_blocked, is_removed, lacks_room
 
 
-class JobTurn(Turn):
+class ContinuingTurn(Turn):
     outlives_process = True
     lease: InnerWriter | None = None
     """The lease stream of an attempt of `Runs`."""
 
 
-class JobRun(Run):
+class ContinuingRun(Run):
     """Another attempt can have taken over at any time. So no model goes on without the stream, a stop takes its way
     through the store, and the log gets no end that the stream lacks."""
 
-    turn: JobTurn
+    turn: ContinuingTurn
 
-    def __init__(self, turn: JobTurn, on_stop: Callable[[], object], *, has_client: bool = False) -> None:
+    def __init__(self, turn: ContinuingTurn, on_stop: Callable[[], object], *, has_client: bool = False) -> None:
         """With `has_client`, the user gets the events directly, and the stream has no others."""
         super().__init__(turn, LocalRuns(), on_stop)
         self.failure = FAILURE
@@ -47,7 +47,7 @@ class JobRun(Run):
     def writer(self) -> InnerWriter | None:
         return self._recording.writer
 
-    def release(self) -> None:
+    def leave(self) -> None:
         """Ends the part of this process, and leaves the stream open for the next attempt."""
         if self._move(State.ENDING):
             self._on_stop()
@@ -64,7 +64,7 @@ class JobRun(Run):
         self.cause = self.cause or cause
         self.notify()
 
-    # A stopped job must not keep its worker. The next reader of the log gives its question an empty answer.
+    # A stopped job must not keep its worker. The next reader of the log gives its user message an empty answer.
     async def _wait_for_turn(self) -> bool:
         return self.is_active and await super()._wait_for_turn() and self.is_active
 
@@ -78,11 +78,11 @@ class JobRun(Run):
     def _on_lease_end(self) -> None:
         if self.is_active and self.turn.lease:
             self._fail(self.turn.lease.error)
-            self.release()
+            self.leave()
 
     def _on_abort(self, writer: InnerWriter) -> None:
         super()._on_abort(writer)
-        self.release()
+        self.leave()
 
     async def _finish(self) -> None:
         is_over = False

@@ -149,7 +149,7 @@ class Runs:
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
         """Leaves all runs to other servers, and takes no more. It first waits for running tools, within the grace.
 
-        SIGTERM has the same effect in uvicorn and gunicorn. A later question is stored, and handed over at once.
+        SIGTERM has the same effect in uvicorn and gunicorn. A later user message is stored, and handed over at once.
         """
         if grace_seconds is not None:
             _check_grace(grace_seconds)
@@ -229,7 +229,7 @@ class _Runner:
         self._settings = settings
         self._grace_seconds = settings.grace_seconds
         self._calls: set[StepwiseCall] = set()
-        # What `idle` waits for: the runs, and the attempts to take one.
+        # What `idle` waits for: the runs, and the tries to take one.
         self._work: set[asyncio.Task[None]] = set()
         self._takeover = Takeover(
             settings.leases, settings.chat_of, settings.max_attempts, self.leaving, self._continue

@@ -17,7 +17,7 @@ from ..routes.answering import EVENT_HEADERS, stored_format
 from ..run.turn import Turn
 from ..store.chat import Chat
 from .leases import LeaseFolder, Ticket
-from .run import JobTurn, is_superfluous
+from .run import ContinuingTurn, is_superfluous
 
 _DATA_BYTES_MAX = 16 * 1024
 
@@ -33,7 +33,7 @@ class Plan:
     """Without them, a queue starts the attempts."""
 
 
-class StartingTurn(JobTurn):
+class StartingTurn(ContinuingTurn):
     def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         super().__init__(chat, request, stored_format(plan.format) if plan.format else "sse")
         options = self.chat.options
@@ -62,10 +62,10 @@ class StartingTurn(JobTurn):
         except BaseException as error:
             if writer:
                 writer.end_heartbeats()
-                # A page repeats a request that has failed, with the same ID.
+                # A tab repeats a request that has failed, with the same ID.
                 if isinstance(error, Exception):
                     with suppress(MainstemError):
-                        await impatiently(self.chat.runs.release(self.id))
+                        await impatiently(self.chat.runs.free(self.id))
             raise
         return writer
 

@@ -16,7 +16,7 @@ from ..format.progress import ENDS, STARTS, Calls, is_result
 from ..format.records import SAVED
 from ..run.model_call import ModelCall
 from ..run.run import State
-from .run import JobRun
+from .run import ContinuingRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
 
@@ -24,7 +24,7 @@ INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknow
 class StepwiseCall(ModelCall):
     """The call of a model in any attempt. A job that starts again needs this order only for approved tools."""
 
-    run: JobRun
+    run: ContinuingRun
 
     def _init_steps(self, kept: list[Json]) -> None:
         self._has_start = any(event["type"] in STARTS for event in kept)
@@ -48,7 +48,7 @@ class StepwiseCall(ModelCall):
         await run.until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
         if run.state is State.RUNNING:
             await run.until(lambda: not run.is_active, seconds)
-        run.release()
+        run.leave()
 
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         self.run.clean_ups.append(clean_up)
@@ -123,7 +123,7 @@ class StepwiseCall(ModelCall):
 
     def _leave_if_idle(self) -> None:
         if self._is_leaving and self._calls and not (self._calls.running or self._has_end):
-            self.run.release()
+            self.run.leave()
 
     def _error_of(self, id: str) -> Json:
         if self._encoder.format != "ag-ui":
@@ -137,5 +137,5 @@ class StepwiseCall(ModelCall):
         except asyncio.CancelledError:
             # The event loop ends, which is no fault of the model.
             if self.run.turn.lease:
-                self.run.release()
+                self.run.leave()
             raise

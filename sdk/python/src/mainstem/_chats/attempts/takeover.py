@@ -234,7 +234,7 @@ async def _is_in_log(stored: StoredRun) -> bool:
         return False
     if waits["overlap"] == "replace":
         return True
-    # A running answer can have taken the question. The attempt then ends without events.
+    # A running answer can have taken the user message. The attempt then ends without events.
     id, recent = waits["request"]["messages"][-1]["id"], await last_nodes(log, RECENT_MESSAGES)
     return any(one["id"] == id for one in log.waiting) or any(id in (node.id, *node.steered) for node in recent)
 

@@ -3,7 +3,7 @@
     encoder = encoder_of("text", message_id)
     encoder.begin()            before the model
     encoder.encode(value)      for each value. A value of another format raises InvalidRequestError
-    encoder.steer(message)     for each question that the model takes
+    encoder.steer(message)     for each user message that the model takes
     encoder.finish()           after the last value, unless the run was stopped or has failed
 
 Each method returns a list of events in the stored format, `encoder.format`.
@@ -21,7 +21,7 @@ from .records import Format
 
 DeclaredFormat = Literal["text", "parts", "ai-sdk", "ag-ui"]
 
-# The chunks of the AI SDK, with the fields that must be strings. A page fails at any other chunk.
+# The chunks of the AI SDK, with the fields that must be strings. A tab fails at any other chunk.
 _CHUNKS = {
     **dict.fromkeys(("start", "finish", "abort", "start-step", "finish-step", "reset-step", "message-metadata"), ()),
     **dict.fromkeys(("text-start", "text-end", "reasoning-start", "reasoning-end", "steering-message"), ("id",)),

@@ -56,5 +56,5 @@ class Events:
 
 
 def begins_message(events: list[Any]) -> bool:
-    """Reports whether a page shows a message for these events."""
+    """Reports whether a tab shows a message for these events."""
     return bool(events) and type_of(events[0]) not in ("abort", "error")

@@ -1,4 +1,4 @@
-"""The file parts that refer to a file of their chat. The log has a reference, and a page a URL of its application."""
+"""The file parts that refer to a file of their chat. The log has a reference, and a tab a URL of its application."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -23,7 +23,7 @@ def hash_of(url: object) -> str | None:
 
 
 def show_files(message: Json, stream_url: str) -> Json:
-    """Returns the message with URLs that a page can load. `stream_url` is `API/ID/stream`, and can have a query."""
+    """Returns the message with URLs that a tab can load. `stream_url` is `API/ID/stream`, and can have a query."""
     start = f"{stream_url}{'&' if '?' in stream_url else '?'}{FILE_PARAMETER}="
     return replace_files(message, lambda part, hash: {**part, "url": start + hash})
 

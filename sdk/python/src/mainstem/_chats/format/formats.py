@@ -46,7 +46,7 @@ def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Jso
 
 
 def has_effect(record: object) -> bool:
-    """Reports whether an event, or a part of a body, has a complete tool call, a result, an approval or a question."""
+    """Reports whether an event, or a part of a body, has a whole call, a result, an approval or a user message."""
     if not isinstance(record, dict):
         return isinstance(record, str) and bool(_EFFECT_IN_BODY.search(record))
     kind = str(record.get("name")) if type_of(record) == "CUSTOM" else type_of(record)

@@ -51,7 +51,7 @@ class KeptEvents:
         if isinstance(record, dict) and record.get("mainstem"):
             self._add_control(record)
         elif self._has_error:
-            return  # A page ignores what follows an error.
+            return  # A tab ignores what follows an error.
         elif isinstance(record, str):
             for event in self._body.add(record):
                 self.add(event)

@@ -1,4 +1,4 @@
-"""Builds messages from entries as the AI SDK does in a page. A test compares both."""
+"""Builds messages from entries as the AI SDK does in a browser. A test compares both."""
 
 import copy
 from collections.abc import Iterable
@@ -28,7 +28,7 @@ _TOOL_STATES = {
 
 
 def build(id: str, steps: list[Json]) -> tuple[Json | None, bool]:
-    """Returns the message of some entries, unless no page has shown one, and whether their events were valid."""
+    """Returns the message of some entries, unless no tab has shown one, and whether their events were valid."""
     message: Json | None = None
     format, is_valid = "ai-sdk", True
     for step in steps:
@@ -56,9 +56,9 @@ def approved_of(call: Json) -> bool | None:
     return _approval_of(call).get("approved")
 
 
-def results_of(stored: Json, of_page: Json) -> list[Json]:
-    """Returns the results and approvals that the page has for the open tool calls of the stored message."""
-    calls = {call["toolCallId"]: call for call in tools_of(of_page)}
+def results_of(stored: Json, of_browser: Json) -> list[Json]:
+    """Returns the results and approvals that the tab has for the open tool calls of the stored message."""
+    calls = {call["toolCallId"]: call for call in tools_of(of_browser)}
     results = []
     for before in tools_of(stored):
         call = calls.get(before["toolCallId"], {})
@@ -91,7 +91,7 @@ def with_results(message: Json, results: list[Json]) -> Json:
 
 
 def settle_earlier_tools(messages: list[Json]) -> list[Json]:
-    """Ends the tool calls without a result in all messages but the last, which the page can still complete."""
+    """Ends the tool calls without a result in all messages but the last, which the tab can still complete."""
     return [*map(settle_tools, messages[:-1]), *messages[-1:]]
 
 
@@ -104,7 +104,7 @@ def settle_tools(message: Json) -> Json:
         if is_running or (state == "output-available" and part.get("preliminary")):
             parts.append(_interrupted(part))
         elif str(state).startswith("output-") and _approval_of(part) and approved_of(part) is None:
-            # A page of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
+            # A tab of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
             parts.append({**part, "approval": {**part["approval"], "approved": state != "output-denied"}})
         elif state != "input-streaming":
             parts.append(part)
@@ -151,12 +151,12 @@ class _Builder:
     def __init__(self, message: Json) -> None:
         self.message = message
         self.is_shown = False
-        """A page shows the message."""
+        """A tab shows the message."""
         self._parts: list[Json] = message["parts"]
         self._texts: dict[tuple[str, str], Json] = {}
 
     def add_all(self, chunks: Iterable[Json]) -> bool:
-        """Adds the chunks up to the first error. Returns False if it has ended at an invalid one, as a page does."""
+        """Adds the chunks up to the first error. Returns False if it has ended at an invalid one, as a tab does."""
         try:
             for chunk in chunks:
                 if type_of(chunk) == "error":
@@ -258,18 +258,18 @@ def _interrupted(call: Json) -> Json:
     return {**part, "state": "output-error", "errorText": "The tool call was interrupted."}
 
 
-# A page or an import can bring any value.
+# A browser or an import can bring any value.
 def _approval_of(call: Json) -> Json:
     approval = call.get("approval")
     return approval if isinstance(approval, dict) else {}
 
 
-# A page can only respond to the approval that the server has requested, and only once.
-def _decision_of(stored: Json, of_page: Json) -> Json | None:
+# A browser can only respond to the approval that the server has requested, and only once.
+def _decision_of(stored: Json, of_browser: Json) -> Json | None:
     is_requested = _approval_of(stored) or stored.get("state") == "approval-requested"
-    if not is_requested or _approval_of(stored).get("id") != _approval_of(of_page).get("id"):
+    if not is_requested or _approval_of(stored).get("id") != _approval_of(of_browser).get("id"):
         return None
-    approval = _approval_of(of_page if approved_of(stored) is None else stored)
+    approval = _approval_of(of_browser if approved_of(stored) is None else stored)
     decision = present({"approved": approval.get("approved"), "reason": _text_or_none(approval.get("reason"))})
     return decision if isinstance(approval.get("approved"), bool) else None
 

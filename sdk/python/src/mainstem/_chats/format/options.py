@@ -62,7 +62,7 @@ class Options:
                 raise InvalidRequestError(f"{option} is {value!r}, which needs a history. Pass history=True.")
 
     @property
-    def trusts_page(self) -> bool:
+    def trusts_browser(self) -> bool:
         return self.context == "page"
 
     @property

@@ -13,7 +13,7 @@ _BEFORE_CALLS = ("step-start", "text", "reasoning")
 
 
 def prompt_of(messages: list[Json]) -> list[Json]:
-    """Gives each earlier call a result, and turns each question that has steered an answer into a message."""
+    """Gives each earlier call a result, and turns each user message that has steered an answer into a message."""
     return [piece for message in omit_empty_steps(deny_earlier_approvals(messages)) for piece in _split(message)]
 
 
@@ -68,14 +68,14 @@ def denial_of(reason: str | None) -> str:
 
 
 def _split(message: Json) -> list[Json]:
-    questions = [part for part in message["parts"] if _is_question(part)]
+    user_messages = [part for part in message["parts"] if _is_user_message(part)]
     if message["role"] != "assistant" or not has_steering([message]):
         return [message]
     pieces: list[Json] = []
     for part in _with_open_calls_last(message["parts"]):
-        if _is_question(part):
+        if _is_user_message(part):
             pieces.append({"id": part["id"], "role": "user", "parts": part["parts"]})
-        elif part["type"] != "steering-message" and not _repeats(part, questions):
+        elif part["type"] != "steering-message" and not _repeats(part, user_messages):
             if not pieces or pieces[-1]["role"] == "user":
                 pieces.append({"id": f"{message['id']}-{len(pieces)}", "role": "assistant", "parts": []})
             pieces[-1]["parts"].append(part)
@@ -86,8 +86,8 @@ def _split(message: Json) -> list[Json]:
     return pieces
 
 
-# A tool can take a question while another call of its step waits for an approval. Frameworks look for such a call only
-# in the last message.
+# A tool can take a user message while another call of its step waits for an approval. Frameworks look for such a call
+# only in the last message.
 def _with_open_calls_last(parts: list[Json]) -> list[Json]:
     first = next((i for i, part in enumerate(parts) if part.get("state") in OPEN_STATES), None)
     if first is None:
@@ -96,23 +96,23 @@ def _with_open_calls_last(parts: list[Json]) -> list[Json]:
         first -= 1
     while first and parts[first]["type"] != "step-start" and parts[first - 1]["type"] in _BEFORE_CALLS:
         first -= 1
-    return [*parts[:first], *sorted(parts[first:], key=lambda part: not _is_question(part))]
+    return [*parts[:first], *sorted(parts[first:], key=lambda part: not _is_user_message(part))]
 
 
-def _is_question(part: Json) -> bool:
+def _is_user_message(part: Json) -> bool:
     parts = part.get("parts") if part["type"] == "steering-message" else None
     return isinstance(part.get("id"), str) and isinstance(parts, list) and all(map(type_of, parts))
 
 
-# Pydantic AI reports a question that it has taken in a part of its own, and would give it to the model a second time.
-def _repeats(part: Json, questions: list[Json]) -> bool:
+# Pydantic AI reports a user message that it has taken in a part of its own, and would give it to the model again.
+def _repeats(part: Json, user_messages: list[Json]) -> bool:
     if part["type"] != "data-enqueued-messages":
         return False
     try:
         taken = {text for message in part["data"]["messages"] for text in _texts_of(message)}
     except (LookupError, TypeError):
         return False
-    return taken <= {text for question in questions for text in _texts_of(question)}
+    return taken <= {text for user_message in user_messages for text in _texts_of(user_message)}
 
 
 def _texts_of(message: Json) -> list[str]:

@@ -16,7 +16,7 @@ FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its 
 COMPLETE = {"mainstem": "complete"}
 ATTEMPT_LABEL = "attempt"
 SAVED = {"mainstem": "saved"}
-# A page counts all messages of the stream, but `useChat` rejects those that are no chunks. It gets this one instead.
+# A tab counts all messages of the stream, but `useChat` rejects those that are no chunks. It gets this one instead.
 PLACEHOLDER = {"type": "data-mainstem", "data": None, "transient": True}
 
 

@@ -11,7 +11,7 @@ from .file_parts import refer_to_files
 from .messages import approved_of, tools_of
 from .records import Format
 
-# Each append repeats the ID of the first question.
+# Each append repeats the ID of the first user message.
 _ID_LENGTH_MAX = 1024
 # Python copies and decodes with recursion, and could store a message that it cannot read.
 _DEPTH_MAX = 200
@@ -39,10 +39,10 @@ _STORED_RESUME = {
 
 @dataclass
 class Resume:
-    """A request of AG-UI that responds to interrupts, or that continues an answer without a question."""
+    """A request of AG-UI that responds to interrupts, or that continues an answer without a user message."""
 
     entries: list[Json]
-    # The last question of the page, and whether no message follows it.
+    # The last user message of the tab, and whether no message follows it.
     user_message: Json | None
     ends_with_user_message: bool
     # The placement sets these two: the entries that respond to an open interrupt, and the ID of the continued answer.
@@ -57,13 +57,13 @@ class ChatRequest:
     messages: list[Json] = field(default_factory=list)
     trigger: object = None
     message_id: object = None
-    # The IDs of the last messages that the page has shown.
+    # The IDs of the last messages that the tab has shown.
     seen: list[object] | None = None
-    # The ID that the page has chosen for the run. A stop or a repetition of the request can then come first.
+    # The ID that the tab has chosen for the run. A stop or a repetition of the request can then come first.
     answer_id: str | None = None
     # With "store", the model gets its messages from the store, whatever the option of the server is.
     context: Literal["store"] | None = None
-    # The tool results with which a page of AG-UI continues, in place of messages.
+    # The tool results with which a tab of AG-UI continues, in place of messages.
     results: list[Json] = field(default_factory=list)
     # Its responses to interrupts, and whether a request without them must wait for them.
     resume: Resume | None = None
@@ -100,8 +100,8 @@ class ChatRequest:
         return self.messages[-1]["id"] if self.messages and self.messages[-1]["role"] == "assistant" else None
 
     @property
-    def is_question(self) -> bool:
-        """The request can only add a question, or repeat one that has done so."""
+    def is_new_user_message(self) -> bool:
+        """The request can only add a user message, or repeat one that has done so."""
         is_revision = self.trigger == "regenerate-message" or self.message_id
         return not (self.continues or self.results or self.resume or is_revision)
 
@@ -116,7 +116,7 @@ class ChatRequest:
 
 
 def message_of(value: object) -> Json:
-    """Returns a UI message. A text is a question, a missing ID is random, and `content` becomes a text part."""
+    """Returns a UI message. A text is a user message, a missing ID is random, and `content` becomes a text part."""
     message = {"role": "user", "content": value} if isinstance(value, str) else value
     if isinstance(message, dict) and "parts" not in message:
         content = message.get("content") or []

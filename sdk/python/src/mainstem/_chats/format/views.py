@@ -14,7 +14,7 @@ class History:
     before: str | None = None
     """The argument `before` for the older page, or None if there is none."""
     outcomes: dict[str, str] = field(default_factory=dict)
-    """Has "stopped", "failed" or "lost" for the ID of such an answer, or of its question if it has no message."""
+    """Has "stopped", "failed" or "lost" for the ID of such an answer, or of its user message if it has no message."""
     answer_id: str | None = None
     """The ID of the running answer."""
     waiting: list[Json] = field(default_factory=list)
@@ -52,7 +52,7 @@ class ChatEntry:
     state: str
     """One of "running", "needs-approval", "failed" and "idle"."""
     needs_result: bool = False
-    """The state is "needs-approval" because the answer waits for the result of a tool of the page."""
+    """The state is "needs-approval" because the answer waits for the result of a tool of the browser."""
     metadata: Json = field(default_factory=dict, hash=False)
     """What `set_metadata` has stored with the chat."""
     attempt: int = 1

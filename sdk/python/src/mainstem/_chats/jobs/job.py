@@ -66,7 +66,7 @@ class Job:
     async def end(self) -> None:
         """Waits until the store has all of this attempt."""
         if self._attempt:
-            self._attempt.run.release()
+            self._attempt.run.leave()
             await asyncio.wait([self._attempt.run.task])
         if writer := self._stored.writer:
             writer.end_heartbeats()

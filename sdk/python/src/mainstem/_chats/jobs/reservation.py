@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...errors import MainstemError
-from ..attempts.run import JobRun
+from ..attempts.run import ContinuingRun
 from ..attempts.start import Plan, StartingTurn
 from ..format.records import FAILURE
 from ..format.request import ChatRequest
@@ -20,8 +20,8 @@ from .event_source import response
 _UNSENT_MESSAGES = 2
 
 
-class Reservation(JobRun):
-    """A question that has to wait stays in the log, and its job waits for its turn."""
+class Reservation(ContinuingRun):
+    """A user message that has to wait stays in the log, and its job waits for its turn."""
 
     def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         # No model runs here, so a slow store is no silence.
@@ -41,7 +41,7 @@ class Reservation(JobRun):
             if self.is_active and not await chat.mainstem.info(chat.runs.name_of(self.turn.id)):
                 self.refuse("deleted")
         finally:
-            self.release()
+            self.leave()
         await asyncio.wait([self.task])
 
     async def give_up(self) -> None:
@@ -57,7 +57,7 @@ class Reservation(JobRun):
             await chat.save_end()
 
     async def reply(self) -> Reply:
-        """Returns the response to the question."""
+        """Returns the response to the request."""
         turn = self.turn
         if self.refusal == "unavailable":
             logger.error("The user message for %s is not stored. %s", turn.chat.name, self.cause)

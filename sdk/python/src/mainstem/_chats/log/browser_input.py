@@ -1,6 +1,6 @@
-"""What a page may add to a chat whose context comes from the store: questions, approvals, and results of its own tools.
+"""What a browser may add if the context comes from the store: user messages, approvals, and results of its own tools.
 
-A page that supplies the context can tell the model anything, so these rules would not restrict it.
+A browser that supplies the context can tell the model anything, so these rules would not restrict it.
 """
 
 from collections.abc import Collection
@@ -17,8 +17,8 @@ _TEXT_FIELDS = {"text": ("text",), "file": ("url", "mediaType")}
 _TOOL_REASONS = ("stop", "tool-calls")
 
 
-def check_question(message: Json) -> None:
-    """Refuses a malformed part, and one that only a model makes. Pages would take it for the model's."""
+def check_user_message(message: Json) -> None:
+    """Refuses a malformed part, and one that only a model makes. Tabs would take it for the model's."""
     for part in message["parts"] if message["role"] == "user" else ():
         if part["type"].startswith("tool-") or part["type"] in _ANSWER_PARTS or "toolCallId" in part:
             cause = "The user message has a part of an answer, such as a tool call."
@@ -30,16 +30,16 @@ def check_question(message: Json) -> None:
 
 
 def permitted_results(node: Node, results: list[Json], page_tools: Collection[str] | None) -> list[Json]:
-    """Returns the approvals, and the results of the tools of the page."""
+    """Returns the approvals, and the results of the tools of the browser."""
     if not results:
         return []
-    own = _calls_left_to_page(node) if page_tools is None else _calls_of(node, page_tools)
+    own = _calls_left_to_browser(node) if page_tools is None else _calls_of(node, page_tools)
     return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in own]
 
 
-def calls_awaiting_page(node: Node) -> dict[str, int]:
-    """Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID."""
-    own = _calls_left_to_page(node) if node.role == "assistant" else ()
+def calls_awaiting_browser(node: Node) -> dict[str, int]:
+    """Returns the open calls of an answer that only a browser can complete: the position among its calls, by the ID."""
+    own = _calls_left_to_browser(node) if node.role == "assistant" else ()
     calls = enumerate(tools_of(build(node.id, node.steps)[0]) if own else ())
     open_states = "input-available", "approval-responded"
     return {call["toolCallId"]: i for i, call in calls if call["toolCallId"] in own and call["state"] in open_states}
@@ -50,21 +50,21 @@ def _calls_of(node: Node, tools: Collection[str]) -> set[str]:
 
 
 # The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
-# finished run could have run, and has not, is one of the page.
-def _calls_left_to_page(node: Node) -> set[str]:
+# finished run could have run, and has not, is one of the browser.
+def _calls_left_to_browser(node: Node) -> set[str]:
     # No run has seen the approvals after the last one.
     last = max(i for i, step in enumerate(node.steps) if step["type"] != "results")
-    left_to_page = set()
+    left_to_browser = set()
     for call in tools_of(build(node.id, node.steps[: last + 1])[0]):
         state = call.get("state")
         could_run = state == "input-available" or (state == "approval-responded" and approved_of(call))
         if could_run and not call.get("providerExecuted") and not _is_withheld(node.steps[last], call["toolCallId"]):
-            left_to_page.add(call["toolCallId"])
-    return left_to_page
+            left_to_browser.add(call["toolCallId"])
+    return left_to_browser
 
 
 # Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
-# sources state no reason for their end, and the tools of their pages must work.
+# sources state no reason for their end, and the tools of their browsers must work.
 def _is_withheld(step: Json, id: str) -> bool:
     for event in step.get("events", ()):
         if type_of(event) == "finish" and event.get("finishReason") and event["finishReason"] not in _TOOL_REASONS:

@@ -151,7 +151,7 @@ class Log:
         return number
 
     def extend(self, step: Json) -> int:
-        """Adds an entry to the current branch. A question gives its title to a chat that has none."""
+        """Adds an entry to the current branch. A user message gives its title to a chat that has none."""
         message = step.get("message")
         if message and message["role"] == "user" and not self.state.get("title"):
             title = _title_of(message)
@@ -306,9 +306,11 @@ async def last_page(mainstem: Mainstem, name: str, limit: int) -> Page | None:
     return None
 
 
-def _title_of(question: Json) -> str:
-    texts = [part.get("text") for part in question["parts"] if part["type"] == "text"]
-    names = [part.get("filename") for part in question["parts"] if str(part.get("url")).startswith("mainstem-file:")]
+def _title_of(user_message: Json) -> str:
+    texts = [part.get("text") for part in user_message["parts"] if part["type"] == "text"]
+    names = [
+        part.get("filename") for part in user_message["parts"] if str(part.get("url")).startswith("mainstem-file:")
+    ]
     words = _words_of(texts) or _words_of(names)
     return " ".join(words).encode(errors="replace")[:TITLE_BYTES_MAX].decode(errors="ignore")
 

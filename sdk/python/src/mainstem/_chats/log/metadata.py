@@ -10,7 +10,7 @@ from .log import Log
 # The list has the metadata of a chat from the labels of its log, which have 1 KiB together.
 _CHAT_BYTES_MAX = 256
 _MESSAGE_BYTES_MAX = 1024
-# A page reads the metadata of all messages.
+# A read of the history takes the metadata of all messages.
 _TOTAL_BYTES_MAX = 1024 * 1024
 _ID_LENGTH_MAX = 1024
 # To store this number of rows again costs less than a further read.

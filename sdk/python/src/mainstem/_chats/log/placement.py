@@ -7,16 +7,16 @@ from ..format.fields import Json, type_of
 from ..format.messages import approved_of, build, results_of, tools_of
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
-from .browser_input import check_question, permitted_results
+from .browser_input import check_user_message, permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
-# "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
-# repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
+# "placed" needs an answer. "late" is a request whose user message is stored and answered. "stale" would hide messages
+# or repeat an approval. "unpermitted" has the result of a tool that is not the browser's own.
 Placement = Literal["placed", "late", "stale", "unpermitted"]
 
-# A request with only a new question has nothing to search for. These messages show whether it is a repetition.
+# A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
 RECENT_MESSAGES = 16
 
 
@@ -50,19 +50,19 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     is_stored = match.index == len(request.messages) - 1
 
     if last["role"] == "assistant":
-        if hidden or last["id"] in deleted or not (is_stored or options.trusts_page):
+        if hidden or last["id"] in deleted or not (is_stored or options.trusts_browser):
             return "stale"
         if node and is_stored and (placement := _place_continuation(node, last, options)) != "placed":
             return placement
     elif node and is_stored:
         return _place_again(log, request, node, hidden, has_seen_all)
-    # Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
-    # may hide them, so the question of such a page goes to the end of the chat.
+    # Without `seen`, a tab that has removed messages cannot be told from one that has never had them. Only the first
+    # may hide them, so the user message of such a tab goes to the end of the chat.
     if node and has_seen_all:
         move_head(log, node.last)
         _complete(log, node, request.messages[match.index], options)
     if not is_stored:
-        _add_missing(log, match, request, options.trusts_page, follows_match=bool(node and has_seen_all))
+        _add_missing(log, match, request, options.trusts_browser, follows_match=bool(node and has_seen_all))
     return "placed"
 
 
@@ -87,7 +87,7 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
     for node in await last_nodes(log, 1):
         stored, _ = build(node.id, node.steps)
         new = results_of(stored, {"parts": results}) if stored else []
-        if not options.trusts_page and permitted_results(node, new, options.page_tools) != new:
+        if not options.trusts_browser and permitted_results(node, new, options.page_tools) != new:
             return "unpermitted"
         if new:
             log.extend({"type": "results", "results": new})
@@ -96,13 +96,13 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
 
 async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options: Options) -> Placement:
     recent = await last_nodes(log, RECENT_MESSAGES)
-    question = resume.user_message
+    user_message = resume.user_message
     resume.known, resume.continues = resume.entries, None
     # The log cannot tell a new chat from one that has expired or comes from another database.
     if not recent:
-        if question and options.trusts_page:
-            log.extend({"type": "message", "message": question})
-        return "placed" if question and options.trusts_page else "stale"
+        if user_message and options.trusts_browser:
+            log.extend({"type": "message", "message": user_message})
+        return "placed" if user_message and options.trusts_browser else "stale"
     is_deleted = recent[0].id in await deleted_ids(log)
     answer = recent[0] if recent[0].role == "assistant" and not is_deleted else None
     interrupts, entries = open_interrupts(answer), {entry["interruptId"]: entry for entry in resume.entries}
@@ -111,9 +111,11 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
     resume.known = [entry for entry in resume.entries if entry["interruptId"] in interrupts]
     decisions = decisions_in(resume.known, interrupts)
     ids = {id for node in recent for id in (node.id, *node.steered)}
-    new_question = question if question and resume.ends_with_user_message and question["id"] not in ids else None
-    # The result of a call belongs to its answer, which a new question ends. A repeated resume has no known entry.
-    if any(map(approved_of, decisions)) if new_question else entries and not resume.known:
+    new_message = (
+        user_message if user_message and resume.ends_with_user_message and user_message["id"] not in ids else None
+    )
+    # The result of a call belongs to its answer, which a new user message ends. A repeated resume has no known entry.
+    if any(map(approved_of, decisions)) if new_message else entries and not resume.known:
         return "stale"
     decided = [interrupt.get("toolCallId") for interrupt in interrupts.values()]
     results = [result for result in request.results if result["toolCallId"] not in decided]
@@ -121,16 +123,16 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
         return placement
     if decisions:
         log.extend({"type": "results", "results": decisions})
-    if new_question:
-        if not options.trusts_page:
-            check_question(new_question)
-        log.extend({"type": "message", "message": new_question})
+    if new_message:
+        if not options.trusts_browser:
+            check_user_message(new_message)
+        log.extend({"type": "message", "message": new_message})
     elif answer:
         resume.continues = answer.id
     return "placed"
 
 
-# An edit or a repetition of the last question leaves the interrupted answer in another branch.
+# An edit or a repetition of the last user message leaves the interrupted answer in another branch.
 async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
     recent = await last_nodes(log, RECENT_MESSAGES)
     if not recent or all(map(is_expired, open_interrupts(recent[0]).values())):
@@ -142,16 +144,16 @@ async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
 def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node], has_seen: bool | None) -> Placement:
     message = request.messages[-1]
     is_edit = not node.is_same(message)
-    is_repetition = not is_edit and request.is_question
+    is_repetition = not is_edit and request.is_new_user_message
     revised = node.steps[0].get("revised")
-    # An edit or a regeneration has overtaken the request that first asked the question.
-    if revised and request.is_question:
+    # An edit or a regeneration has overtaken the request that first sent the user message.
+    if revised and request.is_new_user_message:
         return "late"
-    # A later request of the page has brought the question and its answer first.
+    # A later request of the tab has brought the user message and its answer first.
     if is_repetition and any(one.steps[0]["type"] == "message" for one in hidden):
         return "late"
     if has_seen is None:
-        # Without an ID, a regeneration means the last answer that the page has.
+        # Without an ID, a regeneration means the last answer that the tab has.
         has_seen = is_edit or bool(request.message_id) or all(one.role != "user" for one in hidden)
     if not is_repetition and not has_seen:
         return "stale"
@@ -176,12 +178,12 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
             match.node, match.index = node, index_of(node)
             break
         match.later.append(node)
-        if len(match.later) >= RECENT_MESSAGES and len(messages) == 1 and request.is_question:
+        if len(match.later) >= RECENT_MESSAGES and len(messages) == 1 and request.is_new_user_message:
             break
-    if match.index >= len(messages) - (2 if request.is_question else 1):
+    if match.index >= len(messages) - (2 if request.is_new_user_message else 1):
         return match
 
-    # The page can show another branch.
+    # The tab can show another branch.
     fork = match.node.last if match.node else -1
     async for leaf in other_leaves(log, fork):
         async for node in nodes_from(log, leaf):
@@ -192,38 +194,38 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
     return match
 
 
-# Adds the messages that the page has and the log lacks.
-def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_page: bool, *, follows_match: bool) -> None:
+# Adds the messages that the tab has and the log lacks.
+def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_browser: bool, *, follows_match: bool) -> None:
     messages = request.messages
-    # An answer needs its question before it. A greeting before the first question belongs to the application.
-    questions = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
-    first = match.index + 1 if follows_match else next(questions, -1)
+    # An answer needs its user message before it. A greeting before the first user message belongs to the application.
+    user_messages = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
+    first = match.index + 1 if follows_match else next(user_messages, -1)
     steered = {id for node in [match.node, *match.later] if node for id in node.steered}
-    for message in messages[first if trusts_page else -1 :]:
+    for message in messages[first if trusts_browser else -1 :]:
         if message["role"] != "system" and message["id"] not in steered:
-            is_revised = message is messages[-1] and message["role"] == "user" and not request.is_question
+            is_revised = message is messages[-1] and message["role"] == "user" and not request.is_new_user_message
             log.extend({"type": "message", "message": message, "revised": is_revised or None})
 
 
-# Adds the tool results of the page to an answer, or the tokens that the store has missed.
-def _complete(log: Log, node: Node, of_page: Json, options: Options) -> None:
+# Adds the tool results of the tab to an answer, or the tokens that the store has missed.
+def _complete(log: Log, node: Node, of_browser: Json, options: Options) -> None:
     if node.role != "assistant":
         return
     stored, _ = build(node.id, node.steps)
-    offered = results_of(stored, of_page) if stored else []
-    results = offered if options.trusts_page else permitted_results(node, offered, options.page_tools)
-    if options.trusts_page and _is_ahead(node, stored, of_page):
-        log.extend({"type": "message", "message": of_page, "replaces": True})
+    offered = results_of(stored, of_browser) if stored else []
+    results = offered if options.trusts_browser else permitted_results(node, offered, options.page_tools)
+    if options.trusts_browser and _is_ahead(node, stored, of_browser):
+        log.extend({"type": "message", "message": of_browser, "replaces": True})
     elif results:
         log.extend({"type": "results", "results": results})
 
 
-def _place_continuation(node: Node, of_page: Json, options: Options) -> Placement:
+def _place_continuation(node: Node, of_browser: Json, options: Options) -> Placement:
     stored, _ = build(node.id, node.steps)
-    if stored and _count_parts(stored) > _count_parts(of_page):
+    if stored and _count_parts(stored) > _count_parts(of_browser):
         return "stale"
-    results = results_of(stored, of_page) if stored else []
-    if not options.trusts_page and permitted_results(node, results, options.page_tools) != results:
+    results = results_of(stored, of_browser) if stored else []
+    if not options.trusts_browser and permitted_results(node, results, options.page_tools) != results:
         return "unpermitted"
     calls = {call["toolCallId"]: call for call in tools_of(stored)}
 
@@ -232,21 +234,21 @@ def _place_continuation(node: Node, of_page: Json, options: Options) -> Placemen
         if call.get("state") == "approval-requested":
             return any(result["toolCallId"] == approval["toolCallId"] for result in results)
         if not stored or approved_of(call) is None:
-            return options.trusts_page and _is_ahead(node, stored, of_page)
-        # A run has ended without a result for this call, and the page has completed another one.
+            return options.trusts_browser and _is_ahead(node, stored, of_browser)
+        # A run has ended without a result for this call, and the tab has completed another one.
         is_same = call.get("state") == "approval-responded" and approved_of(call) == approved_of(approval)
         return is_same and bool(results)
 
-    approvals = (call for call in tools_of(of_page) if call.get("state") == "approval-responded")
+    approvals = (call for call in tools_of(of_browser) if call.get("state") == "approval-responded")
     return "placed" if all(map(is_allowed, approvals)) else "stale"
 
 
-# The user who asks gets tokens before the store does.
-def _is_ahead(node: Node, stored: Json | None, of_page: Json) -> bool:
+# The sender gets tokens before the store does.
+def _is_ahead(node: Node, stored: Json | None, of_browser: Json) -> bool:
     is_cut = node.outcome in ("stopped", "lost")
     if not is_cut or not stored:
         return is_cut
-    leads = [page - log for page, log in zip(_measures(of_page), _measures(stored), strict=True)]
+    leads = [sent - log for sent, log in zip(_measures(of_browser), _measures(stored), strict=True)]
     return min(leads) >= 0 and max(leads) > 0
 
 

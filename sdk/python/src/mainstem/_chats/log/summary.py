@@ -8,7 +8,7 @@ from ..._messages import encode
 from ..._reader import StreamEntry
 from ...errors import InvalidRequestError, MainstemError, NotFoundError
 from ..format.messages import build, tools_of
-from .browser_input import calls_awaiting_page
+from .browser_input import calls_awaiting_browser
 from .log import TITLE_BYTES_MAX, Log
 from .tree import deleted_ids, last_nodes
 
@@ -69,5 +69,5 @@ async def _state_of(log: Log) -> str:
         if any(call.get("state") == "approval-requested" for call in calls):
             return "needs-approval"
         is_open = any(call.get("state") in ("input-available", "approval-responded") for call in calls)
-        return "needs-result" if is_open and calls_awaiting_page(node) else "idle"
+        return "needs-result" if is_open and calls_awaiting_browser(node) else "idle"
     return ""

@@ -32,7 +32,7 @@ class Node:
     steered: list[str]
 
     def is_same(self, message: Json) -> bool:
-        """Reports whether a message of a page is this one. An edit keeps the ID of a question, but not its parts."""
+        """Reports whether a message of a tab is this one. An edit keeps the ID of a user message, but not its parts."""
         if (self.id, self.role) != (message["id"], message["role"]):
             return False
         return self.role != "user" or self.steps[0]["message"]["parts"] == message["parts"]

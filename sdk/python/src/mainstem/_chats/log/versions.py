@@ -83,7 +83,7 @@ async def _add_openings(log: Log, number: int | None, since: int, openings: dict
 
 
 # Returns the ID and the first entry of the message that begins with the next step after an entry, if it has this parent
-# and a page can show it.
+# and a tab can show it.
 async def _message_after(log: Log, place: int, parent: int | None) -> tuple[str, int] | None:
     first, entry = await log.next(place, [*_STEP_TYPES, "branch"])
     if entry.get("parent") != parent:

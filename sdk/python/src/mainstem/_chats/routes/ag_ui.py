@@ -27,17 +27,17 @@ def is_ag_ui(body: object) -> bool:
 
 
 def request_of(messages: list[Any], resume: object) -> ChatRequest:
-    """Returns what an input adds to its chat. The answers of its page have other IDs and parts than the stored ones."""
+    """Returns what an input adds to its chat. The answers of its tab have other IDs and parts than the stored ones."""
     fields = [message for message in messages if isinstance(message, dict)]
     role = messages[-1].get("role") if messages and isinstance(messages[-1], dict) else None
     results = [_result_of(message) for message in fields if message.get("role") == "tool"]
     # An earlier draft of the protocol had an object here, which only the agent can read.
     entries = [*map(_entry_of, resume)] if isinstance(resume, list) else []
     if entries or role in ("assistant", "reasoning", "activity"):
-        question = next((message_of(one) for one in reversed(fields) if one.get("role") == "user"), None)
+        user_message = next((message_of(one) for one in reversed(fields) if one.get("role") == "user"), None)
         if len({entry["interruptId"] for entry in entries}) < len(entries):
             raise InvalidRequestError("resume has two entries for one interrupt. Send one for each.")
-        return ChatRequest(results=results, resume=Resume(entries, question, role == "user"))
+        return ChatRequest(results=results, resume=Resume(entries, user_message, role == "user"))
     return ChatRequest(results=results) if role == "tool" else ChatRequest([message_of(messages[-1])])
 
 
@@ -53,16 +53,16 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Json]:
     return converted
 
 
-def with_history(of_page: list[Any], prompt: list[Json], *, trusts_page: bool) -> list[Any]:
-    """Returns the messages for an agent. Those of a page stay if they agree with the log, which lacks their IDs."""
-    stored, own = messages_of(prompt), [message for message in of_page if isinstance(message, dict)]
+def with_history(of_browser: list[Any], prompt: list[Json], *, trusts_browser: bool) -> list[Any]:
+    """Returns the messages for an agent. Those of a tab stay if they agree with the log, which lacks their IDs."""
+    stored, own = messages_of(prompt), [message for message in of_browser if isinstance(message, dict)]
     ids = [message.get("id") for message in own]
     first = next((i for i, message in enumerate(stored) if message["role"] == "user"), None)
     start = 0
-    if trusts_page and first is not None and stored[first]["id"] in ids:
+    if trusts_browser and first is not None and stored[first]["id"] in ids:
         start, stored = ids.index(stored[first]["id"]), stored[first:]
     if _essence_of(own[start:]) == _essence_of(stored):
-        return of_page
+        return of_browser
     return [*own[:start], *(one for one in own[start:] if one.get("role") in _INSTRUCTIONS), *stored]
 
 

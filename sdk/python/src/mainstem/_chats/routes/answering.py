@@ -1,4 +1,4 @@
-"""`Chats.answer`: the run of a question whose route has made its checks, and the response with its events."""
+"""`Chats.answer`: the run of a request whose route has made its checks, and the response with its events."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable
@@ -32,11 +32,11 @@ _REFUSED_RESUME = sse.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
 
 
 async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
-    """Returns the response to a question that refers to a missing file, or to too many."""
-    questions = [message for message in request.messages[-1:] if message["role"] == "user"]
+    """Returns the response to a request that refers to a missing file, or to too many."""
+    user_messages = [message for message in request.messages[-1:] if message["role"] == "user"]
     try:
-        if files_of(questions):
-            await impatiently(chat.files.check(questions))
+        if files_of(user_messages):
+            await impatiently(chat.files.check(user_messages))
     except MainstemError as error:
         if isinstance(error, InvalidRequestError) and not error.status:
             return text_reply(400, str(error))
@@ -46,7 +46,7 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
 
 
 class Answering(ModelCall):
-    """The run does not depend on its request, so it goes on when the page leaves."""
+    """The run does not depend on its request, so it goes on when the tab leaves."""
 
     _delivery_type = Delivery
 
@@ -60,7 +60,7 @@ class Answering(ModelCall):
         self.run.begin()
 
     async def reply(self) -> Reply:
-        """Returns when the log has the question, even if it waits there, or has refused it."""
+        """Returns when the log has the user message, even if it waits there, or has refused it."""
         await self.run.placed()
         if self.run.state is State.REFUSED and (refusal := await reply_to_refusal(self.run)):
             # A repetition of the request must find its stream ended.
@@ -90,7 +90,7 @@ class Answering(ModelCall):
         self.ended.set()
         run, delivery = self.run, self._delivery
         interruption: Interruption | None = interruption_of(run)
-        # The question has waited, so the status has left.
+        # The request has waited, so the status has left.
         if run.state is State.REFUSED and (failure := failure_of_refusal(run)):
             event = _REFUSED_RESUME if _misses_interrupts(run) else error_event(delivery.format, failure[1]) + b"\n\n"
             delivery.outbox.add(event, 0)
@@ -115,7 +115,7 @@ def stored_format(format: DeclaredFormat) -> Format:
 
 
 def headers_of(turn: Turn) -> Headers:
-    """Returns the headers of the response to a question."""
+    """Returns the headers of the response to a request."""
     own = sse.AI_SDK_HEADERS if turn.format == "ai-sdk" else [(b"content-type", b"text/event-stream")]
     return [*own, (b"mainstem-answer", turn.id.encode()), (b"x-accel-buffering", b"no")]
 
@@ -133,22 +133,22 @@ def failure_of_refusal(run: Run) -> tuple[int, str] | None:
 
 
 async def reply_to_refusal(run: Run) -> Reply | None:
-    """Returns None unless the log has refused the request, and for a question that only needs no answer of its own."""
+    """Returns None unless the log has refused the request, and for a request that only needs no answer of its own."""
     if run.refusal == "repeated" or (run.turn.preceded_by and not run.refusal):
         return await reply_from_stream(run.turn)
     if _misses_interrupts(run):
         return text_reply(200, _REFUSED_RESUME.decode(), content_type=b"text/event-stream")
     if run.refusal == "unavailable" and run.turn.request.answer_id:
-        # The page repeats the request, which must find its ID free.
-        await asyncio.wait([run.task], timeout=_times.RELEASE_SECONDS)
+        # The tab repeats the request, which must find its ID free.
+        await asyncio.wait([run.task], timeout=_times.FREE_ID_SECONDS)
     failure = failure_of_refusal(run)
     return text_reply(*failure) if failure else None
 
 
 async def reply_from_stream(turn: Turn) -> Reply:
-    """Returns the response to a question of the AI SDK whose model runs elsewhere.
+    """Returns the response to a request of the AI SDK whose model runs elsewhere.
 
-    No chunk can discard a failed attempt. The response breaks there, and the page resumes it.
+    No chunk can discard a failed attempt. The response breaks there, and the tab resumes it.
     """
     has_events = False
 

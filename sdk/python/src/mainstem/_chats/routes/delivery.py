@@ -1,4 +1,4 @@
-"""Sends the events of a run to the client that has asked and to the store at the same time."""
+"""Sends the events of a run to the sender and to the store at the same time."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable
@@ -121,7 +121,7 @@ class Delivery:
     async def _last_chunks(self) -> AsyncGenerator[bytes, None]:
         # A short answer can end before the log has refused its request.
         turn = self._turn
-        if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
+        if not (self._interruption or turn.is_logged or turn.request.is_new_user_message) and turn.chat.options.history:
             await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
             self._interruption = "stale" if self._run.refusal == "stale" else None
         if self._interruption:

@@ -68,7 +68,7 @@ def with_file_url(record: Any, request: Request) -> Any:
 def _stream_url_of(request: Request) -> str:
     own = "after", "before", "wait", "answer", "from"
     query = urlencode({name: value for name, value in request.query.items() if name not in own})
-    # Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
+    # Behind a proxy, the host can be an inner one. Only a web page of another origin needs it, and sends Origin.
     host = header(request.headers, b"host") if header(request.headers, b"origin") else ""
     return (host and f"//{host}") + quote(request.path) + (query and f"?{query}")
 

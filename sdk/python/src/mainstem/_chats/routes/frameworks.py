@@ -108,11 +108,11 @@ async def prepare(framework: Framework) -> None:
         cause = "With WSGI, the event loop of an async view ends before its response."
         raise InvalidRequestError(f"{cause} Use mainstem.blocking.Chats in a view without async, or an ASGI server.")
     if framework == "django":
-        await import_module("asgiref.sync").sync_to_async(release_databases)(framework)
+        await import_module("asgiref.sync").sync_to_async(close_databases)(framework)
 
 
-def release_databases(framework: Framework) -> None:
-    """Django closes its connections only after the response, so each open page would keep one."""
+def close_databases(framework: Framework) -> None:
+    """Django closes its connections only after the response, so each open tab would keep one."""
     if framework == "django":
         for connection in import_module("django.db").connections.all(initialized_only=True):
             if not connection.in_atomic_block:
@@ -130,7 +130,7 @@ def start_model(framework: Framework, work: Coroutine[Any, Any, None]) -> asynci
             try:
                 await work
             finally:
-                await asgiref.sync_to_async(release_databases)(framework)
+                await asgiref.sync_to_async(close_databases)(framework)
 
     return contextvars.Context().run(asyncio.create_task, detached())
 
@@ -143,7 +143,7 @@ def model_context(framework: Framework) -> AbstractContextManager[None]:
     def context() -> Iterator[None]:
         with application:
             yield
-        release_databases(framework)
+        close_databases(framework)
 
     return context()
 
@@ -191,7 +191,7 @@ async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | No
 # A middleware can use the database after the view.
 def _content(response: BlockingResponse) -> Generator[bytes, None, None]:
     with closing(response):
-        release_databases("django")
+        close_databases("django")
         yield from response
 
 

@@ -1,4 +1,4 @@
-"""The chunks of the AI SDK for a page that joins a run. They must build the message without running its tools again."""
+"""The chunks of the AI SDK for a tab that joins a run. They must build the message without running its tools again."""
 
 from collections.abc import Iterator
 
@@ -9,7 +9,7 @@ from ..format.fields import Json, present, type_of
 def chunks_of_message(message: Json) -> list[Json]:
     """Returns the chunks from which `useChat` builds a message.
 
-    A page that resumes starts with an empty message, so it needs them before a run that continues the message.
+    A tab that resumes starts with an empty message, so it needs them before a run that continues the message.
     """
     start = present({"type": "start", "messageId": message["id"], "messageMetadata": message.get("metadata")})
     return [start, *(chunk for i, part in enumerate(message["parts"]) for chunk in _of_part(part, f"earlier-{i}"))]
@@ -18,7 +18,7 @@ def chunks_of_message(message: Json) -> list[Json]:
 def without_calls(chunks: list[Json]) -> list[list[Json]]:
     """Returns the replacement of each chunk.
 
-    The chunk tool-input-available runs a tool of the page. From a delta, the page builds the same input without that.
+    The chunk tool-input-available runs a tool of the browser. From a delta, the tab builds the same input without that.
     """
     lasts = {chunk["toolCallId"]: chunk for chunk in chunks if isinstance(chunk.get("toolCallId"), str)}
     responses = [chunk.get("approvalId") for chunk in chunks if type_of(chunk) == "tool-approval-response"]

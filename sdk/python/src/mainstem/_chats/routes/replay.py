@@ -35,7 +35,7 @@ class Replay:
     def __init__(
         self, mainstem: Mainstem, name: str, after: EventId, earlier: list[Json] | None = None, view: View | None = None
     ) -> None:
-        """With `earlier`, a page of the AI SDK joins the run, and these chunks precede its events."""
+        """With `earlier`, a tab of the AI SDK joins the run, and these chunks precede its events."""
         self.headers: Headers = sse.AI_SDK_HEADERS
         self.format: Format = "ai-sdk"
         self.has_begun = False
@@ -51,7 +51,7 @@ class Replay:
         self._view: View = view or (lambda chunk: chunk)
         self._joined: list[tuple[Json, int]] = []
         self._copies = Copies()
-        # The client that has asked got its events before the store did.
+        # The sender got its events before the store did.
         self._can_be_ahead = False
         self._count = 0
         self._records = 0

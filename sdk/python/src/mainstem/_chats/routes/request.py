@@ -12,7 +12,7 @@ from ..format.fields import Json
 from ..format.options import Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
-from ..log.browser_input import check_question
+from ..log.browser_input import check_user_message
 from ..store.chat import Chat
 from . import ag_ui
 
@@ -27,11 +27,11 @@ def request_of(argument: object, format: DeclaredFormat | None, options: Options
     if request.format == "ag-ui":
         request.context, request.heeds_interrupts = "store", True
         for message in request.messages:
-            check_question(message)
+            check_user_message(message)
     if request.format != "sse" and (request.format == "ag-ui") != (format == "ag-ui"):
         raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
-    if format and request.messages and not (_has_context(request) and options.trusts_page):
-        check_question(request.messages[-1])
+    if format and request.messages and not (_has_context(request) and options.trusts_browser):
+        check_user_message(request.messages[-1])
     return request
 
 
@@ -45,7 +45,7 @@ def is_body(argument: object) -> bool:
     value = _plain(argument)
     if not isinstance(value, dict):
         return False
-    # A page can add a field with the name `role` to its body.
+    # A tab can add a field with the name `role` to its body.
     has_messages = isinstance(value.get("messages"), list) or isinstance(value.get("message"), dict)
     return "role" not in value or (has_messages and "parts" not in value)
 
@@ -98,7 +98,7 @@ def _take_own_fields(request: ChatRequest, body: Json) -> None:
         raise InvalidRequestError(
             "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
         )
-    check_question(request.messages[-1])
+    check_user_message(request.messages[-1])
     request.answer_id, request.context = id, "store"
 
 

@@ -1,4 +1,4 @@
-"""The responses with the events of a run, for clients that have not asked."""
+"""The responses with the events of a run, for all clients but its sender."""
 
 import asyncio
 import itertools
@@ -27,7 +27,7 @@ from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text
 
 UNAVAILABLE = "The answer is not available at the moment. Try again."
 _MISSING = "The answer has expired or was not stored. Ask again."
-# A question, the start and the end of its run, and two states.
+# A user message, the start and the end of its run, and two states.
 _LAST_TURN_ENTRIES = 5
 _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 # A link can lead to a resumed answer. If it has no content type, a browser must not take the text of a model for HTML.
@@ -98,7 +98,7 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
 
     async def chunks() -> AsyncGenerator[bytes, None]:
         nonlocal first
-        # The user who asks gets tokens before the store does. The stream can then end before `first`.
+        # The sender gets tokens before the store does. The stream can then end before `first`.
         number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
         try:
             async with aclosing(mainstem.read(name, index=number)) as batches:
@@ -123,12 +123,12 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
             yield sse.text_of("ai-sdk", last) + b"\n\n"
         yield sse.DONE + b"\n\n"
 
-    # The page resumes a response that lacks [DONE].
+    # The tab resumes a response that lacks [DONE].
     return replace(_reply_with(sse.AI_SDK_HEADERS, chunks(), KeepAlive(None)), at_hand_over="end")
 
 
-# The page that has asked gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
-# the next attempt, and stays too high. The last attempt replaces all that the page has.
+# The sender gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
+# the next attempt, and stays too high. The last attempt replaces all that the tab has.
 async def _safe_start(place: Place, name: str, first: int) -> int:
     attempts, index = [], 0
     async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
@@ -185,7 +185,7 @@ async def _find(place: Place, replay_ended: bool, view: View | None = None) -> R
 async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view: View | None) -> Replay | None:
     chat = place.chat
     is_last, continued = await before_run(log, run["id"])
-    # A page takes the answer for the last message of its chat.
+    # A tab takes the answer for the last message of its chat.
     is_current = place.run or is_last or run.get("unrecorded") or run is not log.run
     if not (replay_ended and is_current and run.get("replays", True)) and not await chat.runs.is_open(run["id"]):
         return None
@@ -197,7 +197,7 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
     await replay.wait_for_response()
     if replay.has_begun or place.run:
         return replay
-    # A later question can have taken the place of this one, or the earlier answer goes on after its refusal.
+    # A later request can have taken the place of this one, or the earlier answer goes on after its refusal.
     latest = await chat.state()
     ids = announced_runs(latest)
     other = {"id": ids[-1]} if ids else latest.run

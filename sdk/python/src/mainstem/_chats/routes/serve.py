@@ -1,4 +1,4 @@
-"""The routes of docs/chat-routes.md that ask no question, without a framework."""
+"""The routes of docs/chat-routes.md that take no user message, without a framework."""
 
 import asyncio
 import base64
@@ -63,7 +63,7 @@ async def serve(
 
 
 async def serve_list(mainstem: Mainstem, options: Options, folder: str, request: Request, runs: LocalRuns) -> Reply:
-    """Responds to a request at `API` that is no question. A failure of the store becomes a status."""
+    """Responds to a request at `API` that has no user message. A failure of the store becomes a status."""
     try:
         if request.method == "GET":
             return await _poll(_list(mainstem, options, folder, request), request)
@@ -157,7 +157,7 @@ def _broken_events() -> Reply:
     return Reply(200, [(b"content-type", b"text/event-stream")], chunks())
 
 
-# The page asks again, and so reaches another server.
+# The tab asks again, and so reaches another server.
 async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
     return await (shutdown.until_shutdown(work) if request.query.get("after") else work) or Reply(204)
 
@@ -219,8 +219,8 @@ def _json_of_entry(chat: ChatEntry) -> Json:
     return {"id": chat.id, "title": chat.title, "time": chat.time, "state": chat.state, **present(details)}
 
 
-# The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
-# becomes its index in the list of that page.
+# The position has a mark for each chat, so the server needs no memory of what a tab has. A chat that the tab has
+# becomes its index in the list of that tab.
 def _with_indexes(view: Json, chats: list[ChatEntry], known: str) -> Json:
     def mark_of(chat: ChatEntry) -> str:
         attempt = [chat.attempt] if chat.attempt > 1 else []

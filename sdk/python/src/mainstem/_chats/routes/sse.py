@@ -59,7 +59,7 @@ def with_id(event: bytes, id: EventId) -> bytes:
 
 
 def text_of(format: Format, record: Any) -> bytes:
-    """Returns the event for a stored object. A question that has entered the answer gets the form of the format."""
+    """Returns the event for a stored object. A user message that has entered the answer gets the form of the format."""
     if format == "ai-sdk" or record.get("type") != "steering-message":
         return b"data: " + encode(record)
     if format == "ag-ui":

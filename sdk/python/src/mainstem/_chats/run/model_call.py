@@ -67,9 +67,9 @@ class ModelRun:
         self.message_id = turn.message_id
         """The ID of the message that this run writes or continues."""
         self.body = call.body
-        """The body of the request, with the fields that the page has added. In a job, it has no messages."""
+        """The body of the request, with the fields that the tab has added. In a job, it has no messages."""
         self.messages = cast(list[Message], turn.prompt)
-        """The messages for the model. The last one is the question, or the answer that this run continues."""
+        """The messages for the model. The last one is the user message, or the answer that this run continues."""
         self.has_older = turn.has_older
         """The history has messages before `messages`."""
         self.data: Any = call.data
@@ -96,7 +96,7 @@ class ModelRun:
         return self._call.for_model(is_set_within(seconds, self._call.ended))
 
     def load_older(self, limit: int = 50) -> Awaitable[list[Message]]:
-        """Adds this number of older questions with their answers to `messages`, and returns all messages."""
+        """Adds this number of older user messages with their answers to `messages`, and returns all messages."""
 
         async def load() -> list[Message]:
             await impatiently(self._call.run.turn.load_older(limit))
@@ -106,7 +106,7 @@ class ModelRun:
         return self._call.for_model(load())
 
     def steering(self) -> Awaitable[list[Message]]:
-        """Returns the questions with `overlap="steer"` that have arrived since the last call.
+        """Returns the user messages with `overlap="steer"` that have arrived since the last call.
 
         They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
         """
@@ -139,7 +139,7 @@ class ModelCall:
     interrupted: Sequence[InterruptedCall] = ()
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
-        """Only a page that names its run knows references. Other programs expect the data URLs of their model."""
+        """Only a tab that names its run knows references. Other programs expect the data URLs of their model."""
         self.body = body
         self._extracts_files = extracts_files
         self.ended = asyncio.Event()

@@ -10,7 +10,7 @@ from ..format.events import Events
 from ..format.formats import has_effect
 from ..format.records import ABORT, WILL, Outcome, outcome_label, outcome_of_event
 
-# The bytes of an answer that can wait for the store, and as many for the client that has asked.
+# The bytes of an answer that can wait for the store, and as many for the sender.
 BUFFER_BYTES_MAX = 4 * 1024 * 1024
 # The memory of a waiting message, without its text.
 MESSAGE_OVERHEAD = 128
@@ -90,7 +90,7 @@ class Recording:
         self.give_up()
 
     def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
-        """Adds the event for an interruption, and returns the outcome. A page ignores what follows an error."""
+        """Adds the event for an interruption, and returns the outcome. A tab ignores what follows an error."""
         if outcome != "finished":
             self.add(failure if outcome == "failed" else ABORT)
         return self._stated or outcome

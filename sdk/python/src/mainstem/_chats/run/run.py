@@ -86,7 +86,7 @@ class Run:
         self.cause: object = None
         """The first failure of the store."""
         self.has_lost_client = False
-        """The client that has asked has left, so no page has more of the answer than its stream."""
+        """The sender has left, so no tab has more of the answer than its stream."""
         self.failure = WILL
         """The last event of a run that fails."""
         self.is_silent = False
@@ -299,7 +299,7 @@ class Run:
     async def _wait_for_turn(self) -> bool:
         turn = self.turn
         await turn.chat.wait_for_change(turn.offset, _times.WATCH_SECONDS)
-        # A stopped question that waits in the log keeps its turn, and gets an empty answer.
+        # A stopped user message that waits in the log keeps its turn, and gets an empty answer.
         return self.is_active or (turn.is_queued and self.outcome == "stopped" and not self.refusal)
 
     async def _create_stream(self) -> None:
@@ -355,7 +355,7 @@ class Run:
     async def _finish(self) -> None:
         turn, writer, events, outcome = self.turn, self._recording.writer, self._recording.events, self.outcome
         if writer and writer.error and self.cause:
-            # The stream lacks events. If it remained open, the next question would call the run stopped.
+            # The stream lacks events. If it remained open, the next request would call the run stopped.
             with suppress(MainstemError):
                 await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
         await self._recording.close(outcome)
@@ -373,13 +373,13 @@ class Run:
             # A writer that has failed notices no deletion, so only the log can show one.
             await turn.end(events, outcome, reads_log=bool(self.cause))
 
-    # A page repeats a request that has failed before its model, with the same ID.
+    # A tab repeats a request that has failed before its model, with the same ID.
     async def _free_id(self) -> None:
         turn = self.turn
         has_failed = self.outcome in (None, "failed") and self.refusal in (None, "unavailable")
         if self._recording.writer and turn.request.answer_id and has_failed and not (turn.is_logged or turn.is_queued):
             with suppress(MainstemError):
-                await _connection.impatiently(turn.chat.runs.release(turn.id))
+                await _connection.impatiently(turn.chat.runs.free(turn.id))
 
     # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
     async def _watch(self) -> None:

@@ -34,7 +34,7 @@ from ..store.run_streams import add_end
 T = TypeVar("T")
 
 # running     the log has the run
-# waiting     the question or the approval follows another run
+# waiting     the user message or the approval follows another run
 # late, stale, unpermitted   see `Placement`
 # deleted     the chat was deleted after the request had found it
 # repeated    a request with the same `answerId` was first, and the stream of the run has its answer
@@ -46,14 +46,14 @@ class _Step(enum.IntEnum):
 
     NOTHING = enum.auto()
     QUEUED = enum.auto()
-    """Its question is a `waiting` entry."""
+    """Its user message is a `waiting` entry."""
     LOGGED = enum.auto()
     """Its run has started."""
 
 
 class Turn:
     outlives_process = False
-    """Nothing but its stream shows that the run has ended, also while its question waits."""
+    """Nothing but its stream shows that the run has ended, also while its user message waits."""
 
     def __init__(self, chat: Chat, request: ChatRequest, format: Format) -> None:
         if request.context:
@@ -63,16 +63,16 @@ class Turn:
         self.chat = chat
         self.request = request
         self.format = format
-        self.overlap = chat.options.overlap if request.is_question else "replace"
+        self.overlap = chat.options.overlap if request.is_new_user_message else "replace"
         """What the request does to a running answer."""
         self.context: list[Json] | None = None
         """The messages for the model, if they come from the store."""
         self.preceded_by: Literal["stop", "request"] | None = None
-        """What has created the stream before this request, whose page has chosen the ID."""
+        """What has created the stream before this request, whose tab has chosen the ID."""
         self.earlier_answer: list[Json] = []
         """The answer that the log has for a repeated request, if its stream had expired."""
         self._window: Context | None = None
-        # The log can have the start, although the attempt seems to have failed.
+        # The log can have the start, although the try seems to have failed.
         self._has_sent_start = False
         self._step = _Step.NOTHING
         self._files: Loaded = {}
@@ -125,7 +125,7 @@ class Turn:
             self._files = await impatiently(self.chat.files.load(messages, self._files, are_logged=self.is_logged))
 
     async def load_older(self, limit: int = 50) -> None:
-        """Adds this number of older questions with their answers to `prompt`."""
+        """Adds this number of older user messages with their answers to `prompt`."""
         if self._window:
             await self._window.load_older(self.chat, limit)
             self.context = self._window.messages
@@ -150,7 +150,7 @@ class Turn:
         return await self.chat.tail()
 
     def take_over(self, id: str) -> None:
-        """Continues the turn of another process, with which the log has the run or the waiting question."""
+        """Continues the turn of another process, with which the log has the run or the waiting user message."""
         self.id = id
         if self.overlap != "replace":
             self._step = _Step.QUEUED
@@ -163,7 +163,7 @@ class Turn:
             if can_repeat and (earlier := await find_run(log, self.request, self.id)) is not None:
                 self.earlier_answer = _chunks_of_run(earlier)
                 return "repeated"
-            # An earlier attempt has succeeded without a response.
+            # An earlier try has succeeded without a response.
             if log.run.get("id") == self.id:
                 return "running"
             self.context = self._window = None
@@ -184,7 +184,7 @@ class Turn:
             if await find_run(log, request, self.id) is not None:
                 return "repeated"
             is_idle = await chat.runs.end(log)
-            if request.is_question and (not is_idle or log.waiting):
+            if request.is_new_user_message and (not is_idle or log.waiting):
                 await add_messages(chat, log, request.messages[-1:])
                 return "running"
             placement = await place(log, request, chat.options) if is_idle else "stale"
@@ -266,7 +266,7 @@ class Turn:
         if self.chat.options.history:
             await opening_of(log)
             if not self._window:
-                await self._relate_page(log)
+                await self._relate_browser(log)
             start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
             if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
                 start["isVersion"] = True
@@ -284,7 +284,7 @@ class Turn:
             if (entrance := await self._add_messages(log)) != "running":
                 return entrance
         elif log.run:
-            await self.chat.runs.close(log.run["id"])
+            await self.chat.runs.stop(log.run["id"])
             await self.chat.runs.end(log, assumes_stop=True)
         await self.add_start(log)
         self._has_sent_start = True
@@ -298,11 +298,11 @@ class Turn:
             # A request that is refused must not stop the running answer. So the first pass only assumes the stop.
             roll_back, last = log.mark(), log.run
             is_idle = await runs.end(log, assumes_stop=True)
-            # The interrupts are in the last event of a run, which its page can get before its stream does.
+            # The interrupts are in the last event of a run, which its tab can get before its stream does.
             if not is_idle and self.request.resume:
                 roll_back()
                 return "waiting"
-            if self.request.is_question:
+            if self.request.is_new_user_message:
                 await take_waiting(log)
             self._note_state(log)
             placement = await place(log, self.request, options)
@@ -316,18 +316,18 @@ class Turn:
             if self.request.has_approval and options.context == "page":
                 await self._complete_context(log)
             if not is_idle or last.get("unrecorded"):
-                await runs.close(last["id"])
+                await runs.stop(last["id"])
             if is_idle:
                 return "running"
             roll_back()
 
-    # Returns None if the question has nothing to wait for.
+    # Returns None if the user message has nothing to wait for.
     async def _wait(self, log: Log) -> Entrance | None:
         message = self.request.messages[-1]
         is_idle = await self.chat.runs.end(log)
         is_free = is_idle and not any("asks" in one for one in log.waiting)
         if all(one["id"] != message["id"] for one in log.waiting):
-            # The run has taken the question as a part of its answer, or a later request has taken it along.
+            # The run has taken the user message as a part of its answer, or a later request has taken it along.
             if self.is_queued:
                 return "late"
             if is_free:
@@ -337,7 +337,7 @@ class Turn:
                 return None
             add_waiting(log, message, self.overlap)
         index = [one["id"] for one in log.waiting].index(message["id"])
-        # A repetition of the question takes the place of the first request.
+        # A repetition of the user message takes the place of the first request.
         if not self.is_queued:
             waiting = log.state["waiting"] = [*log.waiting]
             waiting[index] = present({**waiting[index], "run": self.id if self.outlives_process else None})
@@ -347,7 +347,7 @@ class Turn:
             return "waiting"
         await take_waiting(log, index)
         self._note_state(log)
-        # A retention can have removed the entry of this question.
+        # A retention can have removed the entry of this user message.
         own = await log.find(log.waiting[0]["entry"], "waiting")
         drop_waiting(log, [message["id"]])
         log.extend({"type": "message", "message": message, "time": own.get("time")})
@@ -361,13 +361,13 @@ class Turn:
         self._window = await Context.of_store(log, self.chat.options)
         self.context = self._window.messages
 
-    # The messages of the page stay. The window only finds the older ones.
-    async def _relate_page(self, log: Log) -> None:
+    # The messages of the browser stay. The window only finds the older ones.
+    async def _relate_browser(self, log: Log) -> None:
         if messages := self.context or self.request.messages:
-            self._window = await Context.of_page(log, messages)
+            self._window = await Context.of_browser(log, messages)
 
-    # An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
-    # answer has gained while the approval was waiting.
+    # An approved call runs with the name and input of the log, whatever the browser has sent. The tab also lacks what
+    # the answer has gained while the approval was waiting.
     async def _complete_context(self, log: Log) -> None:
         turn = (await page_of(log, log.head, 1)).messages
         if self.request.resume:

@@ -1,6 +1,6 @@
-"""What a page that follows a chat has not got yet.
+"""What a tab that follows a chat has not got yet.
 
-The server keeps nothing about a page: its position names a state entry of the log, and the server compares the branch
+The server keeps nothing about a tab: its position names a state entry of the log, and the server compares the branch
 of that state with the current one.
 """
 
@@ -21,13 +21,13 @@ from .history import PAGE_TURNS, Shown, Turns, last_page, last_turns, page_entri
 # A position has the number and the `write` of a state entry, whether a run was going on, and the offset of the log.
 # The log does not show that a writer has died, and `write` tells it from an earlier chat with the same ID.
 _POSITION = re.compile(r"(([0-9]{1,15})~[a-zA-Z0-9]*)~([ri])~(.+)", re.DOTALL)
-# A page that has more messages of another branch gets the whole last page.
+# A tab that has more messages of another branch gets the whole last page.
 _LEFT_NODES_MAX = 250
 
 
 @dataclass(frozen=True)
 class _Seen:
-    """What the page has been shown."""
+    """What the tab has been shown."""
 
     state: Json
     is_answering: bool
@@ -77,7 +77,7 @@ def json_of(page: History) -> Json:
 
 
 class _Keeper:
-    """Takes the current messages, newest first, and reports whether the page has one as it is now."""
+    """Takes the current messages, newest first, and reports whether the tab has one as it is now."""
 
     def __init__(self, log: Log, seen: _Seen, is_answering: bool) -> None:
         def end_of(state: Json) -> object:
@@ -123,7 +123,7 @@ async def _changes_of(log: Log, state: Json, turns: Turns, kept: Shown, is_answe
     found = await versions_of(log, [one.node for one in shown])
     versions = {id: one if len(one["branches"]) > 1 else None for id, one in found.items()}
 
-    # A new message can have got its metadata before the page has got the message.
+    # A new message can have got its metadata before the tab has got the message.
     seen_row, ids = state.get("messageMetadata", -1), {one["id"] for one in (*page.messages, *page.waiting)}
     rows = await metadata_rows(log, -1 if has_branched else min(seen_row, kept.node.first if ids else seen_row))
 

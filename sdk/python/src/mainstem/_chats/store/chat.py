@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 # The last turn and the state fit into this number of entries.
 TAIL_ENTRIES = 16
-_ATTEMPTS_MAX = 100
+_TRIES_MAX = 100
 
 
 class Chat:
@@ -55,11 +55,11 @@ class Chat:
     async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T:
         """Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again.
 
-        The first attempt uses `log`, which the caller has read or written before.
+        The first try uses `log`, which the caller has read or written before.
         """
-        partial_at, attempts = None, 0
+        partial_at, tries = None, 0
         with expecting_format(self.log_name):
-            while attempts < _ATTEMPTS_MAX:
+            while tries < _TRIES_MAX:
                 current, log = log or await self.tail(), None
                 result = await edit(current)
                 if not current.is_changed:
@@ -71,8 +71,8 @@ class Chat:
                     continue
                 if await self._commit(current):
                     return result
-                await asyncio.sleep(_times.CONFLICT_SECONDS * attempts * random.random())
-                attempts += 1
+                await asyncio.sleep(_times.CONFLICT_SECONDS * tries * random.random())
+                tries += 1
         raise UnavailableError(f"Other clients keep changing {self.log_name}. Try again.")
 
     async def read(self, view: Callable[[Log], Awaitable[T]], entries: int = TAIL_ENTRIES) -> T:
@@ -120,7 +120,7 @@ class Chat:
 
         It closes the stream of the run, and returns whether this stream was open. The writer then ends the model.
         """
-        if answer and is_run_id(answer) and await self.runs.close(answer):
+        if answer and is_run_id(answer) and await self.runs.stop(answer):
             return True
         log = await self.state()
         last = log.run.get("id")
@@ -128,7 +128,7 @@ class Chat:
             ids = [id for id in [last, *announced_runs(log)] if id and id not in spared]
         else:
             ids = [last] if last and answer != last and answer == await self._message_of_run(log) else []
-        if any([await self.runs.close(id) for id in ids]):
+        if any([await self.runs.stop(id) for id in ids]):
             return True
         if last and last in (answer, *ids):
             await self.runs.stop_failed(last)

@@ -2,7 +2,7 @@
 
 With the context of the store, these are the system notes at the start of the chat, and a window of its last turns.
 Providers cache the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third.
-With the context of the page, only `load_older` adds messages.
+With the context of the browser, only `load_older` adds messages.
 """
 
 import math
@@ -17,9 +17,9 @@ from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
 
-# A chat without questions has a window too.
+# A chat without user messages has a window too.
 _MESSAGES_PER_TURN_MAX = 10
-# The search for the first question ends after this number of entries.
+# The search for the first user message ends after this number of entries.
 _OPENING_ENTRIES_MAX = 256
 
 
@@ -37,10 +37,10 @@ class Context:
 
     @staticmethod
     async def of_store(log: Log, options: Options) -> "Context":
-        """Returns the last turns of the branch. If the page has the context, they are for a waiting question."""
-        limit, is_stable = options.context_turns, not options.trusts_page
+        """Returns the last turns of the branch. If the browser owns the context, they are for a request that waits."""
+        limit, is_stable = options.context_turns, not options.trusts_browser
         nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit)
-        kept = _up_to_question(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
+        kept = _up_to_user_message(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
         context = Context(_messages_of(kept))
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
@@ -49,15 +49,15 @@ class Context:
         return context
 
     @staticmethod
-    async def of_page(log: Log, messages: list[Json]) -> "Context":
-        """Returns the messages of a page, whose last one the log has. After a reload, it has only the last turns."""
+    async def of_browser(log: Log, messages: list[Json]) -> "Context":
+        """Returns the messages of a browser, whose last one the log has. After a reload, it has only the last turns."""
         own_notes = next(i for i, message in enumerate(messages) if message["role"] != "system")
         context = Context(messages[own_notes:])
-        questions = [message["id"] for message in messages if message["role"] == "user"]
+        ids = [message["id"] for message in messages if message["role"] == "user"]
         first = (await opening_of(log)).get("question")
         context._notes, context._leaf = messages[:own_notes], log.head
-        context._before = questions[0] if questions else messages[-1]["id"]
-        if first not in questions:
+        context._before = ids[0] if ids else messages[-1]["id"]
+        if first not in ids:
             is_certain = first is not None and first not in await deleted_ids(log)
             context.has_older = is_certain or (await _last_turns(context._nodes(log, log.head), 0))[1]
         context.has_older = context.has_older or bool(await context._missing_notes(log))
@@ -68,7 +68,7 @@ class Context:
         return settle_earlier_tools([*self._notes, *self._window])
 
     async def load_older(self, chat: Chat, limit: int) -> None:
-        """Extends the window by this number of questions, each with its answer."""
+        """Extends the window by this number of user messages, each with its answer."""
         if type(limit) is not int or limit < 1:
             raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
         window = self._window
@@ -107,28 +107,28 @@ class Context:
 async def opening_of(log: Log) -> Json:
     """Returns how the chat begins. The state keeps it, so that no later run reads the beginning of a long log."""
     if log.state.get("opening") is None:
-        question, notes = None, []
+        first_id, notes = None, []
         with suppress(GoneError):
             async for number, entry in log.first(_OPENING_ENTRIES_MAX):
                 role = entry["message"]["role"] if entry.get("type") == "message" else None
                 if role == "user":
-                    question = entry["message"]["id"]
+                    first_id = entry["message"]["id"]
                     break
                 if role == "system":
                     notes.append(number)
-        log.state["opening"] = present({"question": question, "notes": notes or None})
+        log.state["opening"] = present({"question": first_id, "notes": notes or None})
     opening: Json = log.state["opening"]
     return opening
 
 
-# Takes nodes, newest first, up to the question number `limit`. If no question precedes it, it takes the rest too.
+# Takes nodes, newest first, up to the user message number `limit`. If no other one precedes it, it takes the rest too.
 async def _last_turns(source: AsyncGenerator[Node, None], limit: int) -> tuple[list[Node], bool]:
     nodes: list[Node] = []
     turns = 0
     async for node in source:
         turns += node.role == "user"
         if turns > limit or len(nodes) >= limit * _MESSAGES_PER_TURN_MAX:
-            return _up_to_question(nodes, limit), True
+            return _up_to_user_message(nodes, limit), True
         nodes.append(node)
     return nodes, False
 
@@ -139,10 +139,10 @@ def _stable_part(nodes: list[Node], limit: int) -> list[Node]:
     runs = (step for node in nodes for step in node.steps if step["type"] == "run")
     start = next((run["window"] for run in runs if "window" in run), None)
     kept = nodes[: next((i + 1 for i, node in enumerate(nodes) if node.first == start), 0)]
-    return kept if sum(node.role == "user" for node in kept) >= fewest else _up_to_question(nodes, fewest)
+    return kept if sum(node.role == "user" for node in kept) >= fewest else _up_to_user_message(nodes, fewest)
 
 
-def _up_to_question(nodes: list[Node], count: int) -> list[Node]:
+def _up_to_user_message(nodes: list[Node], count: int) -> list[Node]:
     ends = [i + 1 for i, node in enumerate(nodes) if node.role == "user"]
     return nodes[: ends[count - 1]] if 0 < count <= len(ends) else nodes
 

@@ -1,8 +1,8 @@
 """The files of one chat. Each is a stream whose name is the hash of its media type and bytes.
 
 An upload is an open stream with a short TTL. The change of the log that first refers to it closes the stream, and the
-nodes then replace its TTL with a long one. So an upload without a question expires, and no key needs the scope `delete`
-for this.
+nodes then replace its TTL with a long one. So an upload without a user message expires, and no key needs the scope
+`delete` for this.
 """
 
 import asyncio

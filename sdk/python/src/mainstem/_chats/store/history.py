@@ -27,15 +27,15 @@ from ..log.versions import branch_of, versions_of
 from .chat import Chat
 
 PAGE_TURNS = 25
-# A turn has a question, the start and the end of a run, and two states.
+# A turn has a user message, the start and the end of a run, and two states.
 _ENTRIES_PER_TURN = 5
-# A chat without questions has pages too.
+# A chat without user messages has pages too.
 _MESSAGES_PER_TURN_MAX = 10
 
 
 @dataclass(frozen=True)
 class Shown:
-    """A message that a page shows. `outcome` is that of its answer if this has no message."""
+    """A message that a tab shows. `outcome` is that of its answer if this has no message."""
 
     node: Node
     message: Json
@@ -54,7 +54,7 @@ class Turns:
 
 def page_entries(limit: int) -> int:
     """Returns the number of entries that the first read for a page takes."""
-    # It has at most those of a default page. More would be wasted after an edit of an early question.
+    # It has at most those of a default page. More would be wasted after an edit of an early user message.
     return (min(limit, PAGE_TURNS) + 1) * _ENTRIES_PER_TURN
 
 

@@ -66,7 +66,7 @@ class RunStreams:
         is_stop = info.labels.get("outcome") == "stopped" and info.labels.get("request", own) == own
         return "stop" if is_stop else "request"
 
-    async def release(self, id: str) -> None:
+    async def free(self, id: str) -> None:
         """Deletes the stream of a request that has failed before its model, so that its repetition can create it."""
         connection, name = self._mainstem._connection, self.name_of(id)
         info = await self._mainstem.info(name)
@@ -99,7 +99,7 @@ class RunStreams:
                     events.add(record)
         return events
 
-    async def close(self, id: str) -> bool:
+    async def stop(self, id: str) -> bool:
         """Stops a run, and returns whether its stream was open."""
         return await close_stream(self._mainstem, self.name_of(id), ABORT, "stopped")
 
@@ -121,7 +121,7 @@ class RunStreams:
                 labels, headers = outcome_label("stopped"), {"Stream-Closed": "true"}
                 await self._mainstem.create(name, ttl_seconds=_times.EARLY_STOP_SECONDS, labels=labels, headers=headers)
         except ConflictError:
-            await self.close(id)  # The writer has just created it.
+            await self.stop(id)  # The writer has just created it.
         except MainstemError as error:
             if not (lacks_room(error) or isinstance(error, DeniedError | NotFoundError)):
                 raise
@@ -141,7 +141,7 @@ class RunStreams:
         await self._end_waiting(log)
         return True
 
-    # The run of a waiting question can end before its turn, with no process that would tell the log.
+    # The run of a waiting user message can end before its turn, with no process that would tell the log.
     async def _end_waiting(self, log: Log) -> None:
         while (first := next((one for one in log.waiting if "asks" in one), None)) and "run" in first:
             info = await self._mainstem.info(self.name_of(first["run"]))
@@ -166,7 +166,7 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     if outcome == "finished" and events.has_lost_text:
         logger.warning(_UNKNOWN_EVENTS, start["id"])
     kept = events.joined()
-    # A page offers the other versions at a message. Without one, the user could not return to them.
+    # A tab offers the other versions at a message. Without one, the user could not return to them.
     if start.get("isVersion") and not begins_message(kept):
         kept = [{"type": "start", "messageId": message_id}, *kept]
     end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept}

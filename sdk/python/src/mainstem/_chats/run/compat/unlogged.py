@@ -36,7 +36,7 @@ class UnloggedRun(Run):
     # The runs of one process keep their order without the store.
     def begin(self) -> None:
         # The log refuses no new user message, but it can refuse an edit or a regeneration.
-        if self.turn.request.is_question or not self.turn.chat.options.history:
+        if self.turn.request.is_new_user_message or not self.turn.chat.options.history:
             for other in self._earlier_runs():
                 other.stop()
         super().begin()
@@ -77,14 +77,14 @@ async def _catch_up(turn: Turn, events: Events, outcome: str) -> None:
         if log.run.get("id") == turn.id:
             return await add_own_end(log, turn.id, events, outcome)
         is_idle = await turn.chat.runs.end(log)
-        # The next request of the page can have brought the answer.
+        # The next request of the tab can have brought the answer.
         recent = await last_nodes(log, RECENT_MESSAGES)
         if any(node.id == events.message_id != request.continues for node in recent):
             return None
         if is_idle and await place(log, request, turn.chat.options) == "placed":
             await turn.add_start(log)
             await add_end(log, events, outcome)
-        elif not is_idle and request.is_question:
+        elif not is_idle and request.is_new_user_message:
             # The turn becomes a branch beside the running one.
             head, log.state["head"] = log.head, recent[:2][-1].parent if recent else None
             log.extend({"type": "message", "message": request.messages[-1]})
