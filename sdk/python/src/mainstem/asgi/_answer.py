@@ -23,18 +23,19 @@ from .._chats.format.fields import Json
 from .._chats.format.request import ChatRequest
 from .._chats.routes import sse
 from .._chats.routes.answering import interruption_of, reply_to_refusal
-from .._chats.routes.place import Place, id_of_run
 from .._chats.routes.sse import EventId, Interruption
 from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._chats.run.local_runs import LocalRuns
 from .._chats.run.run import State, patience_of
+from .._chats.store.logger import logger
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _readers
 from ._body import Body, EarlierBodies
 from ._events import format_of
 from ._handler import ANSWER_KEY, Handler
-from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
+from ._http import App, Message, Receive, Scope, Send, reply, send_body, send_reply
+from ._readers import RoutePlace
 from ._request import Request
 from ._request_body import body_for_model, with_body
 from ._run import RouteRun, UnloggedRouteRun
@@ -72,7 +73,7 @@ class RunningAnswer:
     def messages(self) -> list[Json]:
         """The messages for the model, with the option `history`. Each interrupted tool call has an error as result."""
         if self._answer.run.state is State.WAITING:
-            log.warning("The messages for %s lack the running answer. Use await answer.accept().", self.chat)
+            logger.warning("The messages for %s lack the running answer. Use await answer.accept().", self.chat)
         return self._answer.turn.prompt
 
     async def accept(self) -> list[Json]:
@@ -102,7 +103,7 @@ def answer_of(scope: Mapping[str, Any]) -> RunningAnswer:
 class Answer:
     def __init__(
         self,
-        place: Place,
+        place: RoutePlace,
         request: ChatRequest,
         local: LocalRuns,
         headers: Headers,
@@ -116,7 +117,7 @@ class Answer:
         is_by_body = has_chat_id and not has_header
         # Only Answer-Id and a history ask for one answer at a time. A tab can ask two models with one ID in its body.
         self.turn = RouteTurn(chat, request, request.format, is_parallel=is_by_body and not chat.options.history)
-        self.answer_id = id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
+        self.answer_id = _id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
         self._place = place
         self._headers = [*headers, (b"answer-id", self.answer_id.encode())]
         if chat.options.history:
@@ -165,7 +166,7 @@ class Answer:
         try:
             messages = await _connection.impatiently(self.run.steering.take())
         except MainstemError as error:
-            log.error("The answer %s cannot read new questions. %s", self.turn.chat.name, error)
+            logger.error("The answer %s cannot read new questions. %s", self.turn.chat.name, error)
             return []
         if not self.run.is_active:
             return []
@@ -421,6 +422,12 @@ class Answer:
         if self.run.is_active:
             await _readers.until_unread(self._place)
             self.run.stop()
+
+
+def _id_of_run(chat_id: str, run: str) -> str:
+    """Returns an ID that keeps its answer when the chat goes on, unless it would be too long."""
+    id = f"{chat_id}-run-{run}"
+    return id if len(id) <= 128 else chat_id
 
 
 def _is_streaming(start: Message) -> bool:

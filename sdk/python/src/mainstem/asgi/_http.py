@@ -1,7 +1,6 @@
 """The types of ASGI, and the responses of the middleware."""
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager, suppress
 
@@ -13,9 +12,6 @@ from .._chats.routes.wire import Scope as Scope
 from .._chats.routes.wire import Send as Send
 
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
-
-
-log = logging.getLogger("mainstem.asgi")
 
 
 async def reply(

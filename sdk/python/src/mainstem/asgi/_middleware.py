@@ -1,4 +1,7 @@
-"""Routes the requests that ask for, resume and stop an answer."""
+"""Routes the requests that ask for, resume and stop an answer.
+
+_answer.py calls the application as the model of a run. ../_chats/routes/serve.py responds to all other requests.
+"""
 
 import asyncio
 import functools
@@ -22,7 +25,7 @@ from .._chats.log.browser_input import check_user_message
 from .._chats.routes import serve
 from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answering import refusal_of_files
-from .._chats.routes.place import Place, has_event, split_id
+from .._chats.routes.place import has_event, split_id
 from .._chats.routes.responses import until_disconnect
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.routes.wire import Reply, Request, header, text_reply
@@ -37,7 +40,7 @@ from ._answer import Answer
 from ._body import EarlierBodies
 from ._http import App, Message, Receive, Scope, Send, always_responding, read_bytes, reply, send_reply
 from ._owner import Owner, default_owner
-from ._readers import show_reader
+from ._readers import RoutePlace, show_reader
 from ._request_body import chat_request_of, read_body
 
 OwnerId = str | int | UUID | None
@@ -186,9 +189,9 @@ class Resumable:
             return self._prefix.replace("{owner}", path("{}", owner))
         return self._prefix + path("{}/{}/", owner, route)
 
-    def _place(self, owner: str | int | UUID, route: str, answer_id: str) -> Place:
+    def _place(self, owner: str | int | UUID, route: str, answer_id: str) -> RoutePlace:
         chat = Chat(self._mainstem, self._folder(owner, route) + split_id(answer_id)[0], self._options)
-        return Place(chat, answer_id, self._unread_seconds)
+        return RoutePlace(chat, answer_id, self._unread_seconds)
 
     # A server does not know the handlers that have outlived their requests, and does not wait for those it cancels.
     async def _receive_lifespan(self, receive: Receive) -> Message:
@@ -249,7 +252,7 @@ class Resumable:
                 showing.cancel()
 
     # Returns the response instead if the owner is new, and so has no chats.
-    async def _place_for(self, owner: Owner, route: str, answer_id: str, request: Request) -> Place | Reply:
+    async def _place_for(self, owner: Owner, route: str, answer_id: str, request: Request) -> RoutePlace | Reply:
         place = self._place(owner.id, route, answer_id)
         earlier = self._place(owner.earlier_id, route, answer_id) if owner.earlier_id else None
         if earlier and not await self._exists(place.chat) and await self._exists(earlier.chat):

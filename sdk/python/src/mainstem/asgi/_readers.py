@@ -3,6 +3,7 @@
 import asyncio
 import math
 from contextlib import suppress
+from dataclasses import dataclass
 
 from .._chats.routes.place import Place
 from .._connection import impatience
@@ -11,7 +12,13 @@ from .._connection import impatience
 _SIGNS = 4
 
 
-async def show_reader(place: Place) -> None:
+@dataclass(frozen=True)
+class RoutePlace(Place):
+    # The option, or 0 if an answer runs to its end.
+    unread_seconds: float
+
+
+async def show_reader(place: RoutePlace) -> None:
     """Runs until it is cancelled."""
     while True:
         # The read itself reports a failure of the store.
@@ -21,7 +28,7 @@ async def show_reader(place: Place) -> None:
         await asyncio.sleep(place.unread_seconds / _SIGNS)
 
 
-async def until_unread(place: Place) -> None:
+async def until_unread(place: RoutePlace) -> None:
     """Returns when no reader has given a sign for `unread_seconds`. Without the store, nobody can read."""
     impatience()
     last, misses = None, 0

@@ -93,7 +93,7 @@ class FirstAttempt(StepwiseCall, Answering):
                 async for chunk in chunks:
                     yield chunk
         except _MovedError:
-            # `SharedChatTransport` resumes a response that lacks [DONE]. A plain `useChat` would take it for whole.
+            # A tab of the JavaScript package resumes a response that lacks [DONE]. `useChat` would take it for whole.
             if self._delivery.format != "ai-sdk":
                 raise BrokenResponseError from None
             if not self._can_resume:

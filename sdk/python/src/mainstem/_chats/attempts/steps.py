@@ -1,6 +1,7 @@
 """The order of storage in an attempt: a call before its tool, and a result before the next step.
 
-An attempt that has been replaced cannot store its next call, so it starts no further tool.
+An attempt that has been replaced cannot store its next call, so it starts no further tool. At a hand-over,
+the attempt leaves its run between two tools.
 """
 
 import asyncio

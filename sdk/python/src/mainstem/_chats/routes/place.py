@@ -16,7 +16,6 @@ class Place:
     chat: Chat
     # The value of the header Answer-Id.
     answer_id: str
-    unread_seconds: float = 0
 
     @property
     def run(self) -> str:
@@ -40,9 +39,3 @@ def has_event(answer_id: str, event: EventId) -> bool:
     """An answer has two IDs, that of its chat and its own. A client can read with one, and continue with the other."""
     chat, run = split_id(answer_id)
     return event.answer == answer_id or (split_id(event.answer)[0] == chat and run in ("", event.run))
-
-
-def id_of_run(chat_id: str, run: str) -> str:
-    """Returns an ID that keeps its answer when the chat goes on, unless it would be too long."""
-    id = f"{chat_id}-run-{run}"
-    return id if len(id) <= 128 else chat_id

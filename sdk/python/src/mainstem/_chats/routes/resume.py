@@ -86,7 +86,7 @@ async def reconnect(place: Place, request: Json) -> Reply:
 
 
 async def records(place: Place, run: str, first: int, view: View = lambda record: record) -> Reply:
-    """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
+    """Responds to a tab that follows a run. It counts the messages of the stream, and so needs all of them."""
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
     deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
@@ -176,7 +176,7 @@ async def _find(place: Place, replay_ended: bool, view: View | None = None) -> R
     log = await chat.tail(_LAST_TURN_ENTRIES)
     if id := place.run or next(reversed(announced_runs(log)), None):
         return await _open_run(place, log, {"id": id}, replay_ended, view)
-    if (not log.run or log.state.get("released")) and (old := await chat.mainstem.info(chat.name)):
+    if old := await released.find_answer(chat, log):
         start = EventId(place.answer_id, "", 0)
         return await released.open_answer(chat, start) if replay_ended or not old.closed else None
     return await _open_run(place, log, log.run, replay_ended, view) if log.run else None

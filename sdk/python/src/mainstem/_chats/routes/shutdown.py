@@ -1,4 +1,4 @@
-"""Ends the requests that only wait, when their server shuts down.
+"""Notices that the server shuts down. That ends the requests that only wait, and ../attempts/runner.py hands over.
 
 A server first waits for its requests, and only then tells its application. The only earlier sign is the signal. The
 handlers of uvicorn and gunicorn lead to a flag of the server, which each thread can read. This module puts itself

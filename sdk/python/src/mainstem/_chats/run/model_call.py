@@ -1,7 +1,8 @@
 """Calls the model of an application for a run, in a route or in a job.
 
-An async model runs in the event loop of its run, and a stop cancels it. Another one runs in a thread. It ends at its
-next value, or earlier if it asks `ModelRun`. It can hang, so nothing waits long for this thread after the run.
+An async model runs in the event loop of its run. A stop sets `ModelCall.ended`, and `_pull` then cancels the model.
+Another one runs in a thread. It ends at its next value, or earlier if it asks `ModelRun`. It can hang, so nothing
+waits long for this thread after the run.
 """
 
 import asyncio

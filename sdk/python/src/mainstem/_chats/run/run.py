@@ -45,7 +45,7 @@ class State(enum.Enum):
     RUNNING = "running"
     """The log has the run, and the model runs."""
     UNLOGGED = "unlogged"
-    """The model runs before the log has the run. No request of the hook gets here; see compat/unlogged.py."""
+    """The model runs before the log has the run. Only the older requests of compat/unlogged.py get here."""
     ENDING = "ending"
     """The model has ended or was stopped, and the end is on its way into the log."""
     ENDED = "ended"

@@ -1,4 +1,8 @@
-"""Finds the text of an answer in events whose format nobody has declared. guessed-text.ts does the same."""
+"""Finds the text of an answer in events whose format nobody has declared. guessed-text.ts does the same.
+
+Frozen. Version 0.2.0 is the last release in which an application could not declare a format. The answers of `Resumable`
+and of jobs without `format` still have such events, for which ../formats.py and ../kept_events.py call this file.
+"""
 
 import re
 from contextlib import suppress

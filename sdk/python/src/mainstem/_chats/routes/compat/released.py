@@ -1,5 +1,7 @@
 """Reads and stops the answers of the release 0ad1fcd, whose workers can still run during a deploy.
 
+Frozen. 0ad1fcd is the last release that has written them. ../serve.py and ../resume.py call this file.
+
 Such an answer is one stream with the name that its chat has today, and with these messages:
 
     {"run", "at", "headers", "format"}   the first message
@@ -16,6 +18,8 @@ import re
 import time
 from typing import Any, Literal
 
+from ...._reader import StreamInfo
+from ...log.log import Log
 from ...store.chat import Chat
 from ...store.run_streams import close_stream
 from ..replay import Replay
@@ -49,6 +53,11 @@ class _ReleasedReplay(Replay):
 
 def is_released(run: str) -> bool:
     return bool(re.fullmatch("[0-9a-f]{8}", run))
+
+
+async def find_answer(chat: Chat, log: Log) -> StreamInfo | None:
+    may_exist = not log.run or log.state.get("released")
+    return await chat.mainstem.info(chat.name) if may_exist else None
 
 
 async def open_answer(chat: Chat, after: EventId, seconds: float = 0) -> Replay | None:

@@ -1,7 +1,7 @@
 """A run whose model does not wait for the log. If the store is away, the model starts, and the log catches up.
 
-Frozen; 0.3.0 is the last release with new features for it. `Resumable` calls it, and `Chats.answer` with
-context="page" for a plain `useChat`. No request of the hook takes this way.
+Frozen. Version 0.2.0 is the last release without the hook, whose requests never take this way. `Resumable` calls it,
+and so does `Chats.answer` with context="page" for a plain `useChat`.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
 """The field `next` of the state, with the runs whose routes have not yet accepted their requests.
 
-Frozen. Only `Resumable` announces a run, since version 0.2.0 and also in 0.3.0. Each stop and each reload looks here.
+Frozen. Version 0.2.0 is the last release in which a route needed `Resumable`, which alone announces a run. A stop
+(../chat.py) and a reload (../../routes/resume.py) look for such runs, and the start of each run removes them.
 """
 
 from ...format.fields import Json, present
