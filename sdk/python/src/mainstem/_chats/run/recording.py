@@ -84,10 +84,11 @@ class Recording:
             self.writer.begin_to_fail(encode(WILL), outcome_label("failed"))
 
     def discard(self) -> None:
-        """Sends nothing more, not even the messages that wait."""
+        """Drops the messages that wait. A stream that is created later still gets its close."""
+        self._queue.clear()
         if self.writer:
             self.writer.discard(NotFoundError("The chat has been deleted."))
-        self.give_up()
+            self.give_up()
 
     def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
         """Adds the event for an interruption, and returns the outcome. A tab ignores what follows an error."""
