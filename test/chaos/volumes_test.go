@@ -3,7 +3,6 @@ package chaos
 import (
 	"bytes"
 	"crypto/rand"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -109,31 +108,35 @@ func TestStoresCanBeMountPoints(t *testing.T) {
 	}
 }
 
-// TestRewriteFindsAnEarlierFailedWrite has a hole before the last write, as release 0.3.0 can leave it in the log.
+// TestRewriteFindsAnEarlierFailedWrite has holes before the last write, as release 0.3.0 can leave them in the log. One
+// write fails in its fsync. The other one fails in the background, so the kernel still has to report the error.
 func TestRewriteFindsAnEarlierFailedWrite(t *testing.T) {
 	require(t)
 	pool := harness.NewDisk(t, harness.Dir(t), "pool", 64)
 	disk := harness.NewThinDisk(t, pool, "volume", 120)
-	path, want := filepath.Join(disk.Mount, "file"), make([]byte, 5<<20)
+	paths, want := []string{filepath.Join(disk.Mount, "fsync"), filepath.Join(disk.Mount, "background")}, make([]byte, 5<<20)
 	rand.Read(want)
 	pool.Fill()
-	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
+	for _, path := range paths {
+		if err := os.WriteFile(path, want, 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if _, err := f.Write(want); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(f.Sync(), f.Close()); err == nil {
+	if exec.Command("sync", paths[0]).Run() == nil {
 		t.Fatal("the fsync has succeeded although the pool is full")
 	}
+	_ = exec.Command("sync", "--file-system", disk.Mount).Run() // It fails too, but does not take the error of the file.
 	pool.Free()
-	if err := durable.Rewrite(vfs.Default, path, durable.End, durable.End); err != nil {
-		t.Fatal(err)
+	for _, path := range paths {
+		if err := durable.Rewrite(vfs.Default, path, durable.End, durable.End); err != nil {
+			t.Fatal(err)
+		}
 	}
 	disk.Unmount()
 	disk.Remount()
-	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
-		t.Fatalf("got %d bytes and %v, which are not those of the write", len(got), err)
+	for _, path := range paths {
+		if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %d bytes and %v, which are not those of the write", path, len(got), err)
+		}
 	}
 }
