@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"mainstem/storage/raftlog"
 )
 
 // errFailedSync is the result of the fsync that a fault lets fail, and of all later changes of the Raft log.
@@ -30,15 +32,23 @@ func (c *Cluster) FailSync(id, file string) (hasFailed bool) {
 	return d.endProcess()
 }
 
-// failedSync lets an fsync fail, starts the node again, and cuts its power when it has written more.
+// failedSync lets an fsync fail, starts the node again, and cuts its power when it has written more. Each second failure
+// is in the log. A node does not notice a hole in a complete segment that it never reads, so the fault reads all of them.
 func (f *Faults) failedSync() func() {
-	id := f.anyID()
-	if f.cluster.FailSync(id, []string{".wal", ".wal", "MANIFEST", ".sst", ".json"}[f.rng.IntN(5)]) {
-		f.counts["fsyncs that have failed"]++
+	const failures = "fsyncs that have failed"
+	id, file := f.anyID(), ".wal"
+	if f.counts[failures]%2 == 1 {
+		file = []string{"MANIFEST", ".sst", ".json"}[f.rng.IntN(3)]
+	}
+	if f.cluster.FailSync(id, file) {
+		f.counts[failures]++
 	}
 	f.startAll()
 	f.pause(time.Second)
 	f.cluster.Crash(id)
+	if _, err := raftlog.Inspect(f.cluster.DataDir(id).Log(), func(_, _ int64) {}); err != nil {
+		f.cluster.t.Errorf("the log of %s after a failed fsync, a restart and a power cut: %v", id, err)
+	}
 	f.startAll()
 	return func() {}
 }
