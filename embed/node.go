@@ -32,13 +32,15 @@ const (
 	electionTimeout = 50 * time.Millisecond
 	// closeTimeout limits the time for which Close waits for live readers.
 	closeTimeout = 5 * time.Second
+	// hangTimeout limits the rest of Close.
+	hangTimeout = time.Minute
 )
 
 // Node is an open node.
 type Node struct {
 	node    *node.Node
 	handler http.Handler
-	data    closers.Stack // the locked directory and its content
+	data    closers.Stack // the locked directory, its content and node
 
 	closing  sync.Once
 	closeErr error
@@ -85,14 +87,13 @@ func (n *Node) open(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	n.data.Push("storage", data.Close)
+	n.data.PushWhole("storage", data)
 	if n.node, err = node.Open(data); err != nil {
 		return err
 	}
-	if n.handler, err = withOperatorPages(n.node, cfg, body.LimitTime(n.node.Streams, 0)); err != nil {
-		return errors.Join(err, n.node.Close())
-	}
-	return nil
+	n.data.PushWhole("node", n.node)
+	n.handler, err = withOperatorPages(n.node, cfg, body.LimitTime(n.node.Streams, 0))
+	return err
 }
 
 // ServeHTTP implements http.Handler. It needs the path as the client sent it, because stream names can
@@ -112,12 +113,23 @@ func (n *Node) Ready() error { return n.node.Cluster.Ready() }
 
 // Close ends live reads and closes the node. Call it when the http.Server accepts no more requests, or with
 // http.Server.RegisterOnShutdown. Close can be called again, and returns the same error then.
+//
+// If a part of the node hangs for a minute, or waits for space on a full disk, Close returns an error that names this part.
+// The directory stays locked until the part has ended, or the process exits. No acknowledged data is lost.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		n.node.Drain(ctx, 0, 0)
-		n.closeErr = errors.Join(n.node.Streams.Close(ctx), n.node.Close(), n.data.Close())
+		n.closeErr = errors.Join(n.node.Streams.Close(ctx), n.closeData())
 	})
 	return n.closeErr
+}
+
+func (n *Node) closeData() error {
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
+	defer cancel()
+	ctx, cancel = n.node.UntilStuck(ctx)
+	defer cancel()
+	return n.data.CloseUntil(ctx)
 }

@@ -218,21 +218,24 @@ func (n *Node) openStreams() (err error) {
 // runInBackground starts the tasks that every node has. They end when the Node is closed.
 func (n *Node) runInBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { n.Tier.Run(ctx) })
-	running.Go(func() { n.reclaim(ctx) })
-	running.Go(func() { n.upkeep(ctx) })
-	running.Go(func() { n.Vitals.Run(ctx) })
-	running.Go(func() { n.cfg.Conditions.Run(ctx) })
-	running.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
-	if n.scrubber != nil {
-		running.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends
+	start := func(name string, run func(context.Context)) {
+		var running sync.WaitGroup
+		running.Go(func() { run(ctx) })
+		n.opened.Push(name, func() error { // The first of these functions cancels all tasks.
+			cancel()
+			running.Wait()
+			return nil
+		})
 	}
-	n.opened.Push("background tasks", func() error {
-		cancel()
-		running.Wait()
-		return nil
-	})
+	start("tasks of the tier", n.Tier.Run)
+	start("removal of deleted data", n.reclaim)
+	start("upkeep of the disk", n.upkeep)
+	start("vitals", n.Vitals.Run)
+	start("conditions", n.cfg.Conditions.Run)
+	start("live reads", func(ctx context.Context) { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
+	if n.scrubber != nil {
+		start("verification of the data", func(ctx context.Context) { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // likewise
+	}
 }
 
 // Drain prepares the node for Close. Readiness fails at once. If there are other nodes, Drain waits until
@@ -256,6 +259,9 @@ func (n *Node) Drain(ctx context.Context, quorumTimeout, spread time.Duration) {
 // Close stops the node. Requests must have ended before. Close can be called again, and returns the same
 // error then.
 func (n *Node) Close() error {
-	n.closing.Do(func() { n.closeErr = n.opened.Close() })
+	n.closing.Do(func() {
+		n.Engine.Stop()
+		n.closeErr = n.opened.Close()
+	})
 	return n.closeErr
 }

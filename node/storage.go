@@ -53,7 +53,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	}
 	cfg = cfg.withDefaults()
 	s = &Storage{cfg: cfg, clusterRef: newClusterRef(), pacers: newPacers()}
-	s.opened.Progress = cfg.Progress
+	s.opened.Progress, s.opened.Tolerates = cfg.Progress, s.toleratesFullDisk
 	defer func() {
 		if err != nil {
 			s, err = nil, errors.Join(withNeededVersion(err, cfg.FS, cfg.dataDir()), s.Close())
@@ -135,6 +135,8 @@ func (s *Storage) isBehindSnapshot() (bool, error) {
 }
 
 // Close closes all data. The Node must be closed before.
+//
+// A full disk is no error. No write of the close is needed, because the next start can handle a crash too.
 func (s *Storage) Close() error { return s.opened.Close() }
 
 // replica implements scrub.Replica.

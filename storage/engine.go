@@ -83,6 +83,7 @@ func open(cfg Config) (*Engine, error) {
 	}
 	e := &Engine{database: &database{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}}
 	e.flushDelay.closing, e.compactionDelay.closing = e.closing, e.closing
+	e.flushDelay.abandoned = make(chan struct{})
 	in, err := e.openInstance(cmp.Or(name, instanceName(1)), name != "")
 	if err != nil {
 		e.cache.Unref()

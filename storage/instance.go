@@ -35,16 +35,21 @@ type instance struct {
 
 	isDiscarded bool // an empty instance that nothing may read; see Engine.Discard
 
+	isStalled        atomic.Bool     // Pebble has stopped all writes.
+	flushesAbandoned <-chan struct{} // see retryDelay.abandoned
+
 	committing sync.Mutex // held by Commit and by the writes of rounds and sweeps
 }
 
 // openInstance creates a missing database unless mustExist is set.
 func (e *Engine) openInstance(name string, mustExist bool) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
-	in := &instance{name: name, fs: e.cfg.FS, dir: dir}
+	in := &instance{name: name, fs: e.cfg.FS, dir: dir, flushesAbandoned: e.flushDelay.abandoned}
 	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
 	opts := e.options()
 	opts.ErrorIfNotExists = mustExist
+	opts.EventListener.WriteStallBegin = func(pebble.WriteStallBeginInfo) { in.isStalled.Store(true) }
+	opts.EventListener.WriteStallEnd = func() { in.isStalled.Store(false) }
 	in.cuts.install(opts, &in.busy)
 	in.manifests.install(opts)
 	db, err := pebble.Open(dir, opts)

@@ -132,7 +132,7 @@ func (e *Engine) mayCompact() bool {
 func (e *Engine) backgroundError(err error) {
 	select {
 	case <-e.closing:
-		e.cfg.Log.Warn("error while the database was closing", "err", err)
+		e.cfg.Log.Warn("error while the database was closing", "err", err.Error())
 		return
 	default:
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +55,22 @@ type retryDelay struct {
 	isDue    atomic.Bool  // no job has waited since the last failure
 
 	giveUp atomic.Pointer[context.CancelCauseFunc] // see unlessStuck
+
+	isStopped atomic.Bool
+	abandoned chan struct{} // closed when a job lacks space at or after stop
+	abandon   sync.Once
+}
+
+// stop closes abandoned as soon as a job lacks space.
+func (r *retryDelay) stop() {
+	r.isStopped.Store(true)
+	r.abandonIfDue()
+}
+
+func (r *retryDelay) abandonIfDue() {
+	if r.isStopped.Load() && r.failures.Load() > 0 {
+		r.abandon.Do(func() { close(r.abandoned) })
+	}
 }
 
 // unlessStuck runs compact, and ends it with errNoSpace if compactions fail repeatedly. Pebble prefers its own
@@ -78,6 +95,7 @@ func (r *retryDelay) fail(cause error) error {
 		(*giveUp)(errNoSpace)
 	}
 	r.isDue.Store(true)
+	r.abandonIfDue()
 	return fmt.Errorf("%w: %w", errNoSpace, cause)
 }
 

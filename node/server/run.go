@@ -83,9 +83,14 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	s := newServer(cfg)
 	s.stopping = ctx.Done()
 	var deadline time.Time // end of the shutdown timeout
+	tasksErr := make(chan error, 1)
 	defer func(ctx context.Context) {
+		closeErr := s.close(deadline)
+		if len(tasksErr) > 0 {
+			err = errors.Join(err, <-tasksErr)
+		}
 		failure := err
-		err = errors.Join(err, s.close(deadline))
+		err = errors.Join(err, closeErr)
 		if failure != nil && s.node == nil {
 			s.announceFailedStart(ctx, failure)
 		}
@@ -107,7 +112,6 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return phase.Bind.In(err)
 	}
 	ctx, end := context.WithCancel(ctx)
-	defer end()
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(s.ports.clients.serve)
 	if s.ports.admin != nil {
@@ -123,9 +127,13 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		}
 	}
 	deadline = time.Now().Add(s.cfg.Server.ShutdownTimeout)
-	s.stop()
-	end()
-	return errors.Join(err, tasks.Wait())
+	s.opened.Push("ports and credentials", func() error {
+		end()
+		tasksErr <- tasks.Wait()
+		return nil
+	})
+	s.opened.Push("clients and leadership", s.stop)
+	return err
 }
 
 // Check loads the files, the credentials and the clients that Run loads, and returns all errors. It opens no
@@ -242,7 +250,7 @@ func (s *server) openStorage() (*node.Storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.opened.Push("storage", data.Close)
+	s.opened.PushWhole("storage", data)
 	return data, nil
 }
 
@@ -315,7 +323,7 @@ func (s *server) openNode(data *node.Storage) (err error) {
 	if s.node, err = node.Open(data); err != nil {
 		return err
 	}
-	s.opened.Push("node", s.node.Close)
+	s.opened.PushWhole("node", s.node)
 	s.member.Store(s.node.Cluster)
 	s.opened.Push("release of memory", resources.ReleaseAfterLoads(s.node.ReleaseCaches))
 	return nil

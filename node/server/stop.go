@@ -8,6 +8,9 @@ import (
 	"os"
 	"runtime"
 	"time"
+
+	"mainstem/internal/closers"
+	"mainstem/node"
 )
 
 // The shutdown timeout limits the whole stop. These are the parts of it after which a step is aborted; the
@@ -25,7 +28,7 @@ const (
 
 // stop ends the service without interrupting clients: leadership and clients move to other nodes, and the
 // last requests end. Then the ports are closed.
-func (s *server) stop() {
+func (s *server) stop() error {
 	timeout := s.cfg.Server.ShutdownTimeout
 	ctx, cancel := context.WithTimeout(context.Background(), share(timeout, requestsShare))
 	defer cancel()
@@ -43,6 +46,10 @@ func (s *server) stop() {
 		_ = s.ports.admin.listener.Close()
 		_ = s.ports.admin.server.Close()
 	}
+	if s.node != nil {
+		s.node.Engine.Stop() // Parts that are closed before the node use the database too.
+	}
+	return nil
 }
 
 func share(d time.Duration, part float64) time.Duration { return time.Duration(float64(d) * part) }
@@ -77,19 +84,34 @@ func (s *server) close(deadline time.Time) error {
 	if deadline.IsZero() {
 		return s.opened.Close()
 	}
-	closed := make(chan error, 1)
-	go func() { closed <- s.opened.Close() }()
-	select {
-	case err := <-closed:
-		if err == nil && s.node != nil {
-			s.log.Info("stopped", "node", s.cfg.Cluster.NodeID)
-		}
-		return err
-	case <-time.After(time.Until(deadline)):
-		s.isAbandoned.Store(true)
-		return fmt.Errorf("the node was not closed within --shutdown-timeout %s; acknowledged data is stored on disk",
-			s.cfg.Server.ShutdownTimeout)
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	if s.node != nil {
+		ctx, cancel = s.node.UntilStuck(ctx)
+		defer cancel()
 	}
+	err := s.opened.CloseUntil(ctx)
+	if hang := (*closers.HangError)(nil); errors.As(err, &hang) {
+		err = s.abandon(hang)
+	}
+	if err == nil && s.node != nil {
+		s.log.Info("stopped", "node", s.cfg.Cluster.NodeID)
+	}
+	return err
+}
+
+// abandon reports a close for which the process does not wait. A full disk is no failure of the stop.
+func (s *server) abandon(hang *closers.HangError) error {
+	s.isAbandoned.Store(true)
+	if errors.Is(hang, node.ErrStuck) {
+		s.log.Warn("the disk is full, so the node stops without closing its data; the next start applies the log again",
+			"part", hang.Part)
+		return nil
+	}
+	timeout := s.cfg.Server.ShutdownTimeout
+	s.log.Error("the stop has timed out", "part", hang.Part, "timeout", timeout)
+	return fmt.Errorf("the node was not closed within --shutdown-timeout %s, because the part %q hangs; "+
+		"acknowledged data is stored on disk", timeout, hang.Part)
 }
 
 // exit ends the process after an error that leaves data in an unknown state. It closes nothing, because
