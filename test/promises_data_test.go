@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -200,9 +201,9 @@ func (s stored) checkBackup(location string, args []string) {
 		"--peer-addr", n.PeerAddr)
 	n.Start()
 	n.WaitReady()
-	s.want.check(t, n)
-	s.first.resume(n)
-	s.second.resume(n)
+	s.want.afterRestore(s.first).afterRestore(s.second).check(t, n)
+	s.first.resumeRestored(n)
+	s.second.resumeRestored(n)
 	n.Kill()
 }
 
@@ -360,6 +361,26 @@ func (o observation) check(t *testing.T, n *harness.Node) {
 	if t.Failed() {
 		t.FailNow()
 	}
+}
+
+// afterRestore omits the facts that change with the expired leases of a dataset. Its sequels check these streams.
+func (o observation) afterRestore(d *dataset) observation {
+	rest, names := observation{}, d.leased
+	for q, facts := range o {
+		if slices.Contains(names, strings.TrimPrefix(q.path, harness.StreamPath(""))) {
+			continue
+		}
+		rest[q] = maps.Clone(facts)
+		maps.DeleteFunc(rest[q], func(fact, _ string) bool {
+			entry, field, _ := strings.Cut(fact, "].")
+			return field != "name" && slices.Contains(names, strings.Trim(facts[entry+"].name"], `"`))
+		})
+		if size, err := strconv.Atoi(facts[".usage.size_bytes"]); err == nil && strings.HasSuffix(q.path, "prefix="+d.prefix+"/") {
+			rest[q][".usage.size_bytes"] = fmt.Sprint(size + len(`"lost",`)) // the will of storeLease
+			delete(rest[q], ".usage.last_write_at")
+		}
+	}
+	return rest
 }
 
 // checkCluster asks each question at one of the nodes, and shows with their checksums that the others have the same data. Each

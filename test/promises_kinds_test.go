@@ -65,6 +65,8 @@ type dataset struct {
 	questions  []question // Their responses describe the data.
 	resumed    int        // number of questions before the first sequel; 0 until then
 	sequels    []func()   // They continue the work with today's program, and check what no response shows.
+	leased     []string   // names of the streams with a writer lease
+	isRestored bool       // The sequels run after a restore, which has expired these leases.
 }
 
 // store stores a dataset through a node.
@@ -164,6 +166,13 @@ func (d *dataset) resume(n *harness.Node) {
 	for _, sequel := range d.sequels {
 		sequel()
 	}
+}
+
+// resumeRestored is resume for a node with the data of a backup.
+func (d *dataset) resumeRestored(n *harness.Node) {
+	d.isRestored = true
+	defer func() { d.isRestored = false }()
+	d.resume(n)
 }
 
 func (d *dataset) name(stream string) string { return d.prefix + "/" + stream }
@@ -465,8 +474,13 @@ func storeReplacedSource(d *dataset) {
 
 func storeLease(d *dataset) {
 	d.send(201, "PUT", "leased", asJSON+`Stream-Lease 3600 Stream-Will "lost"`, "1")
+	d.leased = append(d.leased, d.name("leased"))
 	d.later(func() { // No response shows the will before the lease ends.
-		d.send(204, "POST", "leased", "Stream-Lease 1", "")
+		if d.isRestored {
+			d.expect("HEAD", "leased", "Stream-Close-Reason", "lease_expired")
+		} else {
+			d.send(204, "POST", "leased", "Stream-Lease 1", "")
+		}
 		d.await("leased", "-1", `[1,"lost"]`)
 	})
 }
@@ -603,7 +617,9 @@ func storeConditional(d *dataset) {
 	d.send(412, "DELETE", "guarded", `If-Match "`+first+`"`, "")
 	d.send(201, "PUT", "released", asText, "")
 	d.send(204, "DELETE", "released", "If-Match *", "")
+	d.leased = append(d.leased, d.name("guarded"))
 	d.later(func() {
+		d.await("guarded", "-1", "ab")
 		d.send(412, "PUT", "guarded", asText+"If-None-Match *", "")
 		d.send(204, "DELETE", "guarded", `If-Match "`+tail+`"`, "")
 	})

@@ -197,7 +197,7 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 	streamRequest(t, "PUT", from+"/fork", "", "Stream-Forked-From", "/v1/stream/running")
 	ofOriginals, ofTarget := []string{"running has a writer", "trimmed was trimmed", "fork is a fork"}, "failed was closed because"
 	wanted := map[string][]string{"export": ofOriginals, "import": {ofTarget}, "migrate": append(ofOriginals, ofTarget),
-		"restore": append(ofOriginals, ofTarget, "trimmed has checkpoints")}
+		"restore": append(ofOriginals[1:], ofTarget, "trimmed has checkpoints")}
 	commands := copyCommands(t, from)
 	commands["export"] = []string{"export"}
 	_, to := dev(t)
@@ -217,6 +217,27 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 			streamRequest(t, "DELETE", to+"/"+copied, "")
 		}
 	}
+}
+
+func TestAStreamFromABackupEndsLikeAnExpiredLease(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	_, expired := dev(t)
+	for name, s := range map[string]struct{ contentType, data, will, whole string }{
+		"json":    {copyJSON, `[1]`, `[{"error":"lost"},[2]]`, `[1,{"error":"lost"},[2]]`},
+		"text":    {"text/plain", "a", "!", "a!"},
+		"no-will": {copyJSON, `[1]`, "", `[1]`},
+	} {
+		headers := []string{"Content-Type", s.contentType, "Stream-Lease", "3600"}
+		if s.will != "" {
+			headers = append(headers, "Stream-Will", s.will)
+		}
+		streamRequest(t, "PUT", from+"/"+name, s.data, headers...)
+		streamRequest(t, "PUT", expired+"/"+name, s.whole, "Content-Type", s.contentType,
+			"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", "expiry")
+	}
+	works(t, to, "", "", append(copyCommands(t, from)["restore"], "--url", to)...)
+	wantStreams(t, to, describeAll(t, expired))
 }
 
 func TestTheAdviceForACopyWithoutItsLeaseWorks(t *testing.T) {

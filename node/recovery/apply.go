@@ -92,6 +92,8 @@ func (p Plan) Apply(ctx context.Context, dir datadir.Dir, o Options) (done Done,
 	done.What = fmt.Sprintf("it keeps its data and is the only voter of cluster %s", p.NewCluster)
 	if j.SoleVoter == nil {
 		done.What = quarantined(j)
+	} else if j.StepsBack() {
+		done.What += "; its start expires all writer leases, because entries may be lost"
 	}
 	return done, nil
 }
@@ -128,6 +130,8 @@ func (p Plan) startChange(ctx context.Context, dir datadir.Dir, found Facts, o O
 		end := found.end()
 		j.SoleVoter = &datadir.SoleVoter{Index: end.Index + 1, Term: max(found.Term, end.Term) + 1,
 			Address: ownAddress(found)}
+		// Nodes with a quorum are recovered after they were set back to snapshots of their disks. No plan can detect this.
+		j.MayLose = !p.Certain || p.Unnecessary != ""
 	} else {
 		j.Quarantine, j.Identity.DirectoryID = o.Quarantine, rand.Text()
 	}

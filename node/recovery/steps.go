@@ -42,6 +42,7 @@ func change(dir datadir.Dir, j datadir.Journal, o Options) error {
 // the last configuration in the log, even if it is not committed. Therefore the node elects itself
 // at the next start and commits its whole log. The entry has a term that is higher than all
 // previous ones. A stream.Branch follows it, so that the offsets of lost entries are not used again.
+// After a step back in time, further entries expire the writer leases.
 func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 	stable, err := raftlog.OpenStable(raftlog.StableConfig{Dir: dir.Stable(), Fatal: o.Fatal})
 	if err != nil {
@@ -67,7 +68,13 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 	if err := closeGap(dir, log, j, o); err != nil {
 		return err
 	}
-	if err := storeFirstEntries(log, j); err != nil {
+	var expiring leases
+	if j.StepsBack() {
+		if expiring, err = findLeases(dir, log, j.SoleVoter.Index-1, o); err != nil {
+			return fmt.Errorf("find the writer leases: %w", err)
+		}
+	}
+	if err := storeFirstEntries(log, firstEntries(j, expiring)); err != nil {
 		return err
 	}
 	return o.stepDone("configuration")
@@ -139,24 +146,28 @@ func createSnapshot(dir datadir.Dir, snapshots *storage.Snapshots, j datadir.Jou
 const branchSkipMin = 1 << 20
 
 // firstEntries returns the log entries with which the new cluster begins.
-func firstEntries(j datadir.Journal) []*raft.Log {
+func firstEntries(j datadir.Journal, expiring leases) []*raft.Log {
 	branch := stream.Branch{Skip: branchSkipMin + uint64(crc32.ChecksumIEEE([]byte(j.Identity.ClusterID))>>2)}
-	return []*raft.Log{
+	entries := []*raft.Log{
 		{Index: j.SoleVoter.Index, Term: j.SoleVoter.Term, Type: raft.LogConfiguration,
 			Data: raft.EncodeConfiguration(configuration(j))},
 		{Index: j.SoleVoter.Index + 1, Term: j.SoleVoter.Term, Type: raft.LogCommand,
 			Data: stream.AppendToEnvelope(stream.NewEnvelope(nil), branch)},
 	}
+	for _, envelope := range expiring.envelopes(j.SoleVoter.Term) {
+		index := j.SoleVoter.Index + uint64(len(entries))
+		entries = append(entries, &raft.Log{Index: index, Term: j.SoleVoter.Term, Type: raft.LogCommand, Data: envelope})
+	}
+	return entries
 }
 
 // storeFirstEntries appends those of the first entries that an interrupted change has not stored.
-func storeFirstEntries(log *raftlog.Log, j datadir.Journal) error {
+func storeFirstEntries(log *raftlog.Log, entries []*raft.Log) error {
 	last, err := log.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the raft log: %w", err)
 	}
-	entries := firstEntries(j)
-	if last != 0 && (last < entries[0].Index-1 || last > entries[1].Index) {
+	if last != 0 && (last < entries[0].Index-1 || last > entries[len(entries)-1].Index) {
 		return fmt.Errorf("the last entry of the raft log is %d, want %d; the log has changed since the recovery was "+
 			"started", last, entries[0].Index-1)
 	}

@@ -21,6 +21,9 @@ func (d Dir) Stable() string { return filepath.Join(string(d), "stable") }
 // TierCache returns the directory for copies of archived data.
 func (d Dir) TierCache() string { return filepath.Join(string(d), "tier-cache") }
 
+// Replay returns the directory in which a recovery applies the log to a copy of the database.
+func (d Dir) Replay() string { return filepath.Join(string(d), "replay") }
+
 // Inventory returns the file of package inventory.
 func (d Dir) Inventory() string { return filepath.Join(string(d), "inventory") }
 

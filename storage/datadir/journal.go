@@ -24,7 +24,13 @@ type Journal struct {
 	SoleVoter  *SoleVoter `json:"sole_voter,omitempty"` // the node keeps its data and becomes the only voter
 
 	Restores string `json:"restores,omitempty"` // with SoleVoter: the ID of the backup that is restored
+
+	// MayLose is set with SoleVoter if the old cluster can have acknowledged entries that this node lacks.
+	MayLose bool `json:"may_lose,omitempty"`
 }
+
+// StepsBack reports whether the new cluster can begin with an earlier state than clients have seen.
+func (j *Journal) StepsBack() bool { return j.Restores != "" || j.MayLose }
 
 // SoleVoter describes the log entry that makes a node the only voter of its cluster.
 type SoleVoter struct {

@@ -52,6 +52,25 @@ var storageMutants = []mutant{
 			inUnit("test/sim", "TestLaggingNodeIsRestoredFromASnapshot")},
 	},
 	{
+		name:   "leases survive a step back in time",
+		breaks: "after a restore or a recovery with losses, servers repeat the tools of runs that have ended",
+		edits:  []edit{{"node/recovery/steps.go", "if j.StepsBack() {", "if j.StepsBack() && false {"}},
+		caught: []catcher{inUnit("node/recovery", "TestARestoreExpiresAllLeases"),
+			inUnit("node/recovery", "TestARecoveryExpiresAllLeasesIfEntriesMayBeLost")},
+	},
+	{
+		name:   "leases found without the log",
+		breaks: "after a recovery with losses, the leases remain that only the log has",
+		edits:  []edit{{"node/recovery/leases.go", "Applied >= last {", "Applied >= last || true {"}},
+		caught: []catcher{inUnit("node/recovery", "TestARecoveryExpiresAllLeasesIfEntriesMayBeLost")},
+	},
+	{
+		name:   "close waits for a flush",
+		breaks: "a node with a full disk does not stop",
+		edits:  []edit{{"node/node.go", "\t\tn.Engine.Stop()\n", ""}},
+		caught: []catcher{inUnit("node", "TestNoFlushOnAFullDiskHoldsUpTheClose")},
+	},
+	{
 		name:   "bodies cleared before the next snapshot",
 		breaks: "a snapshot, or the database after a power failure, lacks large appends",
 		edits: []edit{{"storage/segmentsweep.go", "min(snapshot, in.persisted.Load().Applied)",

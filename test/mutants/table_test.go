@@ -88,7 +88,7 @@ func newTypeChecker(t *testing.T, top string) *typeChecker {
 	t.Helper()
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
 		"./stream", "./storage", "./storage/raftlog", "./internal/durable", "./fsm", "./cluster", "./httpapi", "./storage/tier",
-		"./httpapi/fastpath")
+		"./httpapi/fastpath", "./node", "./node/recovery")
 	list.Dir, list.Stderr = top, os.Stderr
 	out, err := list.Output()
 	if err != nil {

@@ -54,7 +54,7 @@ var suites = []suite{
 	{"program", ownSlots, programTests},
 	{"requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests,
 		requestsToFullFolder, requestsOfOtherPages)},
-	{"commands", harness.Waiting, replay(commands, defaults)},
+	{"commands", harness.Waiting, replay(commands, restores, defaults)},
 	{"live", harness.Waiting, replay(pausedReads, silentReads, endingReads, readsOfOneUser)},
 	{"container", harness.Busy, replay(loadOfBackend, loadOfUser, loadOfAnonymous)},
 	{"slow", harness.Waiting, replay(slowClients, slowClientsInContainer)},

@@ -341,6 +341,27 @@ func commands(s *session) {
 	s.note("the end of doctor", regexp.MustCompile(`(?m)^Summary:`).FindAllString(string(findings), -1))
 }
 
+// restores records what a stream with a lease becomes in both kinds of restores.
+func restores(s *session) {
+	s.serve()
+	n, backups := s.node, s.t.TempDir()
+	s.prepare("PUT answer", asJSON+`Stream-Lease: 3600 | Stream-Will: "lost"`, "1")
+	note := func(step, name string) {
+		r := s.fetch("GET "+name+"?offset=-1", "", "")
+		s.note(step, []string{fmt.Sprintf("%s, closed: %v", r.Body, r.Closed())})
+	}
+	s.execute("", "backup", "create", backups, "--url", n.URL())
+	s.execute("", "backup", "restore", backups, "--streams", "answer", "--prefix", "copy/", "--url", n.URL())
+	note("lease in a restored stream", "copy/answer")
+	n.Kill()
+	n.Dir = s.t.TempDir()
+	s.execute("", "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
+	n.Start()
+	n.WaitReady()
+	s.client.CloseIdleConnections()
+	note("lease in a restored cluster", "answer")
+}
+
 // defaults records the value of each setting, on this machine and in a small container.
 func defaults(s *session) {
 	for step, env := range map[string][]string{"defaults": nil, "defaults in 256 MiB": smallContainer} {

@@ -1,11 +1,12 @@
 // Starts three nodes with access control. All test files of one process share them.
-import { execFileSync, spawn } from "node:child_process"
+import { execFile, execFileSync, spawn } from "node:child_process"
 import { generateKeyPairSync } from "node:crypto"
 import { once } from "node:events"
 import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { promisify } from "node:util"
 import type * as adapter from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, Mainstem } from "../../src/index.ts"
 import "../times.ts"
@@ -93,9 +94,12 @@ export function connect(options: Partial<ConnectionOptions> = {}): Mainstem {
 }
 
 /** Starts a single node without access control, and returns its URL. */
-export async function startNode(env: Record<string, string>): Promise<string> {
+export async function startNode(
+  env: Record<string, string>,
+  dataDir = mkdtempSync(join(directory, "single-")),
+): Promise<string> {
   const [addr, peer, gossip] = await freeAddresses(3)
-  const flags = { "data-dir": mkdtempSync(join(directory, "single-")), addr, "peer-addr": peer, "gossip-addr": gossip }
+  const flags = { "data-dir": dataDir, addr, "peer-addr": peer, "gossip-addr": gossip }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
   const child = spawn(program, ["serve", ...args], { env, stdio: "ignore" })
   child.unref()
@@ -103,6 +107,11 @@ export async function startNode(env: Record<string, string>): Promise<string> {
   const url = `http://${addr}`
   await until("the single node", async () => (await status(url).catch(() => undefined))?.leader)
   return url
+}
+
+/** Runs a command of the program. */
+export async function command(...args: string[]): Promise<void> {
+  await promisify(execFile)(program, args, { env: {} })
 }
 
 /** Returns the adapter for the AI SDK that a release has. */

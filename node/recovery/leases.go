@@ -1,0 +1,152 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"mainstem/fsm"
+	"mainstem/storage"
+	"mainstem/storage/datadir"
+	"mainstem/storage/raftlog"
+	"mainstem/stream"
+)
+
+// After a step back in time, a stream with a writer lease shows work as unfinished that may have ended long ago. Another
+// writer would repeat this work. The first entries of the new cluster therefore expire all leases. They precede each
+// request of a client, and they contain only stream.ExpireLease, which needs no new feature level.
+
+// expiriesPerEntry limits the wills of one log entry to 1 MiB.
+const expiriesPerEntry = 256
+
+// leases are the writer leases at the end of the log of the old cluster.
+type leases struct {
+	expiries []stream.ExpireLease // without a term
+	level    byte                 // of the rules that the old cluster has used
+}
+
+// envelopes returns the commands that expire the leases in a term.
+func (l leases) envelopes(term uint64) (all [][]byte) {
+	for part := range slices.Chunk(l.expiries, expiriesPerEntry) {
+		envelope := stream.NewEnvelope(nil)
+		for _, c := range part {
+			c.Term = term
+			envelope = stream.AppendToEnvelope(envelope, c)
+		}
+		stream.RaiseFeatureLevel(envelope, l.level)
+		all = append(all, envelope)
+	}
+	return all
+}
+
+// findLeases returns the leases after the entry last. If the database is behind this entry, findLeases applies the rest of
+// the log to a temporary copy. The node applies these entries itself, with its own settings.
+func findLeases(dir datadir.Dir, log *raftlog.Log, last uint64, o Options) (_ leases, err error) {
+	engine, err := storage.Open(storage.Config{Dir: dir.Database(), Fatal: o.Fatal})
+	if err != nil {
+		return leases{}, err
+	}
+	defer closeInto(&err, engine)
+	if engine.Globals().Applied >= last {
+		return readLeases(engine)
+	}
+	if err := os.RemoveAll(dir.Replay()); err != nil { // of an interrupted change
+		return leases{}, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir.Replay())) }()
+	copied, err := storage.Open(storage.Config{Dir: filepath.Join(dir.Replay(), "database"), Fatal: o.Fatal})
+	if err != nil {
+		return leases{}, err
+	}
+	defer closeInto(&err, copied)
+	if err := copyLatest(copied, engine, dir); err != nil {
+		return leases{}, err
+	}
+	if err := replay(copied, log, last); err != nil {
+		return leases{}, err
+	}
+	return readLeases(copied)
+}
+
+// copyLatest fills a database with the state from which the node would start: its database, or a later snapshot. The copy
+// consists of hard links.
+func copyLatest(to, database *storage.Engine, dir datadir.Dir) (err error) {
+	snapshots, err := storage.OpenSnapshots(storage.SnapshotsConfig{Dir: dir.Snapshots()})
+	if err != nil {
+		return err
+	}
+	list, err := snapshots.List()
+	if err != nil {
+		return err
+	}
+	if len(list) == 0 || list[0].Index <= database.Globals().Applied {
+		checkpoint := filepath.Join(dir.Replay(), "checkpoint")
+		if err := database.Checkpoint(checkpoint); err != nil {
+			return err
+		}
+		return to.Replace(checkpoint)
+	}
+	_, snapshot, err := snapshots.Open(list[0].ID)
+	if err != nil {
+		return err
+	}
+	defer closeInto(&err, snapshot)
+	return to.Replace(snapshot.(*storage.SnapshotReader).Checkpoint())
+}
+
+// replay applies the entries up to last. It omits those that no version can apply, because the node starts only if
+// raft.skip_entries lists them.
+func replay(engine *storage.Engine, log *raftlog.Log, last uint64) (err error) {
+	var machine *fsm.Machine
+	for index := engine.Globals().Applied + 1; index <= last; index++ {
+		if machine == nil {
+			if machine, err = fsm.New(engine, fsm.Config{Log: slog.New(slog.DiscardHandler)}); err != nil {
+				return err
+			}
+		}
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil {
+			return fmt.Errorf("read entry %d of the raft log: %w", index, err)
+		}
+		isApplied, err := tryEntry(machine, &entry)
+		if err != nil {
+			return err
+		}
+		if !isApplied {
+			machine = nil // Its transaction has a part of the entry.
+		}
+	}
+	return nil
+}
+
+// tryEntry applies an entry. An error concerns the database or the version of this program, and not the entry.
+func tryEntry(machine *fsm.Machine, entry *raft.Log) (isApplied bool, err error) {
+	defer func() {
+		switch failure := recover().(type) {
+		case runtime.Error:
+		case error:
+			err = failure
+		}
+	}()
+	machine.Apply(entry)
+	return true, nil
+}
+
+func readLeases(engine *storage.Engine) (leases, error) {
+	// A database records no level below StoredFeatureLevel.
+	l := leases{level: max(engine.Globals().Level, stream.StoredFeatureLevel-1)}
+	err := engine.EachLease(func(name stream.Name) error {
+		s, err := engine.Stream(name)
+		if err == nil && s != nil {
+			l.expiries = append(l.expiries, stream.ExpireLease{Name: name, Version: s.LeaseVersion()})
+		}
+		return err
+	})
+	return l, err
+}

@@ -1,0 +1,60 @@
+"""After a restore, the nodes show jobs as unfinished that have ended since the backup. No delivery may repeat them."""
+
+import asyncio
+import subprocess
+from collections.abc import AsyncIterator, Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from mainstem import Chats
+
+from cluster import PROGRAM, VARIABLES, Node, free_address
+from support import Connect, values_of
+
+
+@pytest.fixture
+def start(tmp_path: Path) -> Iterator[Callable[[str], str]]:
+    """Starts a single node with a directory below tmp_path, and returns its URL."""
+    nodes: list[Node] = []
+
+    def start(name: str) -> str:
+        address = free_address()
+        ports = [f"--addr={address}", f"--peer-addr={free_address()}", f"--gossip-addr={free_address()}"]
+        command = [PROGRAM, "serve", "--node-id=a", f"--data-dir={tmp_path / name}", *ports]
+        nodes.append(Node("a", f"http://{address}", command, tmp_path / f"{name}.log"))
+        nodes[-1].start()
+        return nodes[-1].url
+
+    yield start
+    for node in nodes:
+        node.kill()
+
+
+async def backup(*args: str | Path) -> None:
+    await asyncio.to_thread(subprocess.run, [PROGRAM, "backup", *args], env=VARIABLES, check=True)
+
+
+async def test_a_job_that_was_reserved_in_the_backup_is_lost(
+    start: Callable[[str], str], connect: Connect, tmp_path: Path, name: str
+) -> None:
+    calls = 0
+
+    async def model(_: object) -> AsyncIterator[str]:
+        nonlocal calls
+        calls += 1
+        yield "paid"
+
+    url = start("old")
+    old = Chats(connect(url, token=None), deadline_seconds=3600)
+    id = await old.reserve(name, "q1")
+    await backup("create", tmp_path / "backups", "--url", url)
+    assert await old.write(name, id, model) == "finished"
+
+    await backup("restore", tmp_path / "backups", "--data-dir", tmp_path / "new", "--node-id", "a")
+    new = Chats(connect(start("new"), token=None), deadline_seconds=3600)
+    assert (await new.write(name, id, model), calls) == ("lost", 1)
+    assert await new.write(name, await new.reserve(name, "q2"), values_of("a")) == "complete"
+    history = await new.history(name)
+    assert [part["text"] for one in history.messages for part in one["parts"]] == ["q1", "q2", "a"]
+    assert list(history.outcomes.values()) == ["lost"]
