@@ -63,7 +63,12 @@ func (r *release) checkWayBack(t *testing.T) {
 		r.age(t, aged) // Its erase drops the log, so an empty node needs a snapshot.
 		recent = r.store(t, c.Nodes[1], "recent")
 		want = observe(t, c.Nodes[0], aged, recent).forRelease()
-		r.eraseFolder(t, recent)
+		r.eraseFolder(t, recent) // The release can have to finish the erases.
+		recent.request(201, "PUT", harness.StreamPath("deleted/photo"), asBinary, noise(packedBytes, 4))
+		recent.request(200, "DELETE", "/v1/streams?erase=true&block=3600&prefix=deleted/", "", "")
+		late := func() { recent.request(409, "PUT", harness.StreamPath("deleted/late"), asBinary, noise(packedBytes, 5)) }
+		late()
+		recent.later(late)
 	})
 
 	t.Log("back to the release: with a snapshot from today's leader, after a kill, and after a stop")
@@ -156,7 +161,7 @@ func (r *release) checkFinalUpgrade(t *testing.T, n *harness.Node) {
 	n.WaitReady()
 	want.check(t, n)
 	harness.Eventually(t, settleTimeout, "the warning", func() error {
-		if out := runCluster(t, n, "status"); !strings.Contains(out, "the upgrade is already final") {
+		if out, _ := output("", harness.Binary(t), "cluster", "status", "--url", n.URL()); !strings.Contains(out, "the upgrade is already final") {
 			return fmt.Errorf("got %s", out)
 		}
 		return nil
