@@ -163,4 +163,10 @@ var clusterMutants = []mutant{
 		edits:  []edit{{"cluster/gossip/keyring.go", "len(all) > len(keys); all =", "len(all) > len(keys)+1; all ="}},
 		caught: []catcher{inUnit("cluster/gossip", "TestKeysAreCompleteWhileTheyChange")},
 	},
+	{
+		name:   "a member reports the level of its version instead of the held one",
+		breaks: "an upgrade becomes final although the operator has kept a way back",
+		edits:  []edit{{"cluster/reporter.go", "Level: r.levels.offered(),", "Level: *r.cfg.Level,"}},
+		caught: []catcher{inUnit("cluster", "TestOneMemberHoldsTheLevel")},
+	},
 }
