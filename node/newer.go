@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
 
 	"mainstem/internal/conditions"
 	"mainstem/storage"
@@ -19,37 +17,8 @@ import (
 // A version cannot know which later one has a feature level. It finds the name in the data directory, or in the report
 // of a member.
 
-const (
-	levelSearchMax     = 1024            // entries that checkLogLevel reads
-	clusterOpenTimeout = 5 * time.Second // cluster.Open never returns if it has restored the newer data itself
-)
-
-// checkLogLevel returns an error if the log has entries of a newer version that the database lacks. The node would
-// otherwise vote and serve until it applies them. The level of the log does not fall, so the last entry with one decides.
-func (s *Storage) checkLogLevel() error {
-	last, _ := s.Stores.Log.LastIndex() // Raft reports the errors of the log.
-	applied := s.Engine.Globals().Applied
-	for index := last; index > applied && last-index < levelSearchMax; index-- {
-		var entry raft.Log
-		if s.Stores.Log.GetLog(index, &entry) != nil {
-			break
-		}
-		if entry.Type != raft.LogCommand || s.isSkipped(&entry) {
-			continue
-		}
-		if err := stream.CheckEntryLevel(entry.Data); err != nil {
-			return fmt.Errorf("cannot apply entry %d: %w", index, err)
-		}
-		if stream.EntryFeatureLevel(entry.Data) >= stream.StoredFeatureLevel {
-			break
-		}
-	}
-	return nil
-}
-
-func (s *Storage) isSkipped(entry *raft.Log) bool {
-	return len(s.cfg.Machine.SkipEntries) > 0 && slices.Contains(s.cfg.Machine.SkipEntries, stream.IdentifyEntry(entry.Index, entry.Data))
-}
+// clusterOpenTimeout ends the wait for cluster.Open, which never returns if it has restored the newer data itself.
+const clusterOpenTimeout = 5 * time.Second
 
 // recordVersion stores a version for the messages of older ones.
 func (s *Storage) recordVersion(v datadir.Version) {

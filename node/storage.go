@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/cluster"
+	"mainstem/cluster/consensus"
 	"mainstem/internal/closers"
 	"mainstem/internal/durable"
 	"mainstem/internal/oldnames"
@@ -87,7 +88,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	if err := s.checkDatabase(); err != nil {
 		return s, err
 	}
-	if err := s.checkLogLevel(); err != nil {
+	if err := consensus.CheckLogLevel(s.Stores.Log, s.Engine.Globals().Applied, cfg.Machine.SkipEntries); err != nil {
 		return s, err
 	}
 	s.recordVersion(datadir.Version{Name: cfg.Cluster.Version, Level: stream.FeatureLevel})

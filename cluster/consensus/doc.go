@@ -20,7 +20,7 @@
 //	reads         readindex.go, quorum.go, notify.go
 //	Raft          raftnode.go, futures.go, candidacy.go, compact.go and trailing.go (when and where the log is truncated),
 //	              reports.go, timeouts.go and writetimes.go (waits that follow the disks)
-//	its stores    log.go (the stack of wrappers), backlog.go, outline.go, snapshots.go, heartbeat.go, votes.go
+//	its stores    log.go (the stack of wrappers), backlog.go, outline.go, snapshots.go, heartbeat.go, votes.go, loglevel.go
 //	its network   transport.go, pipeline.go, feeder.go (requests for a member that is behind), streams.go,
 //	              transfers.go and receiver.go (the two ends of a snapshot)
 //	observation   metrics.go, trace.go, raftlogger.go
