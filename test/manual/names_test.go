@@ -181,7 +181,8 @@ func TestPagesNamedInSourcesExist(t *testing.T) {
 // TestCodeInTheArchitectureExists checks the names of the form Type.method and package.Name in docs/ARCHITECTURE.md.
 func TestCodeInTheArchitectureExists(t *testing.T) {
 	declared := declaredNames(t)
-	names := regexp.MustCompile("`(\\w+\\.\\w+)`").FindAllStringSubmatch(readDoc(t, "docs/ARCHITECTURE.md"), -1)
+	server, _ := splitArchitecture(t)
+	names := regexp.MustCompile("`(\\w+\\.\\w+)`").FindAllStringSubmatch(server, -1)
 	if len(names) < 20 {
 		t.Fatalf("found %d names: the test looks at the wrong place", len(names))
 	}
@@ -206,7 +207,7 @@ func declaredNames(t *testing.T) map[string]bool {
 	return declared
 }
 
-var goFolders = strings.Fields("auth client cluster cmd deploy docs embed fsm httpapi internal node storage stream test")
+var topFolders = strings.Fields("auth client cluster cmd deploy docs embed fsm httpapi internal node sdk storage stream test")
 
 // TestPathsInTheDesignExist checks the files and packages that the pages for developers name.
 func TestPathsInTheDesignExist(t *testing.T) {
@@ -217,7 +218,7 @@ func TestPathsInTheDesignExist(t *testing.T) {
 	}
 	for _, page := range append(pages, "docs/ARCHITECTURE.md") {
 		for _, m := range codeSpanForm.FindAllStringSubmatch(readDoc(t, page), -1) {
-			if folder, rest, _ := strings.Cut(m[1], "/"); !slices.Contains(goFolders, folder) || rest == "" {
+			if folder, rest, _ := strings.Cut(m[1], "/"); !slices.Contains(topFolders, folder) || rest == "" {
 				continue
 			}
 			if _, err := fs.Stat(root, m[1]); err != nil {

@@ -1,0 +1,54 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// splitArchitecture returns docs/ARCHITECTURE.md without its section on the chats, and this section.
+func splitArchitecture(t *testing.T) (server, chats string) {
+	before, rest, found := strings.Cut(readDoc(t, "docs/ARCHITECTURE.md"), "\n## The chats in JavaScript and Python\n")
+	if !found {
+		t.Fatal("docs/ARCHITECTURE.md has no section on the chats")
+	}
+	chats, after, _ := strings.Cut(rest, "\n## ")
+	return before + after, chats
+}
+
+// TestCodeInTheWalksOfChatsExists checks that each cell of a walk names a file, and then only names that it defines.
+func TestCodeInTheWalksOfChatsExists(t *testing.T) {
+	_, chats := splitArchitecture(t)
+	steps := regexp.MustCompile(`(?m)^\| \d+\. [^|]+\|([^|]*)\|([^|]*)\|$`).FindAllStringSubmatch(chats, -1)
+	if len(steps) < 20 {
+		t.Fatalf("found %d steps: the test looks at the wrong place", len(steps))
+	}
+	languages := []struct{ folder, definition string }{
+		{"sdk/js/src/chats", `(?m)^ *(?:(?:export|async|static|function|class) |\*)*NAME\b[(< ]`},
+		{"sdk/python/src/mainstem/_chats", `(?m)^ *(?:async )?(?:def|class) NAME\b`},
+	}
+	for _, step := range steps {
+		for i, language := range languages {
+			spans := codeSpanForm.FindAllStringSubmatch(step[1+i], -1)
+			if len(spans) == 0 {
+				continue
+			}
+			source, err := os.ReadFile(filepath.Join(harness.Root(t), language.folder, spans[0][1]))
+			if err != nil {
+				t.Errorf("docs/ARCHITECTURE.md: %v", err)
+				continue
+			}
+			for _, span := range spans[1:] {
+				for name := range strings.SplitSeq(span[1], ".") {
+					if !regexp.MustCompile(strings.Replace(language.definition, "NAME", name, 1)).Match(source) {
+						t.Errorf("docs/ARCHITECTURE.md: %s does not define %s", spans[0][1], name)
+					}
+				}
+			}
+		}
+	}
+}
