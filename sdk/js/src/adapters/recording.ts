@@ -68,7 +68,7 @@ export class Recording<T> {
   failure: Error | undefined
   /** A client has deleted the stream before it had any message. */
   isDeleted = false
-  /** The writer has found its stream missing, or its folder blocked. */
+  /** The writer has found its stream missing or replaced, or its folder blocked. */
   isGone = false
   /** Calls `stop` in the next microtask. Other requests of this process must use it. */
   stopSoon!: () => void
@@ -193,7 +193,8 @@ export class Recording<T> {
 
   // A stream that has failed can also be deleted by a stop.
   #noteDeletion(error: unknown): void {
-    if (error instanceof NotFoundError || isBlocked(error)) this.isGone = true
+    const isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
+    if (error instanceof NotFoundError || isReplaced || isBlocked(error)) this.isGone = true
     if (error instanceof NotFoundError && !this.failure && !this.#hasStored) this.isDeleted = true
   }
 

@@ -228,6 +228,28 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     }
   }
 
+  it("sends no text of a run of a deleted chat whose stream a late stop has created again", async () => {
+    const prefix = `${unique()}/`
+    const bodies: string[] = []
+    let changes: Promise<unknown> | undefined
+    const send: typeof fetch = async (url, init) => {
+      await changes
+      bodies.push(await new Response(init?.body).text())
+      return fetch(url, init)
+    }
+    const { chats, idle } = openServer({ prefix }, { fetch: send })
+    const response = await chats.answer(question("c", "q"), (signal) => streamOf(...say("secret"), aborted(signal)))
+    const answerId = response.headers.get("Mainstem-Answer")
+    const name = `${prefix}c/answers/${answerId}`
+    await until("the text", async () => (await mainstem.info(name))?.nextIndex === 4)
+    assert.match(bodies.splice(0).join(), /secret/)
+    const stop = () => openServer({ prefix }).chats.stop("c", { answerId })
+    changes = mainstem.deletePrefix(prefix).then(stop)
+    await changes
+    await idle()
+    assert.doesNotMatch(bodies.join(), /secret/)
+  })
+
   it("keeps a new chat if only the stream of its running answer is deleted", async () => {
     const [id, { chats, idle }] = [unique(), openServer()]
     const rest = deferred()
