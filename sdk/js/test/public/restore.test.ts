@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { mkdtempSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "node:test"
-import { Site, Worker } from "./attempts.ts"
+import { Site, withSite, Worker } from "./attempts.ts"
 import { command, directory, startNode } from "./cluster.ts"
 import { timeout, until } from "./support.ts"
 
@@ -40,4 +40,21 @@ describe("a restore", { timeout }, () => {
       assert.deepEqual(next.errors, [])
     }
   })
+
+  it(
+    "ends the copy of a run that was handed over",
+    withSite(async (site) => {
+      const worker = new Worker()
+      const [server, gate] = [site.add(worker.generate), worker.at("tool 2")]
+      const runId = await site.ask(server)
+      await gate.reached
+      await server.runs.handOver({ graceSeconds: 0 })
+      const [name, records] = [`${site.prefix}${site.id}/answers/${runId}`, await site.records(runId)]
+      await site.mainstem.delete(name)
+      await site.mainstem.create(name)
+      await site.mainstem.appendAll(name, records)
+      await site.start(worker.generate)
+      assert.deepEqual([(await site.ended()).outcomes, site.attempts], [{ [runId]: "lost" }, []])
+    }),
+  )
 })

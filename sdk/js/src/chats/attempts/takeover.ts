@@ -91,6 +91,8 @@ async function stateOf(
     .catch(ignore(NotFoundError))
     .catch(ignore(GoneError))
   const first = page?.messages[0]
+  // In a copy, the first append can have several messages. `begin` reads them, and ends the run.
+  if (page && !page.messages.length && info.nextIndex! > 1) return "open"
   if (first?.job?.key !== key) return "missing"
   return controlOf(first) === "job" ? "open" : "foreign"
 }
@@ -98,10 +100,12 @@ async function stateOf(
 // Appends the attempt with its copy. It has no result if the run has ended, or has a later attempt.
 async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Takeover, "lease"> | undefined> {
   const { chat, id, cause, runId } = candidate
-  for (let hasTried = false; ; hasTried = true) {
+  for (let hasTried = false, isReplaced = false; ; hasTried = true) {
     const stream = await read(chat, runId).catch(ignore(NotFoundError))
     // After a lost response, the attempt with this number is the own one.
     if (stream?.job?.key !== id.key || stream.progress.number >= id.number + Number(hasTried)) return undefined
+    // Only a copy, such as an import, has the same key in another stream. Its original may have ended long ago.
+    if (isReplaced) return void (await chat.runs.close(runId, "lost"))
     const { job, progress, offset, length } = stream
     const continued = job.continues === undefined ? undefined : await chat.read((log) => continuedBy(chat, log, runId))
     const kept = progress.kept(approvedCalls(continued))
@@ -124,6 +128,7 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
       })
       return { ...candidate, job, writer, kept }
     } catch (error) {
+      isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
       if (error instanceof ConflictError || error instanceof ClosedError || error instanceof NotFoundError) continue
       if (!lacksRoom(error)) throw error
       report(error, chat.options)

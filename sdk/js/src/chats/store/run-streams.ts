@@ -122,11 +122,11 @@ export class RunStreams {
   /** Closes a stream with a last event and its outcome. It returns `true` if this event has certainly closed it. */
   async close(
     id: string,
-    outcome: "stopped" | "failed",
-    last = outcome === "failed" ? will : abortChunk,
+    outcome: "stopped" | "failed" | "lost",
+    last = outcome === "stopped" ? abortChunk : will,
   ): Promise<boolean> {
     const name = this.nameOf(id)
-    const reason = outcome === "failed" && { "Stream-Close-Reason": "lease_expired" }
+    const reason = outcome !== "stopped" && { "Stream-Close-Reason": "lease_expired" }
     const post = async (labels: Record<string, string>, body?: string) => {
       const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...reason, ...labels, ...noRules }
       const response = await this.#mainstem.fetch(this.#mainstem.url(name), { method: "POST", headers, body })
@@ -137,7 +137,7 @@ export class RunStreams {
       if (!lacksRoom(error)) throw error
       return close()
     }
-    const labels = { "Stream-Labels": `outcome=${outcome}` }
+    const labels: Record<string, string> = outcome === "lost" ? {} : { "Stream-Labels": `outcome=${outcome}` }
     // A full folder takes no event, and with nodes of 0.2.0 no label. A failure without both would look like a finished
     // answer, so it is left to the lease.
     const closed = post(labels, JSON.stringify([last]))

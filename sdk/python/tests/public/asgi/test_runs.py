@@ -420,6 +420,19 @@ async def test_hand_over_interrupts_a_tool_after_the_grace(site: Site) -> None:
     assert await site.settled() == (["q", f"<a> {DONE} <b> output-error end"], [])
 
 
+async def test_copy_of_a_run_that_was_handed_over_is_lost(site: Site) -> None:
+    site.agent.pause_at("before b")
+    site.ask(old := site.server(), fields={"mainstem": {"answerId": (id := uuid.uuid4().hex)}})
+    await site.agent.reaches("before b")
+    await old.hand_over()
+    name, records = f"{site.name}/answers/{id}", await site.records(id)
+    await site.client.delete(name)
+    await site.client.create(name)
+    await site.client.append_all(name, records)
+    await site.server().start()
+    assert ((await site.settled())[1], site.agent.effects, site.starts) == (["lost"], ["a"], [])
+
+
 async def test_late_question_is_handed_over_without_a_model(site: Site) -> None:
     await (old := site.server()).hand_over()
     assert ((await site.ask(old)).status, site.agent.runs) == (200, [])

@@ -208,11 +208,20 @@ class Takeover:
                 except MainstemError as error:
                     if isinstance(error, InvalidRequestError) and not await stored.read():
                         logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
+                    elif error.reason == "STREAM_REPLACED":
+                        await _end_copy(stored, ticket)
                     elif not is_superfluous(error):
                         raise
             # Only this server can have appended its own number. The response was lost then.
             if not await self._is_open(stored, ticket) or stored.progress.number > ticket.number:
                 return None
+
+
+# Only a copy, such as an import, has the same key in another stream. Its original may have ended long ago.
+async def _end_copy(stored: StoredRun, ticket: Ticket) -> None:
+    current = StoredRun(stored.chat, stored.id)
+    if await current.read() and current.job.get("key") == ticket.key:
+        await stored.chat.runs.close_as_lost(stored.id)
 
 
 # `Runs.start` cannot check these rights, because only a request names its chat.
