@@ -76,7 +76,7 @@ PACKAGE_TEST := GOGC=300 $(TEST)
 suite = $(TEST) -C $(1) $(2) $(FLAGS)
 
 # The folders of make test-e2e.
-E2E := test test/clients test/fsyncs test/manual test/subscriptions
+E2E := test test/clients test/fsyncs test/manual test/promises test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
 suites = $(MAKE) --no-print-directory --keep-going -j $(words $(1)) $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
@@ -177,12 +177,12 @@ verify: build npm-packages ## check a change of one package: make verify PACKAGE
 	@test/each.sh $(filter previous-%,$(VERIFY_$(PACKAGE))) & \
 	  test/each.sh $(filter-out previous-%,$(VERIFY_$(PACKAGE))); status=$$?; wait $$! && exit $$status
 names-%:
-	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises$$/^$*$$')
+	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises$$/^$*$$')
 previous-%:
 	@$(call suite,test/previous,-e2e -timeout 40m -run '/^$*$$')
 
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
-	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises')
+	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises')
 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)

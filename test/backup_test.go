@@ -185,7 +185,7 @@ func streamTails(l *load) map[string]string {
 	for _, s := range l.streams {
 		a, err := s.writers[0].producer.Clients[0].Head(s.name, nil)
 		if err != nil || a.Status != 200 {
-			l.t.Fatalf("head %s: %s, %v", s.name, a, err)
+			l.T.Fatalf("head %s: %s, %v", s.name, a, err)
 		}
 		tails[s.name] = a.Next()
 	}

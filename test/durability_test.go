@@ -61,10 +61,10 @@ func testKills(t *testing.T, nodes, rounds int, fault func(*harness.Cluster), ar
 	for range rounds {
 		time.Sleep(loadTime)
 		f.waitForSet()
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		fault(c)
 	}
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	l.finish()
 	f.finish()
 	l.logSummary(rounds)

@@ -29,12 +29,12 @@ func TestFailoverTime(t *testing.T) {
 	var gaps []time.Duration
 	for range *failovers {
 		time.Sleep(loadTime)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		killed := c.Leader()
-		l.gap.Reset()
+		l.Gap.Reset()
 		killed.Kill()
-		l.waitAcks(appendsPerStep)
-		gaps = append(gaps, l.gap.Longest())
+		l.WaitAcks(appendsPerStep)
+		gaps = append(gaps, l.Gap.Longest())
 		killed.Start()
 		killed.WaitReady()
 	}
@@ -66,10 +66,10 @@ func TestFrozenLeaderReturnsNoOldData(t *testing.T) {
 		}
 		reads := startReads(c, frozen, name)
 		time.Sleep(loadTime)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		frozen.Pause()
 		time.Sleep(freezeTime)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		other := c.Nodes[0]
 		if other == frozen {
 			other = c.Nodes[1]
@@ -85,7 +85,7 @@ func TestFrozenLeaderReturnsNoOldData(t *testing.T) {
 		if err != nil || fresh.Status == 200 && !marked && string(fresh.Body) != "firstsecond" {
 			t.Fatalf("read from the old leader after an acknowledged append: %s, %v", fresh, err)
 		}
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		t.Logf("paused %s for %v; %s", frozen.ID, freezeTime, reads.stopAndCheck(t))
 	}
 	l.finish()

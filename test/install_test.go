@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
@@ -49,7 +50,7 @@ func TestInstallSnapshot(t *testing.T) {
 	if harness.Soak() {
 		size = installBytesLarge
 	}
-	in := &snapshotTest{progress: newProgress(t, installWriters), c: harness.StartCluster(t, 3, installArgs...), size: size}
+	in := &snapshotTest{Progress: writers.NewProgress(t, installWriters), c: harness.StartCluster(t, 3, installArgs...), size: size}
 	in.fill()
 	in.load()
 	in.installWithoutFault()
@@ -61,7 +62,7 @@ func TestInstallSnapshot(t *testing.T) {
 
 // snapshotTest is the state of the test.
 type snapshotTest struct {
-	*progress
+	*writers.Progress
 	c       *harness.Cluster
 	newNode *harness.Node
 	added   int // number of new nodes so far
@@ -79,7 +80,7 @@ func (in *snapshotTest) timeout() time.Duration {
 
 // fill appends random data, which cannot be compressed, until the cluster has the size of the test.
 func (in *snapshotTest) fill() {
-	in.t.Helper()
+	in.T.Helper()
 	start := time.Now()
 	each := int(in.size / installFillBody / installFillers)
 	var wait sync.WaitGroup
@@ -89,7 +90,7 @@ func (in *snapshotTest) fill() {
 		name := fmt.Sprintf("fill/%d", i)
 		if a, err := client.Create(name, harness.Headers("Content-Type", "application/octet-stream"),
 			""); err != nil || a.Status != 201 {
-			in.t.Fatalf("create %s: %s, %v", name, a, err)
+			in.T.Fatalf("create %s: %s, %v", name, a, err)
 		}
 		wait.Go(func() {
 			random := rand.NewChaCha8([32]byte{byte(i)})
@@ -98,7 +99,7 @@ func (in *snapshotTest) fill() {
 				Clients: []*harness.Client{client}}
 			for range each {
 				random.Read(body)
-				ctx, cancel := context.WithTimeout(in.t.Context(), harness.Limit(ackTimeout))
+				ctx, cancel := context.WithTimeout(in.T.Context(), harness.Limit(ackTimeout))
 				_, err := p.Append(ctx, string(body))
 				cancel()
 				if err != nil {
@@ -111,20 +112,20 @@ func (in *snapshotTest) fill() {
 	wait.Wait()
 	select {
 	case err := <-errs:
-		in.t.Fatal(err)
+		in.T.Fatal(err)
 	default:
 	}
 	took := time.Since(start)
-	in.t.Logf("appended %d MiB in %v, %.0f MiB/s", in.size>>20, took.Round(time.Second),
+	in.T.Logf("appended %d MiB in %v, %.0f MiB/s", in.size>>20, took.Round(time.Second),
 		float64(in.size>>20)/took.Seconds())
 }
 
 // load starts the writers, which append until finish.
 func (in *snapshotTest) load() {
-	in.t.Helper()
+	in.T.Helper()
 	in.stop, in.acks = make(chan struct{}), make([]int, installWriters)
 	urls := in.c.URLs()
-	in.gap.Start()
+	in.Gap.Start()
 	for i := range installWriters {
 		name := fmt.Sprintf("during/%02d", i)
 		var clients []*harness.Client
@@ -132,7 +133,7 @@ func (in *snapshotTest) load() {
 			clients = append(clients, harness.NewClient(urls[(i+j)%len(urls)]))
 		}
 		if a, err := clients[0].Create(name, harness.Headers("Content-Type", text), ""); err != nil || a.Status != 201 {
-			in.t.Fatalf("create %s: %s, %v", name, a, err)
+			in.T.Fatalf("create %s: %s, %v", name, a, err)
 		}
 		p := &harness.Producer{ID: name, Stream: name, ContentType: text, Clients: clients}
 		in.wait.Go(func() { in.write(i, p) })
@@ -145,28 +146,28 @@ func (in *snapshotTest) write(i int, p *harness.Producer) {
 		select {
 		case <-in.stop:
 			return
-		case <-in.t.Context().Done():
+		case <-in.T.Context().Done():
 			return
 		default:
 		}
 		in.gate.RLock()
-		ctx, cancel := context.WithTimeout(in.t.Context(), harness.Limit(ackTimeout))
+		ctx, cancel := context.WithTimeout(in.T.Context(), harness.Limit(ackTimeout))
 		_, err := p.Append(ctx, padding+fmt.Sprintf(messageFormat, i, in.acks[i]))
 		in.gate.RUnlock()
 		cancel()
 		if err != nil {
-			in.failed.CompareAndSwap(nil, &err)
+			in.Failed.CompareAndSwap(nil, &err)
 			return
 		}
 		in.acks[i]++
-		in.acknowledged()
+		in.Acknowledged()
 	}
 }
 
 // addNode replaces the new member by another one, and returns the term before its start. Each one
 // has another ID, for the reason that installWithRestart gives.
 func (in *snapshotTest) addNode() (term uint64) {
-	t := in.t
+	t := in.T
 	t.Helper()
 	if old := in.newNode; old != nil {
 		harness.Eventually(t, removalTimeout, old.ID+" is removed", func() error {
@@ -184,13 +185,13 @@ func (in *snapshotTest) addNode() (term uint64) {
 	in.newNode.Args, in.newNode.Join = installArgs, in.c.Nodes[0].Join
 	term = status(t, in.c.Leader()).Term
 	in.newNode.Start()
-	in.hurry(installAppends)
+	in.Hurry(installAppends)
 	return term
 }
 
 // installWithoutFault starts the new member and checks the memory and the delays of all nodes.
 func (in *snapshotTest) installWithoutFault() {
-	t := in.t
+	t := in.T
 	t.Helper()
 	before := map[*harness.Node]applyStats{}
 	for _, n := range in.c.Nodes {
@@ -199,12 +200,12 @@ func (in *snapshotTest) installWithoutFault() {
 			t.Fatal(err)
 		}
 	}
-	in.gap.Reset()
+	in.Gap.Reset()
 	start := time.Now()
 	term := in.addNode()
 	in.newNode.WaitReadyWithin(in.timeout())
 	took := time.Since(start)
-	gap := in.gap.Longest()
+	gap := in.Gap.Longest()
 	in.checkInstalledSnapshots("undisturbed", term, 0)
 	t.Logf("the new member was ready after %v; longest time without an acknowledgement %v",
 		took.Round(time.Millisecond), gap)
@@ -275,7 +276,7 @@ func (in *snapshotTest) installWithRestart() {
 
 // installWithFault causes a fault while a new member receives the snapshot.
 func (in *snapshotTest) installWithFault(name string, strike func(leader *harness.Node), extraSnapshots int) {
-	t := in.t
+	t := in.T
 	t.Helper()
 	term := in.addNode()
 	leader := in.c.Leader()
@@ -297,21 +298,21 @@ func (in *snapshotTest) installWithFault(name string, strike func(leader *harnes
 
 // waitForPartialSnapshot waits until the member has received a part of the snapshot.
 func (in *snapshotTest) waitForPartialSnapshot(name string) (bytes int64) {
-	in.t.Helper()
+	in.T.Helper()
 	dir := filepath.Join(in.newNode.Dir, "snapshots")
 	deadline := time.Now().Add(in.timeout())
 	for time.Now().Before(deadline) {
 		bytes, _ = harness.DiskUse(dir) // the directory may not exist yet
 		metas, _ := filepath.Glob(filepath.Join(dir, "*", "meta.json"))
 		if len(metas) > 0 {
-			in.t.Fatalf("%s: the snapshot of %d MiB was complete before the fault", name, bytes>>20)
+			in.T.Fatalf("%s: the snapshot of %d MiB was complete before the fault", name, bytes>>20)
 		}
 		if bytes > in.size/10 {
 			return bytes
 		}
 		time.Sleep(time.Millisecond)
 	}
-	in.t.Fatalf("%s: the member received no snapshot", name)
+	in.T.Fatalf("%s: the member received no snapshot", name)
 	return 0
 }
 
@@ -319,7 +320,7 @@ func (in *snapshotTest) waitForPartialSnapshot(name string) (bytes int64) {
 // leader keeps the entries after the snapshot that it sends, so only the leader of a later term may need
 // to send another one.
 func (in *snapshotTest) checkInstalledSnapshots(name string, firstTerm uint64, extra int) {
-	t := in.t
+	t := in.T
 	t.Helper()
 	log, err := os.ReadFile(in.newNode.LogPath)
 	if err != nil {
@@ -333,12 +334,12 @@ func (in *snapshotTest) checkInstalledSnapshots(name string, firstTerm uint64, e
 
 // finish stops the writers, compares the replicas and checks the use of the disks.
 func (in *snapshotTest) finish() {
-	t := in.t
+	t := in.T
 	t.Helper()
-	in.waitAcks(appendsPerStep)
+	in.WaitAcks(appendsPerStep)
 	close(in.stop)
 	in.wait.Wait()
-	if err := in.failed.Load(); err != nil {
+	if err := in.Failed.Load(); err != nil {
 		t.Fatalf("a writer failed: %v", *err)
 	}
 	total := 0
@@ -366,22 +367,22 @@ func (in *snapshotTest) finish() {
 // checkContents checks that the streams contain the acknowledged appends of the load once and in
 // order.
 func (in *snapshotTest) checkContents() {
-	in.t.Helper()
+	in.T.Helper()
 	for i, acked := range in.acks {
 		name := fmt.Sprintf("during/%02d", i)
 		got, err := in.newNode.Client().ReadAll(name, "-1", nil)
 		if err != nil {
-			in.t.Fatal(err)
+			in.T.Fatal(err)
 		}
 		next := 0
 		for line := range strings.Lines(string(got.Bytes())) {
 			if want := fmt.Sprintf(messageFormat, i, next); strings.TrimLeft(line, "x") != want {
-				in.t.Fatalf("%s: got append %d %q", name, next, strings.TrimLeft(line, "x"))
+				in.T.Fatalf("%s: got append %d %q", name, next, strings.TrimLeft(line, "x"))
 			}
 			next++
 		}
 		if next != acked {
-			in.t.Errorf("%s: got %d appends, want %d", name, next, acked)
+			in.T.Errorf("%s: got %d appends, want %d", name, next, acked)
 		}
 	}
 }
@@ -389,7 +390,7 @@ func (in *snapshotTest) checkContents() {
 // checkDisk checks that the node has one database and one snapshot, and that old files of the log
 // were removed.
 func (in *snapshotTest) checkDisk(n *harness.Node, data int64) {
-	t := in.t
+	t := in.T
 	t.Helper()
 	for _, part := range []struct{ pattern, what string }{
 		{"database/db-*", "databases"}, {"snapshots/*-*-*", "snapshots"},

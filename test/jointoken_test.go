@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 // newClusterWithToken returns three nodes with the same join token.
@@ -86,7 +87,7 @@ func TestReplaceJoinToken(t *testing.T) {
 	}
 	c.Start()
 	c.WaitReady()
-	l := startPlainLoad(t, c.URLs())
+	l := writers.StartPlain(t, c.URLs())
 	for step, tokens := range []string{before + after, after + before, after} {
 		for _, n := range c.Nodes {
 			write(n, tokens)
@@ -96,13 +97,13 @@ func TestReplaceJoinToken(t *testing.T) {
 				}
 				return nil
 			})
-			l.waitAcks(appendsPerStep)
+			l.WaitAcks(appendsPerStep)
 		}
 		leader := c.Leader() // so that the nodes connect again
 		leader.Stop()
 		leader.Start()
 		leader.WaitReady()
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 		for _, n := range c.Nodes {
 			waitForGossip(t, n, len(c.Nodes))
 		}
@@ -112,8 +113,8 @@ func TestReplaceJoinToken(t *testing.T) {
 			t.Errorf("%s could not decrypt gossip during the change", n.ID)
 		}
 	}
-	l.finish()
-	l.check(c)
+	l.Finish()
+	l.Check(c)
 }
 
 // waitForGossip waits until a node has found a number of nodes with gossip, including itself.

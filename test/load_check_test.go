@@ -16,7 +16,7 @@ const offsetCheckInterval = 97
 // append must exist exactly once, in the order of its writer, and all nodes must return the same
 // data.
 func (l *load) check(nodes []*harness.Node) {
-	l.t.Helper()
+	l.T.Helper()
 	reads := 0
 	for _, s := range l.streams {
 		var first harness.Content
@@ -24,26 +24,26 @@ func (l *load) check(nodes []*harness.Node) {
 			for _, h := range []http.Header{nil, harness.LocalReads()} {
 				got, err := n.Client().ReadAll(s.name, "-1", h)
 				if err != nil {
-					l.t.Fatalf("%s %v: %v", n.ID, h, err)
+					l.T.Fatalf("%s %v: %v", n.ID, h, err)
 				}
 				reads += got.Reads
 				if i == 0 && h == nil {
 					first = got
 					if err := s.check(got); err != nil {
-						l.t.Fatalf("%s on %s: %v", s.name, n.ID, err)
+						l.T.Fatalf("%s on %s: %v", s.name, n.ID, err)
 					}
 				}
 				if got.Next != first.Next || !bytes.Equal(s.content(got), s.content(first)) {
-					l.t.Fatalf("%s: %s %v returned %d bytes up to %s, but %s returned %d bytes up to %s", s.name,
+					l.T.Fatalf("%s: %s %v returned %d bytes up to %s, but %s returned %d bytes up to %s", s.name,
 						n.ID, h, len(s.content(got)), got.Next, nodes[0].ID, len(s.content(first)), first.Next)
 				}
 			}
 			if err := s.checkOffsets(n, first); err != nil {
-				l.t.Fatalf("%s on %s: %v", s.name, n.ID, err)
+				l.T.Fatalf("%s on %s: %v", s.name, n.ID, err)
 			}
 		}
 	}
-	l.t.Logf("read %d streams on %d nodes with %d requests: they contain each acknowledged append once, in order",
+	l.T.Logf("read %d streams on %d nodes with %d requests: they contain each acknowledged append once, in order",
 		len(l.streams), len(nodes), reads)
 }
 

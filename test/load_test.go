@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // load is 64 idempotent producers, four for each stream. Each sends one append after the other
 // until finish.
 type load struct {
-	*progress
+	*writers.Progress
 	streams []*loadStream
 	writers []*writer
 	stop    chan struct{}
@@ -52,7 +53,7 @@ func startLoad(t *testing.T, urls []string) *load {
 	for _, u := range urls {
 		clients = append(clients, harness.NewClient(u))
 	}
-	l := &load{progress: newProgress(t, loadWriters), stop: make(chan struct{})}
+	l := &load{Progress: writers.NewProgress(t, loadWriters), stop: make(chan struct{})}
 	for i := range loadStreams {
 		s := &loadStream{name: fmt.Sprintf("load/%02d", i), json: i%loadJSONEvery == loadJSONEvery-1}
 		a, err := clients[i%len(clients)].Create(s.name, harness.Headers("Content-Type", s.contentType()), "")
@@ -96,40 +97,40 @@ func (l *load) write(w *writer, s *loadStream) {
 		select {
 		case <-l.stop:
 			return
-		case <-l.t.Context().Done():
+		case <-l.T.Context().Done():
 			return
 		default:
 		}
-		ctx, cancel := context.WithTimeoutCause(l.t.Context(), harness.Limit(ackTimeout),
+		ctx, cancel := context.WithTimeoutCause(l.T.Context(), harness.Limit(ackTimeout),
 			errors.New("the append was not acknowledged in time"))
 		ack, err := w.producer.Append(ctx, s.body(w.number, w.producer.Seq))
 		cancel()
 		if err != nil {
 			w.err = err
-			l.failed.CompareAndSwap(nil, &err)
+			l.Failed.CompareAndSwap(nil, &err)
 			return
 		}
 		w.acks = append(w.acks, ack)
-		l.acknowledged()
+		l.Acknowledged()
 	}
 }
 
 // finish stops each writer after its next acknowledgement. It fails the test if a writer got an
 // unexpected response.
 func (l *load) finish() {
-	l.t.Helper()
+	l.T.Helper()
 	close(l.stop)
 	l.wait.Wait()
 	for _, w := range l.writers {
 		if w.err != nil {
-			l.t.Errorf("writer %d: %v", w.number, w.err)
+			l.T.Errorf("writer %d: %v", w.number, w.err)
 		}
 		if len(w.acks) == 0 && w.err == nil {
-			l.t.Errorf("writer %d got no acknowledgement", w.number)
+			l.T.Errorf("writer %d got no acknowledgement", w.number)
 		}
 	}
-	if l.t.Failed() {
-		l.t.FailNow()
+	if l.T.Failed() {
+		l.T.FailNow()
 	}
 }
 
@@ -145,9 +146,9 @@ func (l *load) logSummary(kills int) {
 			}
 		}
 	}
-	l.t.Logf("%d writers, %d streams, %d appends acknowledged (%d after a lost response), %d requests, %d retries, %d "+
+	l.T.Logf("%d writers, %d streams, %d appends acknowledged (%d after a lost response), %d requests, %d retries, %d "+
 		"kills, longest time without an acknowledgement %v",
-		len(l.writers), len(l.streams), l.acked.Load(), duplicates, tries, retries, kills, l.gap.Longest())
+		len(l.writers), len(l.streams), l.Acked.Load(), duplicates, tries, retries, kills, l.Gap.Longest())
 }
 
 // message is a message of the load.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
@@ -23,8 +24,8 @@ const (
 func TestAddAndRemoveMembers(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
-	l := startPlainLoad(t, c.URLs())
-	l.waitAcks(appendsPerStep)
+	l := writers.StartPlain(t, c.URLs())
+	l.WaitAcks(appendsPerStep)
 	dir := harness.Dir(t)
 	var added []*harness.Node
 	for _, id := range []string{"n4", "n5"} {
@@ -34,13 +35,13 @@ func TestAddAndRemoveMembers(t *testing.T) {
 		n.WaitReady()
 		added = append(added, n)
 		waitForVoter(t, c.Nodes[0], id)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 	}
 	five := members(t, c.Nodes[0])
 	runCluster(t, c.Nodes[0], "transfer-leader", "n5") // the test then removes the leader
 	for _, id := range []string{"n5", "n4"} {
 		runCluster(t, c.Nodes[2], "remove", id)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 	}
 	if got := members(t, c.Nodes[0]); len(five) != 5 || len(got) != 3 {
 		t.Fatalf("got members %v and then %v, want 5 and then 3", five, got)
@@ -52,10 +53,10 @@ func TestAddAndRemoveMembers(t *testing.T) {
 			t.Errorf("%s started with its old data: exit code %d\n%s", n.ID, code, n.Log())
 		}
 	}
-	l.finish()
-	l.check(c)
+	l.Finish()
+	l.Check(c)
 	t.Logf("members: first %v, then %v; longest time without an acknowledgement %v", five, members(t, c.Nodes[0]),
-		l.gap.Longest())
+		l.Gap.Longest())
 
 	// Without its old data, it can join as a new member.
 	n := added[0]
@@ -85,8 +86,8 @@ func TestRemovalThatBreaksQuorumIsRejected(t *testing.T) {
 func TestWipedNodeReturnsAsNonVoter(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
-	l := startPlainLoad(t, c.URLs()[:2])
-	l.waitAcks(appendsPerStep)
+	l := writers.StartPlain(t, c.URLs()[:2])
+	l.WaitAcks(appendsPerStep)
 	n := c.Nodes[2]
 	n.Kill()
 	wipe(t, n)
@@ -108,9 +109,9 @@ func TestWipedNodeReturnsAsNonVoter(t *testing.T) {
 		return nil
 	})
 	n.WaitReady()
-	l.waitAcks(appendsPerStep)
-	l.finish()
-	l.check(c)
+	l.WaitAcks(appendsPerStep)
+	l.Finish()
+	l.Check(c)
 }
 
 // TestDamagedStableStorePreventsStart removes or damages the file with the term and the vote of a

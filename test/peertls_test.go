@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 // TestChangePeerTLS changes TLS between nodes on a running cluster, from off to required and back,
@@ -29,10 +30,10 @@ func TestChangePeerTLS(t *testing.T) {
 		f.Write(t, cert, key, ca.PEM())
 		files[n.ID] = f
 	}
-	l := startPlainLoad(t, c.URLs())
+	l := writers.StartPlain(t, c.URLs())
 	roll := func(mode string) {
 		for _, n := range c.Nodes {
-			l.waitAcks(appendsPerStep)
+			l.WaitAcks(appendsPerStep)
 			n.Stop()
 			n.Args = []string{"--join-token-file", token}
 			if mode != "off" {
@@ -42,11 +43,11 @@ func TestChangePeerTLS(t *testing.T) {
 			}
 			n.Start()
 			n.WaitReady()
-			l.waitAcks(appendsPerStep)
+			l.WaitAcks(appendsPerStep)
 		}
 		t.Logf("TLS %s on all nodes: %d appends acknowledged, longest time without an acknowledgement %v",
-			mode, l.acked.Load(), l.gap.Longest().Round(time.Millisecond))
-		l.gap.Reset()
+			mode, l.Acked.Load(), l.Gap.Longest().Round(time.Millisecond))
+		l.Gap.Reset()
 	}
 	roll("permissive")
 	roll("required")
@@ -70,16 +71,16 @@ func TestChangePeerTLS(t *testing.T) {
 			func() error { return checkLog(n, "certificate files for other nodes reloaded") })
 	}
 	leader := c.Leader()
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	leader.Stop() // so that the nodes connect again with the new certificates
 	leader.Start()
 	leader.WaitReady()
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 
 	roll("permissive")
 	roll("off")
-	l.finish()
-	l.check(c)
+	l.Finish()
+	l.Check(c)
 }
 
 const reloadTimeout = 15 * time.Second

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
@@ -211,8 +212,8 @@ func growToThreeNodes(t *testing.T, c *harness.Cluster, base, lost *harness.Node
 func TestResyncDamagedNode(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
-	l := startPlainLoad(t, c.URLs()[:2])
-	l.waitAcks(appendsPerStep)
+	l := writers.StartPlain(t, c.URLs()[:2])
+	l.WaitAcks(appendsPerStep)
 	n := c.Nodes[2]
 	n.Stop()
 	mustFail(t, "nothing is damaged", "recover", "resync", "--data-dir", n.Dir, "--yes")
@@ -238,9 +239,9 @@ func TestResyncDamagedNode(t *testing.T) {
 	n.Start()
 	n.WaitReady()
 	waitForVoter(t, c.Nodes[0], n.ID)
-	l.waitAcks(appendsPerStep)
-	l.finish()
-	l.check(c)
+	l.WaitAcks(appendsPerStep)
+	l.Finish()
+	l.Check(c)
 }
 
 // flipBit changes a bit at the beginning of a log segment.

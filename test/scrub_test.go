@@ -40,12 +40,12 @@ func TestScrubFindsDamage(t *testing.T) {
 	c := harness.StartCluster(t, 3, scrubArgs...)
 	fillForScrub(t, c)
 	l := startLoad(t, c.URLs())
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	victim := c.Followers()[0]
 	took := damageTable(t, victim)
 
 	checkDamageReported(t, c, victim)
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	for _, n := range c.Nodes {
 		if n == victim {
 			continue
@@ -65,7 +65,7 @@ func TestScrubFindsDamage(t *testing.T) {
 	victim.Start()
 	victim.WaitReady()
 	waitForVoter(t, c.Nodes[0], victim.ID)
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	l.finish()
 	l.check(c.Nodes)
 	t.Logf("the node found the damage after %v and is repaired; replicas are equal: %+v", took, c.WaitEqual())

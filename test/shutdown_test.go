@@ -66,7 +66,7 @@ func testShutdown(t *testing.T, c *harness.Cluster, pick func(*harness.Cluster) 
 		}
 		return nil
 	})
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 
 	start := time.Now()
 	n.Terminate()
@@ -84,7 +84,7 @@ func testShutdown(t *testing.T, c *harness.Cluster, pick func(*harness.Cluster) 
 
 	n.Start()
 	n.WaitReady()
-	l.waitAcks(appendsPerStep)
+	l.WaitAcks(appendsPerStep)
 	l.finish()
 	l.logSummary(0)
 	l.check(c.Nodes)

@@ -218,12 +218,11 @@ func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
 		harness.Skip(t, "the source is not in a git repository")
 	}
-	earlier := &release{commit: "d9fb790"}
-	earlier.build(t)
+	_, earlier := harness.BuildRelease(t, "d9fb790")
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]
 	today := n.Program
-	n.Program = earlier.program
+	n.Program = earlier
 	secrets := []string{rand.Text(), rand.Text()}
 	for attempt := 1; !interruptErase(t, n, secrets); attempt++ { // On a busy machine, the kill can come too late.
 		if attempt == 5 {

@@ -49,7 +49,7 @@ func DocumentLimit(key string) (text string, ok bool) {
 	return code(all[i].def), true
 }
 
-// document writes the section of the setting. test/promises_record_test.go reads its heading and its variable.
+// document writes the section of the setting. test/promises/record_test.go reads its heading and its variable.
 func (s setting) document(b *strings.Builder) {
 	fmt.Fprintf(b, "\n### `%s`\n\nType: %s. Default: %s.", s.key, s.value.documentType(), s.documentDefault())
 	if s.command != "" {

@@ -1,5 +1,5 @@
 // Package previous checks that today's code behaves like the previous release, the last one in
-// test/releases/commits.txt. TestPromises in package test checks the names and the stored data of all releases.
+// test/releases/commits.txt. Package test/promises checks the names and the stored data of all releases.
 //
 // Each suite yields differences as lines of text. test/releases/differences.txt must list exactly these lines.
 //

@@ -28,7 +28,7 @@ var (
 )
 
 // endToEndFolders are those of make test-e2e. A test can move between them.
-var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/manual", "test/subscriptions"}
+var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/manual", "test/promises", "test/subscriptions"}
 
 // programTests runs the release's end-to-end tests with the current program.
 func programTests(t *testing.T, p pair) attempt {

@@ -1,4 +1,4 @@
-// Prints the exports of a package and their types as lines. test/promises_javascript_test.go compares the lines of a release
+// Prints the exports of a package and their types as lines. test/promises/javascript_test.go compares the lines of a release
 // with today's.
 //
 //   exports.ts DIRECTORY [--promised]
@@ -12,7 +12,7 @@
 //
 // In a path, (2) is the second parameter, () the result, and <Promise> the type argument of a Promise. Interfaces
 // and aliases are expanded at each use, so a parameter can get another type with the same members. A record keeps these
-// members only once; see test/promises_types_test.go. Classes and the named types of other packages appear by name.
+// members only once; see test/promises/types_test.go. Classes and the named types of other packages appear by name.
 //
 // If a release promises both directions of an exported type, the path of what it accepts begins with input: instead of type:.
 // Each direction is then equal to its uses.

@@ -1,4 +1,4 @@
-"""Prints the public names of the package in a directory, for test/promises_python_test.go: python names.py SRC
+"""Prints the public names of the package in a directory, for test/promises/python_test.go: python names.py SRC
 
 Each line is `MODULE NAME VERB WORD | WORD`. A later version can have and accept more, and can require less.
 

@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"encoding/json"
@@ -16,9 +16,12 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
+	text            = "text/plain"
+	appendsPerStep  = 300             // between two steps of a test
 	snapshotEntries = 300             // more than the log entries of one dataset
 	settleTimeout   = 2 * time.Minute // only a failure waits that long
 )
@@ -127,7 +130,7 @@ func (r *release) checkStoredData(t *testing.T, l layout) {
 	}
 }
 
-func (r *release) backUp(t *testing.T, n *harness.Node, dir, location string) (b backupInfo) {
+func (r *release) backUp(t *testing.T, n *harness.Node, dir, location string) (b struct{ Base *struct{} }) {
 	t.Helper()
 	out := mustOutput(t, dir, r.program, "backup", "create", "--json", "--url", n.URL(), location)
 	if err := json.Unmarshal([]byte(out), &b); err != nil {
@@ -231,7 +234,7 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 	r.age(t, sets[0])
 	want := observe(t, c.Nodes[0], sets...)
 	upgraded, old := c.Nodes[0], c.Nodes[2]
-	rollingUpgrade(t, c, harness.Binary(t), func(done int, l *plainLoad) {
+	rollingUpgrade(t, c, harness.Binary(t), func(done int, l *writers.Plain) {
 		if done == len(c.Nodes) {
 			return
 		}
@@ -243,10 +246,10 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 			leader, follower = old, upgraded
 		}
 		if now := c.Leader(); now != leader {
-			runCluster(t, now, "transfer-leader", leader.ID)
+			mustOutput(t, "", harness.Binary(t), "cluster", "--url", now.URL(), "transfer-leader", leader.ID)
 		}
-		l.waitAcks(appendsPerStep)
-		l.paused(func() {
+		l.WaitAcks(appendsPerStep)
+		l.Paused(func() {
 			d := r.store(t, follower, fmt.Sprint("mixed", done))
 			r.age(t, d)
 			sets = append(sets, d)

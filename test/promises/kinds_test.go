@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"cmp"
@@ -138,18 +138,25 @@ func (r *release) eraseFolder(t *testing.T, d *dataset) (wait func()) {
 	return wait
 }
 
+func archivedBytes(n *harness.Node) (bytes float64, err error) {
+	a, err := n.Client().Get("/metrics", nil)
+	if _, line, _ := strings.Cut(string(a.Body), "\nmainstem_tier_archived_bytes "); err == nil {
+		_, err = fmt.Sscan(line, &bytes)
+	}
+	return bytes, err
+}
+
 // archive appends data until the release has moved the dataset to its tier.
 func (d *dataset) archive() {
 	d.t.Helper()
 	defer d.client.CloseIdle()
-	const archived = "mainstem_tier_archived_bytes"
-	before, _ := metric(d.node, archived)
+	before, _ := archivedBytes(d.node)
 	d.send(201, "PUT", "large", asText, "")
 	for i := range 3 {
 		d.send(204, "POST", "large", asText, strings.Repeat(fmt.Sprint(i), tierLocalBytes))
 	}
 	harness.Eventually(d.t, settleTimeout, "archived data", func() error {
-		if got, err := metric(d.node, archived); got < before+tierLocalBytes {
+		if got, err := archivedBytes(d.node); got < before+tierLocalBytes {
 			return fmt.Errorf("got %v bytes, %v", got, err)
 		}
 		return nil

@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 const (
@@ -39,7 +40,7 @@ func TestRollingUpgrade(t *testing.T) {
 	newer := harness.BuildEdited(t, newerVersion...)
 	c := harness.StartCluster(t, 3)
 	createConditional(t, c.Nodes[0])
-	rollingUpgrade(t, c, newer, func(done int, _ *plainLoad) {
+	rollingUpgrade(t, c, newer, func(done int, _ *writers.Plain) {
 		for _, n := range c.Nodes[:done] {
 			if done < len(c.Nodes) {
 				checkUpgradeUnfinished(t, n)
@@ -64,17 +65,17 @@ func TestRollingUpgrade(t *testing.T) {
 // rollingUpgrade replaces the program of one node after the other while writers append. After each
 // node, it sends all kinds of commands to all nodes and compares the replicas, because different
 // versions must store the same data. Then it calls check with the number of upgraded nodes.
-func rollingUpgrade(t *testing.T, c *harness.Cluster, program string, check func(done int, l *plainLoad)) {
+func rollingUpgrade(t *testing.T, c *harness.Cluster, program string, check func(done int, l *writers.Plain)) {
 	t.Helper()
-	l := startPlainLoad(t, c.URLs())
-	l.waitAcks(appendsPerStep)
+	l := writers.StartPlain(t, c.URLs())
+	l.WaitAcks(appendsPerStep)
 	for i, n := range c.Nodes {
 		n.Stop()
 		n.Program = program
 		n.Start()
 		n.WaitReady()
-		l.waitAcks(appendsPerStep)
-		l.paused(func() {
+		l.WaitAcks(appendsPerStep)
+		l.Paused(func() {
 			for _, n := range c.Nodes {
 				sendAllCommands(t, n, fmt.Sprintf("kinds/%d/%s", i, n.ID))
 			}
@@ -82,10 +83,10 @@ func rollingUpgrade(t *testing.T, c *harness.Cluster, program string, check func
 		})
 		check(i+1, l)
 	}
-	l.waitAcks(appendsPerStep)
-	l.finish()
-	l.check(c)
-	t.Logf("upgraded all nodes; longest time without an acknowledgement %v", l.gap.Longest())
+	l.WaitAcks(appendsPerStep)
+	l.Finish()
+	l.Check(c)
+	t.Logf("upgraded all nodes; longest time without an acknowledgement %v", l.Gap.Longest())
 }
 
 // sendAllCommands sends valid and invalid requests of all kinds to a node, except those for

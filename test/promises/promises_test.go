@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"fmt"
@@ -15,15 +15,15 @@ import (
 // TestPromises checks that today's program keeps the two promises of CONTRIBUTING.md for each commit in
 // releases/commits.txt. Most of its subtests wait for elections and timers, so they run at the same time.
 //
-//	promises_data_test.go        what a release has stored opens, and a cluster upgrades under load
-//	promises_back_test.go        a release opens what today's program has stored with a held level
-//	promises_kinds_test.go       the kinds of data that a release stores
-//	promises_names_test.go       the recorded names of the releases exist
-//	promises_record_test.go      records the names of a new release
-//	promises_types_test.go       a record has each type once
-//	promises_api_test.go         Go programs that use a release compile
-//	promises_javascript_test.go  so do TypeScript programs
-//	promises_python_test.go      Python programs find their names and parameters
+//	data_test.go        what a release has stored opens, and a cluster upgrades under load
+//	back_test.go        a release opens what today's program has stored with a held level
+//	kinds_test.go       the kinds of data that a release stores
+//	names_test.go       the recorded names of the releases exist
+//	record_test.go      records the names of a new release
+//	types_test.go       a record has each type once
+//	api_test.go         Go programs that use a release compile
+//	javascript_test.go  so do TypeScript programs
+//	python_test.go      Python programs find their names and parameters
 //
 // Package test/previous compares the behaviour behind the names with that of the last release.
 func TestPromises(t *testing.T) {

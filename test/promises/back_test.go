@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mainstem/test/harness"
+	"mainstem/test/writers"
 )
 
 // holding returns the Wrap of a node that holds the level of the release. Both programs accept it.
@@ -42,13 +43,13 @@ func (r *release) checkWayBack(t *testing.T) {
 		n.Wrap = r.holding(t)
 	}
 	startWith(c, r.program)
-	today, l := harness.Binary(t), startPlainLoad(t, c.URLs())
+	today, l := harness.Binary(t), writers.StartPlain(t, c.URLs())
 	start := func(n *harness.Node, program string) {
 		n.Program = program
 		n.Start()
 		n.WaitReady()
 		waitForRestartOfAnother(t, n)
-		l.waitAcks(appendsPerStep)
+		l.WaitAcks(appendsPerStep)
 	}
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -58,7 +59,7 @@ func (r *release) checkWayBack(t *testing.T) {
 
 	var aged, recent *dataset
 	var want observation
-	l.paused(func() {
+	l.Paused(func() {
 		aged = r.store(t, c.Nodes[0], "aged")
 		r.age(t, aged) // Its erase drops the log, so an empty node needs a snapshot.
 		recent = r.store(t, c.Nodes[1], "recent")
@@ -66,7 +67,9 @@ func (r *release) checkWayBack(t *testing.T) {
 		r.eraseFolder(t, recent) // The release can have to finish the erases.
 		recent.request(201, "PUT", harness.StreamPath("deleted/photo"), asBinary, noise(packedBytes, 4))
 		recent.request(200, "DELETE", "/v1/streams?erase=true&block=3600&prefix=deleted/", "", "")
-		late := func() { recent.request(409, "PUT", harness.StreamPath("deleted/late"), asBinary, noise(packedBytes, 5)) }
+		late := func() {
+			recent.request(409, "PUT", harness.StreamPath("deleted/late"), asBinary, noise(packedBytes, 5))
+		}
 		late()
 		recent.later(late)
 	})
@@ -77,7 +80,7 @@ func (r *release) checkWayBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	start(c.Nodes[0], r.program)
-	l.paused(func() {
+	l.Paused(func() {
 		c.Nodes[1].Kill()
 		c.Nodes[1].Program = r.program
 		c.Nodes[1].Start()
@@ -87,7 +90,7 @@ func (r *release) checkWayBack(t *testing.T) {
 	waitForRestartOfAnother(t, c.Nodes[1])
 	c.Nodes[2].Stop()
 	start(c.Nodes[2], r.program)
-	l.paused(func() {
+	l.Paused(func() {
 		want.checkCluster(t, c)
 		aged.resume(c.Nodes[2])
 		recent.resume(c.Nodes[1])
@@ -100,8 +103,8 @@ func (r *release) checkWayBack(t *testing.T) {
 		n.Wrap = nil
 		start(n, today)
 	}
-	l.finish()
-	l.check(c)
+	l.Finish()
+	l.Check(c)
 	want.checkCluster(t, c)
 	r.checkFinalUpgrade(t, c.Nodes[0])
 }
@@ -181,10 +184,10 @@ func (r *release) checkHeldData(t *testing.T) {
 	n := c.Nodes[0]
 	aged := r.store(t, n, "aged")
 	r.age(t, aged)
-	createBackup(t, n, backups)
+	mustOutput(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	recent := r.store(t, n, "recent")
 	want := observe(t, n, aged, recent).forRelease()
-	createBackup(t, n, backups)
+	mustOutput(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
 	restoreTier := save(t, tier)
 	want.check(t, startWith(c, r.program).Nodes[0])

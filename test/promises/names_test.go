@@ -1,4 +1,4 @@
-package test
+package promises
 
 import (
 	"encoding/json"
