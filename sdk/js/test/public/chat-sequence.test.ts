@@ -231,7 +231,7 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
   it("sends no text of a run of a deleted chat whose stream a late stop has created again", async () => {
     const prefix = `${unique()}/`
     const bodies: string[] = []
-    let changes: Promise<unknown> | undefined
+    let changes: Promise<unknown> = Promise.resolve()
     const send: typeof fetch = async (url, init) => {
       await changes
       bodies.push(await new Response(init?.body).text())
