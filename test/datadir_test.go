@@ -19,7 +19,7 @@ var (
 	// TestLossOrOlderCopyOfEachFileIsHarmlessOrHasARemedy in package recovery
 	storeFiles = []string{"database", "inventory", "log", "node.json", "snapshots", "stable"}
 	// These exist only while a node must not start. Package recovery tests their loss.
-	markerFiles = []string{"DAMAGED", "recovery.json"}
+	markerFiles = []string{"DAMAGED", "recovery.json", "replay"}
 )
 
 func TestEachFileOfTheDataDirectoryHasATest(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -123,6 +124,10 @@ func TestARecoveryExpiresAllLeasesIfEntriesMayBeLost(t *testing.T) {
 				}
 				if _, err := p.Apply(t.Context(), dir, interrupted(o)); !errors.Is(err, errCrash) {
 					t.Fatalf("got %v", err)
+				}
+				if test.isExpired { // An interruption can leave any part of the copy.
+					must(t, os.MkdirAll(filepath.Join(dir.Replay(), "checkpoint"), 0o700))
+					must(t, os.WriteFile(filepath.Join(dir.Replay(), "database"), []byte("partial"), 0o600))
 				}
 				_, err := p.Apply(t.Context(), dir, o)
 				must(t, err)

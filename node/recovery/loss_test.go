@@ -33,7 +33,7 @@ import (
 var storedFiles = []string{
 	"node.json", "inventory",
 	"log", "log/log.json", "log/*.wal",
-	"stable", "stable/raft.db", "stable/sequence",
+	"stable", "stable/raft.db", "stable/sequence", "stable/version",
 	"database", "database/current.json", "database/db-*", "database/db-*/LOCK", "database/db-*/OWED", "database/db-*/PURGED",
 	"database/db-*/PURGE", "database/db-*/*.sst", "database/db-*/*.seg", "database/db-*/*.log", "database/db-*/MANIFEST-*",
 	"database/db-*/OPTIONS-*", "database/db-*/marker.manifest.*", "database/db-*/marker.format-version.*",

@@ -2,6 +2,7 @@ package server
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,6 +15,9 @@ import (
 func TestAdviceNamesTheIDsOnlyIfTheIdentityIsLost(t *testing.T) {
 	dir := datadir.Dir(t.TempDir())
 	if err := os.Mkdir(dir.Log(), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir.Log(), "log.json"), nil, 0o600); err != nil { // An empty folder is no store.
 		t.Fatal(err)
 	}
 	for _, want := range []bool{true, false} {
