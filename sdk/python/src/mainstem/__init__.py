@@ -4,7 +4,7 @@ from ._chat_client import Chats
 from ._chats.attempts.runner import AttemptStart, Runs
 from ._chats.compat import pickles as _pickles
 from ._chats.format.views import Branch, ChatEntry, ChatList, History
-from ._chats.routes.responses import AnswerResponse
+from ._chats.routes.applications import AnswerResponse
 from ._chats.run.model_call import ModelRun
 from ._chats.store.files import StoredFile
 from ._client import Deletion, Mainstem

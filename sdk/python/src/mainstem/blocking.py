@@ -24,7 +24,7 @@ from ._chats.format.views import ChatList
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation
-from ._chats.routes import frameworks, responses, shutdown
+from ._chats.routes import applications, frameworks, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.wire import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
@@ -316,7 +316,7 @@ def _call_chats(
 class AnswerResponse:
     """A WSGI application. For a framework, pass it as the body, with `status` and `headers`."""
 
-    def __init__(self, client: Mainstem, response: responses.AnswerResponse) -> None:
+    def __init__(self, client: Mainstem, response: applications.AnswerResponse) -> None:
         self.status = response.status
         self.headers = response.headers
         self._whole = response._whole
@@ -497,7 +497,7 @@ class Chats:
         return frameworks.response_for(framework, self._response_of(reply))
 
     def _response_of(self, reply: Reply) -> AnswerResponse:
-        return AnswerResponse(self._mainstem, responses.response_of(reply))
+        return AnswerResponse(self._mainstem, applications.response_of(reply))
 
     def _start(self, call: ModelCall, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
         def drive() -> None:

@@ -52,7 +52,7 @@ async def client(cluster: Cluster, end_of_runs: Callable[[], Awaitable[None]]) -
     async with Mainstem(cluster.urls, token=cluster.api_key) as client:
         yield client
         await end_of_runs()
-    names = ("responses.py", "frameworks.py")
+    names = ("applications.py", "frameworks.py")
     assert not [file for file in files_of_tasks() if file.parent.name == "mainstem" or file.name in names]
 
 

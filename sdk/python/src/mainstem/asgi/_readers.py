@@ -5,7 +5,7 @@ import math
 from contextlib import suppress
 from dataclasses import dataclass
 
-from .._chats.routes.place import Place
+from .._chats.routes.answer_ids import Place
 from .._connection import impatience
 
 # In each `unread_seconds`, a reader appends this many signs to the stream CHAT.read, and the worker looks as often.

@@ -33,8 +33,8 @@ from ..routes.wire import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger
-from .attempt import Attempt, Terms
 from .first import FirstAttempt
+from .from_store import Attempt, Terms
 from .leases import LeaseFolder
 from .start import Plan
 from .steps import StepwiseCall

@@ -9,7 +9,7 @@ from .. import attempts, log
 from ..attempts import runner
 from ..format import views
 from ..log.log import DamagedError
-from ..routes import responses, wire
+from ..routes import applications, wire
 from ..run import model_call
 from ..store import files
 
@@ -22,7 +22,7 @@ _MODULES = {
     "_chats.wire": wire,
     "_jobs": attempts,
     "_jobs.runs": runner,
-    "_responses": responses,
+    "_responses": applications,
 }
 # The values and the errors. A new pickle has their old module too, so that 0.3.0 can load it.
 _CLASSES: dict[type, str] = {

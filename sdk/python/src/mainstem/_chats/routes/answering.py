@@ -21,8 +21,8 @@ from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
 from . import ag_ui, resume, sse
+from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
-from .place import Place, id_in_events
 from .serve import failure_of
 from .sse import EventId, Interruption
 from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply

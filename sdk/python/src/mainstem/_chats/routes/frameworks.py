@@ -15,7 +15,7 @@ from typing import Any, Literal, Protocol
 from urllib.parse import parse_qsl
 
 from ...errors import InvalidRequestError
-from .responses import AnswerResponse
+from .applications import AnswerResponse
 from .wire import Headers, Receive, Request, Scope, Send
 
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.

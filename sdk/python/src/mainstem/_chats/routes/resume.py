@@ -18,9 +18,9 @@ from ..store.compat.announcements import announced_runs
 from ..store.history import before_run
 from ..store.run_streams import is_removed, stated_outcome
 from . import sse
+from .answer_ids import Place
 from .compat import released
 from .joining import chunks_of_message
-from .place import Place
 from .replay import Replay, View
 from .sse import EventId
 from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply

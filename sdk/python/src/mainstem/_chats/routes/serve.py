@@ -31,9 +31,9 @@ from ..store.logger import logger
 from ..store.run_streams import is_blocked, lacks_room
 from . import resume, shutdown
 from .ag_ui import is_ag_ui
+from .answer_ids import Place, has_event, id_in_events
 from .compat import released
 from .file_routes import serve_file, with_file_url, with_file_urls
-from .place import Place, has_event, id_in_events
 from .sse import EventId
 from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 
