@@ -24,7 +24,7 @@ from ._chats.routes import frameworks, serve
 from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.request import chat_for, is_body, request_of
-from ._chats.routes.wire import Reply, Request, header, text_reply
+from ._chats.routes.responses import Reply, Request, header, text_reply
 from ._chats.run.compat.unlogged import run_for
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, check_model

@@ -26,7 +26,7 @@ from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.reservation import Reservation
 from ._chats.routes import applications, frameworks, shutdown
 from ._chats.routes.answering import Answering
-from ._chats.routes.wire import Reply, Request
+from ._chats.routes.responses import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
 from ._credentials import Token

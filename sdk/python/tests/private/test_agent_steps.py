@@ -6,7 +6,7 @@ import pytest
 from test_agent_attempts import Deploy, deploy
 from test_agents import FRAMEWORKS, open_page
 
-from mainstem._chats.attempts.run import ContinuingRun
+from mainstem._chats.attempts.attempt import ContinuingRun
 
 __all__ = ["deploy", "open_page"]
 

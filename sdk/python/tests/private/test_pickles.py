@@ -11,7 +11,7 @@ from test_manual import run
 import mainstem
 from mainstem import AttemptStart, Branch, ChatEntry, ChatList, History, StoredFile
 from mainstem._chats.log.log import DamagedError
-from mainstem._chats.routes.wire import BrokenResponseError
+from mainstem._chats.routes.responses import BrokenResponseError
 
 # Each with the module that its class had in 0.3.0.
 VALUES = [

@@ -23,8 +23,8 @@ from .._chats.format.fields import Json
 from .._chats.format.request import ChatRequest
 from .._chats.routes import sse
 from .._chats.routes.answering import interruption_of, reply_to_refusal
+from .._chats.routes.responses import BrokenResponseError, Headers, KeepAlive, header
 from .._chats.routes.sse import EventId, Interruption
-from .._chats.routes.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._chats.run.local_runs import LocalRuns
 from .._chats.run.run import State, patience_of
 from .._chats.store.logger import logger

@@ -10,8 +10,8 @@ from .._chats.format.formats import data_of, json_or_text
 from .._chats.format.records import control_of
 from .._chats.routes import sse
 from .._chats.routes.delivery import Delivery
+from .._chats.routes.responses import BrokenResponseError, Headers, header
 from .._chats.routes.sse import EventId, Interruption
-from .._chats.routes.wire import BrokenResponseError, Headers, header
 from .._chats.run.run import Run
 from .._messages import encode
 from ..errors import InvalidRequestError

@@ -3,8 +3,8 @@
 import re
 
 from .._chats.format.records import Format
+from .._chats.routes.responses import Headers, header
 from .._chats.routes.sse import VERCEL_HEADER, is_from_sdk
-from .._chats.routes.wire import Headers, header
 
 _FIELDS = (b"data:", b"event:", b"id:", b"retry:", b":")
 

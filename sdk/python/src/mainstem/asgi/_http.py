@@ -5,11 +5,11 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import aclosing, asynccontextmanager, suppress
 
 from .. import _times
-from .._chats.routes.wire import BrokenResponseError, KeepAlive, Reply, text_reply
-from .._chats.routes.wire import Message as Message
-from .._chats.routes.wire import Receive as Receive
-from .._chats.routes.wire import Scope as Scope
-from .._chats.routes.wire import Send as Send
+from .._chats.routes.responses import BrokenResponseError, KeepAlive, Reply, text_reply
+from .._chats.routes.responses import Message as Message
+from .._chats.routes.responses import Receive as Receive
+from .._chats.routes.responses import Scope as Scope
+from .._chats.routes.responses import Send as Send
 
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 

@@ -27,8 +27,8 @@ from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answer_ids import has_event, split_id
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
+from .._chats.routes.responses import Reply, Request, header, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
-from .._chats.routes.wire import Reply, Request, header, text_reply
 from .._chats.run.local_runs import LocalRuns
 from .._chats.store.chat import Chat
 from .._client import Mainstem

@@ -12,7 +12,7 @@ import secrets
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from .._chats.routes.wire import Headers, header
+from .._chats.routes.responses import Headers, header
 from ._http import Scope
 
 _COOKIE = "mainstem-owner"

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 
 from .. import _times
-from .._chats.routes.wire import header
+from .._chats.routes.responses import header
 from ._http import Message, Receive, Scope
 
 

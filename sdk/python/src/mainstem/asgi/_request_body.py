@@ -13,8 +13,8 @@ from .._chats.format.prompts import has_steering
 from .._chats.format.request import ChatRequest, message_of
 from .._chats.routes import ag_ui
 from .._chats.routes.request import BODY_BYTES_MAX, format_of_body, last_message_in, request_in
+from .._chats.routes.responses import header
 from .._chats.routes.sse import ANSWER_ID
-from .._chats.routes.wire import header
 from .._chats.run.turn import Turn
 from .._messages import encode
 from ..errors import InvalidRequestError

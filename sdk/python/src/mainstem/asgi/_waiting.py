@@ -7,7 +7,7 @@ from .. import _times
 from .._chats.routes import sse
 from .._chats.routes.delivery import error_event
 from .._chats.routes.replay import Replay
-from .._chats.routes.wire import NO_STORE, Headers, KeepAlive
+from .._chats.routes.responses import NO_STORE, Headers, KeepAlive
 from .._chats.run.run import State
 from .._connection import impatience
 from ..errors import MainstemError

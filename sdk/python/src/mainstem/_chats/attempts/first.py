@@ -13,11 +13,11 @@ from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, control_of
 from ..format.request import ChatRequest
 from ..routes.answering import Answering
 from ..routes.delivery import Delivery
+from ..routes.responses import BrokenResponseError
 from ..routes.sse import text_of
-from ..routes.wire import BrokenResponseError
 from ..store.chat import Chat
 from ..store.logger import logger
-from .run import ContinuingRun
+from .attempt import ContinuingRun
 from .start import Plan, StartingTurn
 from .steps import StepwiseCall
 

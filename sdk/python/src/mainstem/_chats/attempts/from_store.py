@@ -19,7 +19,7 @@ from ..log.log import Log
 from ..routes.answering import stored_format
 from ..run.turn import Entrance
 from ..store.chat import Chat
-from .run import ContinuingRun, ContinuingTurn
+from .attempt import ContinuingRun, ContinuingTurn
 from .steps import INTERRUPTED_TEXT, StepwiseCall
 from .takeover import RETRY_LABEL, StoredRun
 

@@ -29,7 +29,7 @@ from ..format.progress import Cause
 from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
 from ..routes.answering import stored_format
-from ..routes.wire import Reply, Request, header, json_reply, text_reply
+from ..routes.responses import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger

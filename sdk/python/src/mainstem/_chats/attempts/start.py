@@ -16,8 +16,8 @@ from ..format.request import ChatRequest
 from ..routes.answering import EVENT_HEADERS, stored_format
 from ..run.turn import Turn
 from ..store.chat import Chat
+from .attempt import ContinuingTurn, is_superfluous
 from .leases import LeaseFolder, Ticket
-from .run import ContinuingTurn, is_superfluous
 
 _DATA_BYTES_MAX = 16 * 1024
 

@@ -17,7 +17,7 @@ from ..format.progress import ENDS, STARTS, Calls, is_result
 from ..format.records import SAVED
 from ..run.model_call import ModelCall
 from ..run.run import State
-from .run import ContinuingRun
+from .attempt import ContinuingRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
 

@@ -26,8 +26,8 @@ from ..log.tree import last_nodes
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_removed
+from .attempt import is_superfluous, record_end
 from .leases import LeaseFolder, Ticket
-from .run import is_superfluous, record_end
 
 # The stream has this label from the failure of a job's model until the next attempt.
 RETRY_LABEL = "retry"

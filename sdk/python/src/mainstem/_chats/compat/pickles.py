@@ -9,7 +9,7 @@ from .. import attempts, log
 from ..attempts import runner
 from ..format import views
 from ..log.log import DamagedError
-from ..routes import applications, wire
+from ..routes import applications, responses
 from ..run import model_call
 from ..store import files
 
@@ -19,7 +19,7 @@ _MODULES = {
     "_chats.history": views,
     "_chats.listing": views,
     "_chats.model": model_call,
-    "_chats.wire": wire,
+    "_chats.wire": responses,
     "_jobs": attempts,
     "_jobs.runs": runner,
     "_responses": applications,
@@ -32,7 +32,7 @@ _CLASSES: dict[type, str] = {
     views.ChatEntry: "_chats.listing",
     views.ChatList: "_chats.listing",
     DamagedError: "_chats.log",
-    wire.BrokenResponseError: "_chats.wire",
+    responses.BrokenResponseError: "_chats.wire",
     runner.AttemptStart: "_jobs.runs",
 }
 

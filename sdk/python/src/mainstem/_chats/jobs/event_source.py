@@ -9,8 +9,8 @@ from ...errors import InvalidRequestError, MainstemError, UnavailableError, Wron
 from ..format.records import is_run_id
 from ..routes import shutdown
 from ..routes.replay import Replay
+from ..routes.responses import KeepAlive, Reply, text_reply
 from ..routes.sse import EventId, closing_event, with_id
-from ..routes.wire import KeepAlive, Reply, text_reply
 from ..store.chat import Chat
 from ..store.logger import logger
 

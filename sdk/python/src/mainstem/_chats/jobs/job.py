@@ -8,8 +8,8 @@ from typing import Any, Literal
 from ..._connection import impatiently
 from ...errors import InvalidRequestError, MainstemError
 from ...parts import decisions_of
+from ..attempts.attempt import is_superfluous, record_end
 from ..attempts.from_store import Attempt, Terms
-from ..attempts.run import is_superfluous, record_end
 from ..attempts.takeover import RETRY_LABEL, StoredRun
 from ..format.records import COMPLETE, FAILURE, WILL
 from ..log.log import last_page

@@ -5,12 +5,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ...errors import MainstemError
-from ..attempts.run import ContinuingRun
+from ..attempts.attempt import ContinuingRun
 from ..attempts.start import Plan, StartingTurn
 from ..format.records import FAILURE
 from ..format.request import ChatRequest
 from ..routes import answering
-from ..routes.wire import Reply, text_reply
+from ..routes.responses import Reply, text_reply
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream

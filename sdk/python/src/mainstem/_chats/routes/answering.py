@@ -23,9 +23,9 @@ from ..store.logger import logger
 from . import ag_ui, resume, sse
 from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
+from .responses import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 from .serve import failure_of
 from .sse import EventId, Interruption
-from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
 _REFUSED_RESUME = sse.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"

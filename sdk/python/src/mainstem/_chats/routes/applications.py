@@ -7,7 +7,7 @@ from contextlib import aclosing, suppress
 from ... import _times
 from ..._connection import impatience
 from . import shutdown
-from .wire import BrokenResponseError, Headers, Message, Receive, Reply, Scope, Send
+from .responses import BrokenResponseError, Headers, Message, Receive, Reply, Scope, Send
 
 
 class AnswerResponse:

@@ -16,8 +16,8 @@ from ..run.run import Run
 from ..store.logger import logger
 from . import sse
 from .replay import Replay
+from .responses import BrokenResponseError
 from .sse import EventId, Interruption
-from .wire import BrokenResponseError
 
 
 class Outbox:

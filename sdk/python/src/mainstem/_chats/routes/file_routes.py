@@ -12,7 +12,7 @@ from ..store.chat import Chat
 from ..store.files import BINARY_TYPE
 from ..store.logger import logger
 from ..store.run_streams import lacks_room
-from .wire import Headers, Reply, Request, header, json_reply, text_reply
+from .responses import Headers, Reply, Request, header, json_reply, text_reply
 
 # A browser shows these types without running anything of their content.
 _SHOWN_TYPE = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|video)/[\w.-]+|text/plain")

@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl
 
 from ...errors import InvalidRequestError
 from .applications import AnswerResponse
-from .wire import Headers, Receive, Request, Scope, Send
+from .responses import Headers, Receive, Request, Scope, Send
 
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.
 Framework = Literal["starlette", "django", "flask", "none"]

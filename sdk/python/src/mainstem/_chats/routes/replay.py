@@ -17,8 +17,8 @@ from ..store.logger import logger
 from ..store.run_streams import is_removed, stated_outcome
 from . import sse
 from .joining import without_calls
+from .responses import BrokenResponseError, Headers
 from .sse import EventId, Interruption
-from .wire import BrokenResponseError, Headers
 
 R = TypeVar("R", bound="Replay")
 View = Callable[[Any], Any]

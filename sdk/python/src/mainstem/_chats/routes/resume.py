@@ -22,8 +22,8 @@ from .answer_ids import Place
 from .compat import released
 from .joining import chunks_of_message
 from .replay import Replay, View
+from .responses import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 from .sse import EventId
-from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 UNAVAILABLE = "The answer is not available at the moment. Try again."
 _MISSING = "The answer has expired or was not stored. Ask again."

@@ -34,8 +34,8 @@ from .ag_ui import is_ag_ui
 from .answer_ids import Place, has_event, id_in_events
 from .compat import released
 from .file_routes import serve_file, with_file_url, with_file_urls
+from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 from .sse import EventId
-from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
 # The input of AG-UI has all messages of its chat.

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from ..._messages import encode
 from ..format.records import WILL, Format
 from ..format.refusals import STALE_TEXT
-from .wire import BrokenResponseError, Headers, header
+from .responses import BrokenResponseError, Headers, header
 
 # A stale run was refused by the log.
 Interruption = Literal["stopped", "incomplete", "stale"]
