@@ -10,7 +10,8 @@ from langgraph.types import Command, Interrupt, PregelTask, StateSnapshot
 
 from .. import ModelRun, parts
 from .._chats.format.fields import Json, present
-from .._chats.format.prompts import denial_of, is_call, name_of, result_of
+from .._chats.format.prompts import denial_of, is_call, result_of
+from .._chats.format.results import name_of
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._langgraph_nodes import TOOLS_NODE, Path

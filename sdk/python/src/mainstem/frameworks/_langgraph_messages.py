@@ -6,7 +6,8 @@ from typing import Any
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
 
 from .._chats.format.fields import Json, present
-from .._chats.format.prompts import arguments_of, is_call, name_of, prompt_of, result_of, steps_of
+from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, steps_of
+from .._chats.format.results import name_of
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES
 from ._signatures import reasoning_of, signature_of
 

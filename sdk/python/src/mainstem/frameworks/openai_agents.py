@@ -31,8 +31,8 @@ from openai.types.responses import Response, ResponseCompletedEvent, ResponseFun
 from .. import ModelRun, parts
 from .._chats.format.fields import Json, present
 from .._chats.format.formats import json_or_text
-from .._chats.format.messages import OPEN_STATES
-from .._chats.format.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
+from .._chats.format.prompts import arguments_of, denial_of, is_call, prompt_of, result_of, steps_of
+from .._chats.format.results import OPEN_STATES, name_of
 from ..errors import InvalidRequestError
 from ._attempts import Gate, calls_of_answer, reopen, repeated_ids
 from ._signatures import reasoning_of, signature_of, signed

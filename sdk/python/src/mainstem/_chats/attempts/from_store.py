@@ -9,12 +9,13 @@ from ..._messages import encode
 from ..._writer import InnerWriter
 from ..format.declared import DeclaredFormat, Encoder, encoder_of
 from ..format.fields import Json
-from ..format.messages import approved_of, build, tools_of, with_results
+from ..format.messages import build
 from ..format.progress import has_end, interrupted_ids, is_complete
-from ..format.prompts import name_of, prompt_of
+from ..format.prompts import prompt_of
 from ..format.records import COMPLETE, Format, outcome_of_event
 from ..format.refusals import Refusal
 from ..format.request import ChatRequest
+from ..format.results import approved_of, name_of, tools_of, with_results
 from ..log.log import Log
 from ..routes.answering import stored_format
 from ..run.turn import Entrance

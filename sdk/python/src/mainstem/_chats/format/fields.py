@@ -14,3 +14,7 @@ def present(fields: Json) -> Json:
 def type_of(record: object) -> str:
     kind = record.get("type") if isinstance(record, dict) else None
     return kind if isinstance(kind, str) else ""
+
+
+def pick(fields: Json, *keys: str) -> Json:
+    return {key: fields[key] for key in keys if key in fields}

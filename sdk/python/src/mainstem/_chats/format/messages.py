@@ -4,11 +4,17 @@ import copy
 from collections.abc import Iterable
 from typing import Any, get_args
 
-from .fields import Json, present, type_of
+from .fields import Json, pick, present, type_of
 from .formats import chunks_of_events
 from .records import Format
+from .results import (
+    OPEN_STATES,
+    approval_of,
+    approved_of,
+    tools_of,
+    with_results,
+)
 
-OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
 # The fields of the chunks that become a part as they are.
 _PLAIN_PARTS = {
     "custom": ("kind", "providerMetadata"),
@@ -47,49 +53,6 @@ def build(id: str, steps: list[Json]) -> tuple[Json | None, bool]:
     return message, is_valid
 
 
-def tools_of(message: Json | None) -> list[Json]:
-    return [part for part in message["parts"] if "toolCallId" in part] if message else []
-
-
-def approved_of(call: Json) -> bool | None:
-    """Returns the decision of the user on a tool call, if any."""
-    return _approval_of(call).get("approved")
-
-
-def results_of(stored: Json, of_browser: Json) -> list[Json]:
-    """Returns the results and approvals that the tab has for the open tool calls of the stored message."""
-    calls = {call["toolCallId"]: call for call in tools_of(of_browser)}
-    results = []
-    for before in tools_of(stored):
-        call = calls.get(before["toolCallId"], {})
-        state, decision = call.get("state"), _decision_of(before, call)
-        result = present({"toolCallId": before["toolCallId"], "state": state, "approval": decision})
-        if before.get("state") not in OPEN_STATES:
-            continue
-        if state == "output-available":
-            results.append({**result, **_pick(call, "output")})
-        elif state == "output-error":
-            results.append({**result, "errorText": _text_or_none(call.get("errorText")) or ""})
-        elif (before["state"], state) == ("approval-requested", "approval-responded") and decision:
-            results.append(result)
-    return results
-
-
-def with_results(message: Json, results: list[Json]) -> Json:
-    by_id = {result["toolCallId"]: result for result in results}
-
-    def complete(part: Json) -> Json:
-        result = by_id.get(part.get("toolCallId")) if part.get("state") in OPEN_STATES else None
-        if not result:
-            return part
-        whole = {key: value for key, value in {**part, **result}.items() if key != "approval"}
-        if "approval" in result:
-            whole["approval"] = {**_approval_of(part), **result["approval"]}
-        return whole
-
-    return {**message, "parts": [complete(part) for part in message["parts"]]}
-
-
 def settle_earlier_tools(messages: list[Json]) -> list[Json]:
     """Ends the tool calls without a result in all messages but the last, which the tab can still complete."""
     return [*map(settle_tools, messages[:-1]), *messages[-1:]]
@@ -103,7 +66,7 @@ def settle_tools(message: Json) -> Json:
         is_running = state == "input-available" or (state == "approval-responded" and approved_of(part))
         if is_running or (state == "output-available" and part.get("preliminary")):
             parts.append(_interrupted(part))
-        elif str(state).startswith("output-") and _approval_of(part) and approved_of(part) is None:
+        elif str(state).startswith("output-") and approval_of(part) and approved_of(part) is None:
             # A tab of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
             parts.append({**part, "approval": {**part["approval"], "approved": state != "output-denied"}})
         elif state != "input-streaming":
@@ -115,7 +78,7 @@ def deny_earlier_approvals(messages: list[Json]) -> list[Json]:
     """Denies the open approvals in all messages but the last, so that each of these calls has a result."""
 
     def deny(part: Json) -> Json:
-        approval = _approval_of(part)
+        approval = approval_of(part)
         if "toolCallId" not in part or part.get("state") not in OPEN_STATES or not approval or approved_of(part):
             return part
         reason = {} if approved_of(part) is False else {"reason": "The user has not responded."}
@@ -170,7 +133,7 @@ class _Builder:
     def _add(self, kind: str, chunk: Json) -> None:
         subject, _, step = kind.partition("-")
         if kind in _PLAIN_PARTS:
-            self._parts.append(present(_pick(chunk, "type", *_PLAIN_PARTS[kind])))
+            self._parts.append(present(pick(chunk, "type", *_PLAIN_PARTS[kind])))
         elif subject in ("text", "reasoning"):
             self._add_text(subject, step, chunk)
         elif subject == "tool":
@@ -179,7 +142,7 @@ class _Builder:
             same = (
                 p
                 for p in self._parts
-                if chunk.get("id") is not None and _pick(p, "type", "id") == _pick(chunk, "type", "id")
+                if chunk.get("id") is not None and pick(p, "type", "id") == pick(chunk, "type", "id")
             )
             if part := next(same, None):
                 part["data"] = chunk.get("data")
@@ -200,7 +163,7 @@ class _Builder:
             self._texts[key] = {"type": kind, **id, "text": "", "state": "streaming"}
             self._parts.append(self._texts[key])
         part = self._texts[key]
-        part.update(present(_pick(chunk, "providerMetadata", "citations")))
+        part.update(present(pick(chunk, "providerMetadata", "citations")))
         if step == "delta":
             part["text"] += chunk["delta"]
         elif step == "end":
@@ -209,9 +172,9 @@ class _Builder:
     def _add_tool(self, kind: str, chunk: Json) -> None:
         if kind == "tool-approval-response":
             part = [p for p in self._parts if (p.get("approval") or {}).get("id") == chunk["approvalId"]][0]  # noqa: RUF015
-            part["approval"].update(present(_pick(chunk, "approved", "reason")))
+            part["approval"].update(present(pick(chunk, "approved", "reason")))
             part.update(present({"callProviderMetadata": chunk.get("providerMetadata")}), state="approval-responded")
-            part.update(present(_pick(chunk, "providerExecuted")))
+            part.update(present(pick(chunk, "providerExecuted")))
             return
         part = self._call_of(kind, chunk)
         if kind == "tool-input-delta":
@@ -219,7 +182,7 @@ class _Builder:
         elif kind == "tool-approval-request":
             renamed = {"descriptor": chunk.get("approvalDescriptor"), "requestReason": chunk.get("reason")}
             rest = {"isAutomatic": chunk.get("isAutomatic") or None, "signature": chunk.get("signature")}
-            approval = {"id": chunk["approvalId"], **present(renamed | rest), **_pick(chunk, "inputSchemaInput")}
+            approval = {"id": chunk["approvalId"], **present(renamed | rest), **pick(chunk, "inputSchemaInput")}
             part.update(state="approval-requested", approval=approval)
         elif kind == "tool-output-denied":
             part["state"] = "output-denied"
@@ -227,10 +190,10 @@ class _Builder:
             part["state"] = _TOOL_STATES[kind]
             for key in "output", "errorText", "rawInput", "preliminary":
                 part.pop(key, None)
-            part.update(_pick(chunk, "input", "output", "errorText", "preliminary"))
-            part.update(present(_pick(chunk, "providerExecuted", "toolMetadata")))
+            part.update(pick(chunk, "input", "output", "errorText", "preliminary"))
+            part.update(present(pick(chunk, "providerExecuted", "toolMetadata")))
             if kind != "tool-input-error":
-                part.update(present(_pick(chunk, "title")))
+                part.update(present(pick(chunk, "title")))
             source = "result" if part["state"].startswith("output") else "call"
             part.update(present({f"{source}ProviderMetadata": chunk.get("providerMetadata")}))
 
@@ -253,33 +216,9 @@ class _Builder:
 def _interrupted(call: Json) -> Json:
     part = {key: value for key, value in call.items() if key not in ("output", "preliminary")}
     # A call with a preliminary result has run, so it was approved.
-    if call["state"] == "output-available" and _approval_of(call):
+    if call["state"] == "output-available" and approval_of(call):
         part["approval"] = {**call["approval"], "approved": True}
     return {**part, "state": "output-error", "errorText": "The tool call was interrupted."}
-
-
-# A browser or an import can bring any value.
-def _approval_of(call: Json) -> Json:
-    approval = call.get("approval")
-    return approval if isinstance(approval, dict) else {}
-
-
-# A browser can only respond to the approval that the server has requested, and only once.
-def _decision_of(stored: Json, of_browser: Json) -> Json | None:
-    is_requested = _approval_of(stored) or stored.get("state") == "approval-requested"
-    if not is_requested or _approval_of(stored).get("id") != _approval_of(of_browser).get("id"):
-        return None
-    approval = _approval_of(of_browser if approved_of(stored) is None else stored)
-    decision = present({"approved": approval.get("approved"), "reason": _text_or_none(approval.get("reason"))})
-    return decision if isinstance(approval.get("approved"), bool) else None
-
-
-def _text_or_none(value: object) -> str | None:
-    return value if isinstance(value, str) else None
-
-
-def _pick(fields: Json, *keys: str) -> Json:
-    return {key: fields[key] for key in keys if key in fields}
 
 
 def _merge(base: Any, update: Any) -> Any:

@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .fields import Json, type_of
-from .messages import OPEN_STATES, deny_earlier_approvals, omit_empty_steps
+from .messages import deny_earlier_approvals, omit_empty_steps
+from .results import OPEN_STATES
 
 DENIED_TEXT = "The user has denied this call."
 # What a response of a model can have before its calls.
@@ -40,10 +41,6 @@ def steps_of(message: Mapping[str, Any]) -> Iterator[list[Json]]:
 def is_call(part: Mapping[str, Any]) -> bool:
     """Reports whether a part is a complete call of a tool. Only its provider can read a call that it has run itself."""
     return "toolCallId" in part and part.get("state") != "input-streaming" and not part.get("providerExecuted")
-
-
-def name_of(call: Mapping[str, Any]) -> str:
-    return str(call.get("toolName") if call["type"] == "dynamic-tool" else call["type"].removeprefix("tool-"))
 
 
 def arguments_of(call: Json) -> Json:

@@ -8,8 +8,8 @@ from typing import Literal
 from ...errors import InvalidRequestError
 from .fields import Json, type_of
 from .file_parts import refer_to_files
-from .messages import approved_of, tools_of
 from .records import Format
+from .results import approved_of, tools_of
 
 # Each append repeats the ID of the first user message.
 _ID_LENGTH_MAX = 1024

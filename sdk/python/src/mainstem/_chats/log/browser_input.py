@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 from ...errors import InvalidRequestError
 from ..format.fields import Json, type_of
-from ..format.messages import approved_of, build, tools_of
-from ..format.prompts import name_of
+from ..format.messages import build
+from ..format.results import approved_of, name_of, tools_of
 from .tree import Node
 
 _ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")

@@ -4,9 +4,10 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from ..format.fields import Json, type_of
-from ..format.messages import approved_of, build, results_of, tools_of
+from ..format.messages import build
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
+from ..format.results import approved_of, results_of, tools_of
 from .browser_input import check_user_message, permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log

@@ -7,7 +7,8 @@ from ..._client import Mainstem
 from ..._messages import encode
 from ..._reader import StreamEntry
 from ...errors import InvalidRequestError, MainstemError, NotFoundError
-from ..format.messages import build, tools_of
+from ..format.messages import build
+from ..format.results import tools_of
 from .browser_input import calls_awaiting_browser
 from .log import TITLE_BYTES_MAX, Log
 from .tree import deleted_ids, last_nodes

@@ -7,8 +7,9 @@ from typing import Any
 from ...errors import InvalidRequestError
 from ..format.fields import Json, present
 from ..format.formats import json_or_text
-from ..format.prompts import is_call, name_of, result_of, steps_of
+from ..format.prompts import is_call, result_of, steps_of
 from ..format.request import ChatRequest, Resume, message_of
+from ..format.results import name_of
 
 # The response to a request that the log refuses. A stream of AG-UI may begin with this event.
 REFUSED_RESUME = {

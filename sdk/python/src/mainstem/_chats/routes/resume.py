@@ -11,8 +11,8 @@ from typing import cast
 from ... import _times
 from ...errors import MainstemError
 from ..format.fields import Json, type_of
-from ..format.messages import tools_of
 from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_first_client, is_attempt
+from ..format.results import tools_of
 from ..log.log import Log
 from ..store.compat.announcements import announced_runs
 from ..store.history import before_run
