@@ -122,7 +122,7 @@ async def test_shutdown_reaches_the_handler_of_any_server(
 ) -> None:
     site, signals = Site(connect()), []
     # Only the shutdown can end this wait.
-    monkeypatch.setattr("mainstem._chats.routes.serve._page", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr("mainstem._chats.routes.resume.page_or_changes", lambda *_: asyncio.Event().wait())
     monkeypatch.setattr("mainstem._chats.routes.serve._list", lambda *_: asyncio.Event().wait())
     previous = signal.signal(signal.SIGTERM, of_server := lambda number, _: signals.append(number))
     try:

@@ -1,28 +1,33 @@
-"""The responses with the events of a run, for all clients but its sender."""
+"""The responses for tabs that have not asked: the events of a run, older pages of the history, and polls."""
 
 import asyncio
 import itertools
+import re
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Coroutine
 from contextlib import aclosing
 from dataclasses import replace
-from typing import cast
+from typing import Any, cast
 
 from ... import _times
-from ...errors import MainstemError
+from ...errors import InvalidRequestError, MainstemError
 from ..format.fields import Json, type_of
+from ..format.options import Options
 from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_first_client, is_attempt
 from ..format.results import tools_of
 from ..log.log import Log
+from ..store.changes import json_of, offset_of, read_changes
+from ..store.chat import Chat
 from ..store.compat.announcements import announced_runs
-from ..store.history import before_run
+from ..store.history import before_run, read_page
 from ..store.run_streams import is_removed, stated_outcome
-from . import sse
+from . import shutdown, sse
 from .answer_ids import Place
 from .compat import released
+from .file_routes import with_file_urls
 from .joining import chunks_of_message
 from .replay import Replay, View
-from .responses import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
+from .responses import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, Request, json_reply, text_reply
 from .sse import EventId
 
 UNAVAILABLE = "The answer is not available at the moment. Try again."
@@ -205,3 +210,31 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
     if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):
         return await _open_run(place, latest, other, replay_ended, view)
     return replay
+
+
+# The tab asks again, and so reaches another server.
+async def poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
+    return await (shutdown.until_shutdown(work) if request.query.get("after") else work) or Reply(204)
+
+
+async def page_or_changes(chat: Chat, request: Request) -> Reply:
+    if "before" in request.query:
+        page, _ = await read_page(chat, request.query["before"])
+        return json_reply(with_file_urls(json_of(page), request))
+    after, seconds = request.query["after"], wait_of(request, chat.options)
+    if after and seconds:
+        await chat.wait_for_change(offset_of(after), seconds)
+    if request.query.get("changes") == "1":
+        view = await read_changes(chat, after, seconds > 0)
+    else:
+        page, offset = await read_page(chat)
+        view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
+    return json_reply(with_file_urls(view, request)) if view else Reply(204)
+
+
+def wait_of(request: Request, options: Options) -> float:
+    if "wait" not in request.query:
+        return options.poll_seconds
+    if not re.fullmatch("[0-9]{1,9}", request.query["wait"]):
+        raise InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+    return min(options.poll_seconds, int(request.query["wait"]))

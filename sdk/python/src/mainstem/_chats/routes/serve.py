@@ -4,10 +4,9 @@ import asyncio
 import base64
 import hashlib
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import Any
 
 from ... import _times
 from ..._client import Mainstem
@@ -22,18 +21,17 @@ from ..log import summary
 from ..log.log import DamagedError, Log
 from ..log.metadata import set_metadata
 from ..run.local_runs import LocalRuns
-from ..store.changes import json_of, offset_of, read_changes
 from ..store.chat import Chat
 from ..store.claims import claim
-from ..store.history import open_branch, read_page
+from ..store.history import open_branch
 from ..store.listing import Lister
 from ..store.logger import logger
 from ..store.run_streams import is_blocked, lacks_room
-from . import resume, shutdown
+from . import resume
 from .ag_ui import is_ag_ui
 from .answer_ids import Place, has_event, id_in_events
 from .compat import released
-from .file_routes import serve_file, with_file_url, with_file_urls
+from .file_routes import serve_file, with_file_url
 from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 from .sse import EventId
 
@@ -66,7 +64,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
     """Responds to a request at `API` that has no user message. A failure of the store becomes a status."""
     try:
         if request.method == "GET":
-            return await _poll(_list(mainstem, options, folder, request), request)
+            return await resume.poll(_list(mainstem, options, folder, request), request)
         if request.method not in ("PATCH", "DELETE"):
             return _wrong_method("GET, PATCH, DELETE")
         if "id" not in request.query:
@@ -133,7 +131,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if not last:
         await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
     if asks_for_page(chat, request):
-        return await _poll(_page(chat, request), request)
+        return await resume.poll(resume.page_or_changes(chat, request), request)
     if request.method == "POST":
         body = await request.json(_BODY_BYTES_MAX)
         if not is_ag_ui(body):
@@ -157,28 +155,8 @@ def _broken_events() -> Reply:
     return Reply(200, [(b"content-type", b"text/event-stream")], chunks())
 
 
-# The tab asks again, and so reaches another server.
-async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
-    return await (shutdown.until_shutdown(work) if request.query.get("after") else work) or Reply(204)
-
-
-async def _page(chat: Chat, request: Request) -> Reply:
-    if "before" in request.query:
-        page, _ = await read_page(chat, request.query["before"])
-        return json_reply(with_file_urls(json_of(page), request))
-    after, seconds = request.query["after"], _wait_of(request, chat.options)
-    if after and seconds:
-        await chat.wait_for_change(offset_of(after), seconds)
-    if request.query.get("changes") == "1":
-        view = await read_changes(chat, after, seconds > 0)
-    else:
-        page, offset = await read_page(chat)
-        view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
-    return json_reply(with_file_urls(view, request)) if view else Reply(204)
-
-
 async def _list(mainstem: Mainstem, options: Options, folder: str, request: Request) -> Reply:
-    limit, seconds = request.query.get("limit", "50"), _wait_of(request, options)
+    limit, seconds = request.query.get("limit", "50"), resume.wait_of(request, options)
     if not (limit.isdecimal() and len(limit) < 5):
         raise InvalidRequestError("limit is invalid. Pass a number from 1 to 9999.")
     lister = Lister(mainstem, options, folder, request.query.get("before"), int(limit))
@@ -203,14 +181,6 @@ async def _list(mainstem: Mainstem, options: Options, folder: str, request: Requ
     with suppress(asyncio.TimeoutError):
         view = await asyncio.wait_for(next_view(), seconds) if after and seconds else view_of(await lister.page())
     return json_reply(view) if view else Reply(204)
-
-
-def _wait_of(request: Request, options: Options) -> float:
-    if "wait" not in request.query:
-        return options.poll_seconds
-    if not re.fullmatch("[0-9]{1,9}", request.query["wait"]):
-        raise InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
-    return min(options.poll_seconds, int(request.query["wait"]))
 
 
 def _json_of_entry(chat: ChatEntry) -> Json:
