@@ -1,4 +1,4 @@
-"""The part that one process takes in a run with attempts."""
+"""One attempt at a run: its hand-over, how it leaves the run, and the end of its lease stream."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -36,6 +36,9 @@ class ContinuingRun(Run):
         self.failure = FAILURE
         self.clean_ups: list[Callable[[], Awaitable[object]]] = []
         """They are called if this attempt finishes the answer."""
+        self.is_between_tools: Callable[[], bool] = lambda: False
+        """Reports whether the model has neither a running tool nor its last event. steps.py sets it."""
+        self._is_leaving = False
         self._recording = Recording(has_history=has_client, collects=has_client)
 
     @property
@@ -46,6 +49,22 @@ class ContinuingRun(Run):
     @property
     def writer(self) -> InnerWriter | None:
         return self._recording.writer
+
+    def hand_over(self) -> None:
+        """Ends this attempt as soon as no tool is running."""
+        self._is_leaving = True
+        self.leave_if_due()
+
+    async def end_within(self, seconds: float) -> None:
+        """Limits `hand_over` to the grace. A request first enters the log, or it would be lost."""
+        await self.until(lambda: self.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
+        if self.state is State.RUNNING:
+            await self.until(lambda: not self.is_active, seconds)
+        self.leave()
+
+    def leave_if_due(self) -> None:
+        if self._is_leaving and self.is_between_tools():
+            self.leave()
 
     def leave(self) -> None:
         """Ends the part of this process, and leaves the stream open for the next attempt."""

@@ -273,8 +273,8 @@ class _Runner:
                 raise result
 
     def _hand_over(self, call: StepwiseCall) -> None:
-        call.hand_over()
-        self._track(self._start(call.end_within(self._grace_seconds)))
+        call.run.hand_over()
+        self._track(self._start(call.run.end_within(self._grace_seconds)))
 
     def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         return self._settings.mainstem._connection.start(work)

@@ -1,7 +1,6 @@
 """The order of storage in an attempt: a call before its tool, and a result before the next step.
 
-An attempt that has been replaced cannot store its next call, so it starts no further tool. At a hand-over,
-the attempt leaves its run between two tools.
+An attempt that has been replaced cannot store its next call, so it starts no further tool.
 """
 
 import asyncio
@@ -16,7 +15,6 @@ from ..format.formats import has_effect
 from ..format.progress import ENDS, STARTS, Calls, is_result
 from ..format.records import SAVED
 from ..run.model_call import ModelCall
-from ..run.run import State
 from .attempt import ContinuingRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
@@ -34,22 +32,9 @@ class StepwiseCall(ModelCall):
         # It is None until the run has its turn.
         self._calls: Calls | None = None
         self._is_ordered = False
-        self._is_leaving = False
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
-
-    def hand_over(self) -> None:
-        """Ends this attempt as soon as no tool is running."""
-        self._is_leaving = True
-        self._leave_if_idle()
-
-    async def end_within(self, seconds: float) -> None:
-        """Limits `hand_over`. A request first enters the log, or it would be lost."""
-        run = self.run
-        await run.until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
-        if run.state is State.RUNNING:
-            await run.until(lambda: not run.is_active, seconds)
-        run.leave()
+        self.run.is_between_tools = self._is_between_tools
 
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         self.run.clean_ups.append(clean_up)
@@ -81,7 +66,7 @@ class StepwiseCall(ModelCall):
         self._calls = Calls(decision.call.id for decision in decisions if decision.is_approved)
         self._is_ordered = self.continues or bool(self._calls.running)
         self._unknown = [call.id for call in self.interrupted]
-        self._leave_if_idle()
+        self.run.leave_if_due()
         await super()._open()
         # Without this message, the next attempt takes the approved tools for not started.
         if self._calls.running:
@@ -98,7 +83,7 @@ class StepwiseCall(ModelCall):
             if self._has_start and type_of(record) in STARTS:
                 continue
             super()._add_all(self._admit(record) if self._is_ordered else [record])
-        self._leave_if_idle()
+        self.run.leave_if_due()
 
     # Returns what the stream gets for an event of the model.
     def _admit(self, event: Json) -> list[Json]:
@@ -122,9 +107,8 @@ class StepwiseCall(ModelCall):
     def _on_repeated(self, result: Json) -> None:
         """An interrupted call has got a result."""
 
-    def _leave_if_idle(self) -> None:
-        if self._is_leaving and self._calls and not (self._calls.running or self._has_end):
-            self.run.leave()
+    def _is_between_tools(self) -> bool:
+        return bool(self._calls and not (self._calls.running or self._has_end))
 
     def _error_of(self, id: str) -> Json:
         if self._encoder.format != "ag-ui":
