@@ -25,9 +25,10 @@ from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_f
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.request import chat_for, is_body, request_of
 from ._chats.routes.responses import Reply, Request, header, text_reply
-from ._chats.run.compat.unlogged import run_for
+from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, check_model
+from ._chats.run.run import Run
 from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
@@ -347,7 +348,7 @@ class Chats:
         if runs:
             return runs._answer(chat, request, format, data)
         turn = Turn(chat, request, stored_format(format))
-        call = Answering(turn, format, partial(run_for, turn, self._runs))
+        call = Answering(turn, format, partial(Run if turn.needs_log else UnloggedRun, turn, self._runs))
         call.data = data
         return call
 

@@ -7,7 +7,6 @@ from .._chats.format.request import ChatRequest
 from .._chats.log.log import Log, expecting_format
 from .._chats.log.placement import find_run, place
 from .._chats.log.tree import take_waiting
-from .._chats.run.compat.unlogged import needs_log
 from .._chats.run.turn import Entrance, Turn
 from .._chats.store.chat import Chat
 from .._chats.store.compat.announcements import announced_runs, set_announced
@@ -23,7 +22,6 @@ class RouteTurn(Turn):
         super().__init__(chat, request, format)
         self.is_parallel = is_parallel
         """The run stops no other one, and a later one only takes its place in the log. It has no history."""
-        self.needs_log = needs_log(self)
         self.follows_run = False
         """A preview has found a run that the request has to wait for, so its tab lacks the end of that answer."""
         # A tab of useChat that has loaded an answer from a database would show it a second time.

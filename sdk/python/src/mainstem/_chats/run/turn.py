@@ -65,6 +65,9 @@ class Turn:
         self.format = format
         self.overlap = chat.options.overlap if request.is_new_user_message else "replace"
         """What the request does to a running answer."""
+        is_ordered = self.overlap != "replace" or chat.options.context == "store" or request.has_approval
+        self.needs_log = chat.options.history and (is_ordered or bool(request.answer_id))
+        """The model may start only when the log has the request. This holds for each request of the hook."""
         self.context: list[Json] | None = None
         """The messages for the model, if they come from the store."""
         self.preceded_by: Literal["stop", "request"] | None = None

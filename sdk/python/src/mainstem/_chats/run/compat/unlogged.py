@@ -5,7 +5,6 @@ and so does `Chats.answer` with context="page" for a plain `useChat`.
 """
 
 import asyncio
-from collections.abc import Callable
 
 from .... import _times
 from ...format.events import Events
@@ -14,20 +13,8 @@ from ...log.log import Log
 from ...log.placement import RECENT_MESSAGES, place
 from ...log.tree import last_nodes, move_head
 from ...store.run_streams import add_end
-from ..run import Register, Run, State
+from ..run import Run, State
 from ..turn import Turn, add_own_end
-
-
-def needs_log(turn: Turn) -> bool:
-    """Reports whether the model may start only when the log has the request."""
-    options, request = turn.chat.options, turn.request
-    is_ordered = turn.overlap != "replace" or options.context == "store" or request.has_approval
-    return options.history and (is_ordered or bool(request.answer_id))
-
-
-def run_for(turn: Turn, local: Register, on_stop: Callable[[], object]) -> Run:
-    """Returns a `Run`, unless the model needs nothing from the log."""
-    return (Run if needs_log(turn) else UnloggedRun)(turn, local, on_stop)
 
 
 class UnloggedRun(Run):
