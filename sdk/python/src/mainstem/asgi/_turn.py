@@ -1,16 +1,19 @@
 """What the middleware adds to a turn, because its route can still refuse a request: a preview and an announcement."""
 
-from .._chats.format.fields import Json
+from .._chats.format.fields import Json, present
 from .._chats.format.prompts import prompt_of
 from .._chats.format.records import Format
 from .._chats.format.request import ChatRequest
 from .._chats.log.log import Log, expecting_format
+from .._chats.log.pending import pending_runs
 from .._chats.log.placement import find_run, place
 from .._chats.log.tree import take_waiting
 from .._chats.run.turn import Entrance, Turn
 from .._chats.store.chat import Chat
-from .._chats.store.compat.announcements import announced_runs, set_announced
 from .._tasks import both
+
+# Each append repeats the IDs of the pending runs.
+_PENDING_MAX = 16
 
 
 class OvertakenError(Exception):
@@ -82,11 +85,11 @@ class RouteTurn(Turn):
         return "waiting" if self.follows_run else "running"
 
     async def announce(self, log: Log) -> Log | None:
-        """Lets readers and stops find a run whose request can still be withdrawn. Returns the log for `enter`."""
+        """Makes the run pending, so that readers and stops find it. Returns the log for `enter`."""
 
         async def edit(log: Log) -> None:
-            if self.id not in (ids := announced_runs(log)):
-                set_announced(log, [*ids, self.id])
+            if self.id not in (ids := pending_runs(log)):
+                _set_pending(log, [*ids, self.id])
 
         is_deleted = await self.change(edit, log)
         self._is_announced = True
@@ -94,8 +97,8 @@ class RouteTurn(Turn):
 
     async def withdraw(self) -> None:
         async def edit(log: Log) -> None:
-            if self.id in (ids := announced_runs(log)):
-                set_announced(log, [id for id in ids if id != self.id])
+            if self.id in (ids := pending_runs(log)):
+                _set_pending(log, [id for id in ids if id != self.id])
 
         await self.change(edit)
 
@@ -103,7 +106,7 @@ class RouteTurn(Turn):
         if self.follows_run and not self.context:
             await self._read_context(log)
         # This run overtakes only those that were announced before it.
-        ids = announced_runs(log)
+        ids = pending_runs(log)
         later = ids[ids.index(self.id) + 1 :] if self.id in ids else []
         await super().add_start(log)
         if not self._replays:
@@ -111,13 +114,13 @@ class RouteTurn(Turn):
         if self._replaces_released:
             await self.chat.mainstem.delete(self.chat.name)
             log.state["released"] = True
-        set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
+        _set_pending(log, [id for id in later if await self.chat.runs.is_open(id)])
 
     def _is_replaced(self, log: Log) -> bool:
         return not self.is_parallel and super()._is_replaced(log)
 
     async def _add_request(self, log: Log) -> Entrance:
-        is_overtaken = self._is_announced and self.overlap == "replace" and self.id not in announced_runs(log)
+        is_overtaken = self._is_announced and self.overlap == "replace" and self.id not in pending_runs(log)
         if self.is_parallel:
             # Another server can keep a history, whose run must remain in the log until its end.
             if not is_overtaken and await self.chat.runs.end(log):
@@ -125,9 +128,15 @@ class RouteTurn(Turn):
             return "running"
         if is_overtaken:
             raise OvertakenError
-        ids = announced_runs(log)
+        ids = pending_runs(log)
         entrance = await super()._add_request(log)
         # A reload and a stop must find the running answer.
         if entrance == "waiting" and self.id in ids:
-            set_announced(log, [id for id in announced_runs(log) if id != self.id])
+            _set_pending(log, [id for id in pending_runs(log) if id != self.id])
         return entrance
+
+
+def _set_pending(log: Log, ids: list[str]) -> None:
+    # Version 0.2.0 fails without the field `at`, and ignores a number that no entry has.
+    fields = {"after": log.run.get("id"), "earlier": ids[-_PENDING_MAX:-1] or None, "at": -1}
+    log.state["next"] = present({"id": ids[-1], **fields}) if ids else None

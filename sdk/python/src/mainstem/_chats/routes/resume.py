@@ -16,9 +16,9 @@ from ..format.options import Options
 from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_first_client, is_attempt
 from ..format.results import tools_of
 from ..log.log import Log
+from ..log.pending import pending_runs
 from ..store.changes import json_of, offset_of, read_changes
 from ..store.chat import Chat
-from ..store.compat.announcements import announced_runs
 from ..store.history import before_run, read_page
 from ..store.run_streams import is_removed, stated_outcome
 from . import shutdown, sse
@@ -179,7 +179,7 @@ async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
 async def _find(place: Place, replay_ended: bool, view: View | None = None) -> Replay | None:
     chat = place.chat
     log = await chat.tail(_LAST_TURN_ENTRIES)
-    if id := place.run or next(reversed(announced_runs(log)), None):
+    if id := place.run or next(reversed(pending_runs(log)), None):
         return await _open_run(place, log, {"id": id}, replay_ended, view)
     if old := await released.find_answer(chat, log):
         start = EventId(place.answer_id, "", 0)
@@ -192,7 +192,9 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
     is_last, continued = await before_run(log, run["id"])
     # A tab takes the answer for the last message of its chat.
     is_current = place.run or is_last or run.get("unrecorded") or run is not log.run
-    if not (replay_ended and is_current and run.get("replays", True)) and not await chat.runs.is_open(run["id"]):
+    # With `replays` false in the log, a run is only for the readers that come before its end.
+    is_served_after_end = replay_ended and is_current and run.get("replays", True)
+    if not is_served_after_end and not await chat.runs.is_open(run["id"]):
         return None
     earlier = chunks_of_message(continued) if continued else []
     start = EventId(place.answer_id, run["id"], 0)
@@ -204,7 +206,7 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
         return replay
     # A later request can have taken the place of this one, or the earlier answer goes on after its refusal.
     latest = await chat.state()
-    ids = announced_runs(latest)
+    ids = pending_runs(latest)
     other = {"id": ids[-1]} if ids else latest.run
     is_other = other.get("id") not in (None, run["id"])
     if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):

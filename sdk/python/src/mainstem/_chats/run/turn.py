@@ -22,10 +22,10 @@ from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
 from ..log.log import Log
+from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, find_run, place
 from ..log.tree import add_waiting, drop_waiting, last_nodes, take_waiting
 from ..store.chat import Chat
-from ..store.compat.announcements import forget_announced_runs
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, page_of
@@ -277,7 +277,7 @@ class Turn:
         else:
             run["unrecorded"] = True
         log.state["run"] = run
-        forget_announced_runs(log)
+        forget_pending_runs(log)
 
     def _is_replaced(self, log: Log) -> bool:
         return log.run.get("id") != self.id

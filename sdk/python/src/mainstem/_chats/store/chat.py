@@ -15,8 +15,8 @@ from ...errors import PermissionError as DeniedError
 from ..format.options import Options
 from ..format.records import is_run_id
 from ..log.log import Log, expecting_format
+from ..log.pending import pending_runs
 from ..log.summary import keep_time, summary_of
-from .compat.announcements import announced_runs
 from .files import Files
 from .logger import logger
 from .run_streams import RunStreams, is_removed
@@ -125,7 +125,7 @@ class Chat:
         log = await self.state()
         last = log.run.get("id")
         if not answer:
-            ids = [id for id in [last, *announced_runs(log)] if id and id not in spared]
+            ids = [id for id in [last, *pending_runs(log)] if id and id not in spared]
         else:
             ids = [last] if last and answer != last and answer == await self._message_of_run(log) else []
         if any([await self.runs.stop(id) for id in ids]):
