@@ -24,6 +24,15 @@ ENTRY_POINTS = re.compile(r"mainstem(\.(_chat_client|blocking|asgi|frameworks|se
 # With the types of the standard library, these are all that the floor format may use of the client.
 WITHOUT_REQUESTS = {"mainstem._messages", "mainstem._times", "mainstem.errors", "mainstem.parts"}
 FILES_MAX = 20
+# Beside the middleware, only these files import a folder compat. Each uses it in a branch for older requests or data.
+USERS_OF_COMPAT = {
+    "mainstem": {"compat.pickles"},
+    "mainstem._chat_client": {"run.compat.unlogged"},
+    "mainstem._chats.format.formats": {"format.compat.guessed_text"},
+    "mainstem._chats.format.kept_events": {"format.compat.guessed_text"},
+    "mainstem._chats.routes.resume": {"routes.compat.released"},
+    "mainstem._chats.routes.serve": {"routes.compat.released"},
+}
 
 
 def module_of(path: Path) -> str:
@@ -85,6 +94,13 @@ def uses_of_writers_in(source: str) -> Iterator[str]:
 def test_each_floor_imports_only_those_below_it() -> None:
     assert {depth_of(module) for module in PATHS} == set(range(-1, len(FLOORS) + 1))
     assert [(one, other) for one in IMPORTS for other in IMPORTS[one] if depth_of(other) < depth_of(one)] == []
+
+
+def test_only_the_listed_files_import_older_interfaces() -> None:
+    frozen = {module for module in PATHS if {"compat", "asgi"} & set(module.split("."))}
+    uses = {one: IMPORTS[one] & frozen for one in PATHS.keys() - frozen}
+    names = {one: {other.removeprefix("mainstem._chats.") for other in uses[one]} for one in uses if uses[one]}
+    assert names == USERS_OF_COMPAT
 
 
 def test_format_sends_no_request() -> None:
