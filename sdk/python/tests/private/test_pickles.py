@@ -2,6 +2,7 @@
 
 import inspect
 import pickle
+import pydoc
 import sys
 from pathlib import Path
 
@@ -10,7 +11,7 @@ from test_manual import run
 
 import mainstem
 from mainstem import AttemptStart, Branch, ChatEntry, ChatList, History, StoredFile
-from mainstem._chats.log.log import DamagedError
+from mainstem._chats.log import DamagedError
 from mainstem._chats.routes.responses import BrokenResponseError
 
 # Each with the module that its class had in 0.3.0.
@@ -45,6 +46,8 @@ def test_process_that_has_not_imported_the_package_loads_each_class(tmp_path: Pa
     assert run(sys.executable, "-c", program, cwd=tmp_path).split() == sorted(names)
 
 
-def test_public_classes_keep_their_source() -> None:
-    for kind in filter(inspect.isclass, (getattr(mainstem, name) for name in mainstem.__all__)):
+def test_generators_of_documentation_find_each_class_and_its_source() -> None:
+    public = filter(inspect.isclass, (getattr(mainstem, name) for name in mainstem.__all__))
+    for kind in {*public, *(type(value) for value, _ in VALUES)}:
         assert f"class {kind.__name__}" in inspect.getsource(kind)
+        assert pydoc.locate(f"{kind.__module__}.{kind.__qualname__}") is kind

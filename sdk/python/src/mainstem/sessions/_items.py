@@ -10,7 +10,8 @@ from typing import Any, TypeVar
 
 from .. import _times
 from .._chats.format.fields import Json
-from .._chats.log.log import DamagedError, Log
+from .._chats.log import DamagedError
+from .._chats.log.log import Log
 from .._client import Mainstem, _whole_seconds
 from .._connection import Connection, closed_client
 from .._messages import decode, encode, listed

@@ -5,10 +5,9 @@ Frozen. `import mainstem` calls it. A cache or a queue outlives a deploy, during
 
 import sys
 
-from .. import attempts, log
+from .. import attempts
 from ..attempts import runner
 from ..format import views
-from ..log.log import DamagedError
 from ..routes import applications, responses
 from ..run import model_call
 from ..store import files
@@ -31,16 +30,17 @@ _CLASSES: dict[type, str] = {
     views.History: "_chats.history",
     views.ChatEntry: "_chats.listing",
     views.ChatList: "_chats.listing",
-    DamagedError: "_chats.log",
     responses.BrokenResponseError: "_chats.wire",
     runner.AttemptStart: "_jobs.runs",
 }
 
 
 def keep_names(package: str) -> None:
-    sys.modules.update({f"{package}.{name}": module for name, module in _MODULES.items()})
-    # This module has become a folder.
-    vars(log)["DamagedError"] = DamagedError
+    for name, module in _MODULES.items():
+        sys.modules[f"{package}.{name}"] = module
+        # Generators of documentation find a module as an attribute of its parent.
+        parent, _, own = f"{package}.{name}".rpartition(".")
+        setattr(sys.modules[parent], own, module)
     for kind, name in _CLASSES.items():
         # From Python 3.13 on, a change of the module removes the line that `inspect.getsource` needs.
         line = vars(kind).get("__firstlineno__")

@@ -13,6 +13,7 @@ from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 from ..format.fields import Json, present
+from . import DamagedError
 
 TITLE_BYTES_MAX = 256
 # A position of the nodes rounds down to the start of an append. With this limit, a reader can name a later append.
@@ -25,10 +26,6 @@ _WALK_ENTRIES = 128
 # The entries between two steps are states, metadata, and the pieces of a large step.
 _GAP_ENTRIES_MAX = 512
 _REMEDY = "Only the packages may write this stream. Delete the chat."
-
-
-class DamagedError(MainstemError):
-    """The log is not in the format of chats."""
 
 
 class Log:

@@ -17,8 +17,8 @@ from ..format.fields import Json, present
 from ..format.file_parts import FILE_PARAMETER
 from ..format.options import Options
 from ..format.views import ChatEntry, ChatList
-from ..log import summary
-from ..log.log import DamagedError, Log
+from ..log import DamagedError, summary
+from ..log.log import Log
 from ..log.metadata import set_metadata
 from ..run.local_runs import LocalRuns
 from ..store.chat import Chat

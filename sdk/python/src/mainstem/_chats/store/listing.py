@@ -14,7 +14,8 @@ from ...errors import InvalidRequestError
 from ..format.options import Options
 from ..format.records import ATTEMPT_LABEL
 from ..format.views import ChatEntry, ChatList
-from ..log.log import DamagedError, Log
+from ..log import DamagedError
+from ..log.log import Log
 from ..log.summary import summary_of, time_of, with_milliseconds
 from .chat import Chat
 from .files import FILE_LABEL
