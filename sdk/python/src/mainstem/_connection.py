@@ -57,7 +57,7 @@ class Request:
     is_live: bool = False
     # The request continues an operation, so the last result of the token function is sufficient.
     keeps_token: bool = False
-    # How long one attempt can receive nothing, if this is less than usual.
+    # How long one try can receive nothing, if this is less than usual.
     silence_seconds: float = math.inf
     # The caller has another way after a failure, so the request is not repeated.
     is_once: bool = False
@@ -91,7 +91,7 @@ class Response:
 
 @dataclass
 class _Progress:
-    """For how long the upload of an attempt has moved."""
+    """For how long the upload of a try has moved."""
 
     seconds: float = 0.0
 
@@ -161,7 +161,7 @@ class Cluster:
         return min(_times.RETRY_SECONDS if self.was_contacted else _times.FIRST_CONTACT_SECONDS, seconds_max.get())
 
     def silence(self) -> float:
-        """Returns for how many seconds an attempt can receive nothing."""
+        """Returns for how many seconds a try can receive nothing."""
         return min(_times.REQUEST_SILENCE_SECONDS, seconds_max.get() if self.retry_seconds is None else math.inf)
 
 
@@ -176,8 +176,8 @@ class Connection:
         self._session: aiohttp.ClientSession | None = None
         self._lifetime = self._live()
         self._tasks: set[asyncio.Task[Any]] = set()
-        # The node of each attempt and of each live read.
-        self._attempts: dict[asyncio.Task[Response], int] = {}
+        # The node of each try and of each live read.
+        self._tries: dict[asyncio.Task[Response], int] = {}
         self._live_reads: dict[aiohttp.ClientResponse, int] = {}
         self._last_turn = 0.0
         _connections.add(self)
@@ -239,7 +239,7 @@ class Connection:
                     keeps = request.keeps_token or token is not None
                     token = await self._credentials.get(keeps=keeps, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"
-                outcome = await self._attempt(node, request, headers, progress, is_repeated=failures > 0)
+                outcome = await self._try(node, request, headers, progress, is_repeated=failures > 0)
             except (UnavailableError, WrongUrlError) as error:
                 outcome = error
             if isinstance(outcome, Response):
@@ -290,8 +290,8 @@ class Connection:
             return self._credentials.may_help(token, is_new=is_new)
         return status == 401 and not is_new
 
-    # An attempt is a task, so that another request can end it when it finds the node silent.
-    async def _attempt(
+    # A try is a task, so that another request can end it when it finds the node silent.
+    async def _try(
         self, node: int, request: Request, headers: Mapping[str, str], progress: _Progress, *, is_repeated: bool
     ) -> Response:
         if self.is_closed:
@@ -299,20 +299,20 @@ class Connection:
         self._session = self._session or await anext(self._lifetime)
         rate = _SLOWEST_BYTES_PER_SECOND if is_repeated else _SLOW_BYTES_PER_SECOND
         hidden_seconds = min(len(request.body), _HIDDEN_BYTES_MAX) / rate
-        attempt = self.start(self._exchange(self._session, node, request, headers, hidden_seconds, progress))
-        self._attempts[attempt] = node
+        one_try = self.start(self._exchange(self._session, node, request, headers, hidden_seconds, progress))
+        self._tries[one_try] = node
         try:
-            await asyncio.wait([attempt])
+            await asyncio.wait([one_try])
         except BaseException:
-            attempt.cancel()
-            attempt.add_done_callback(_discard)
+            one_try.cancel()
+            one_try.add_done_callback(_discard)
             raise
         finally:
-            del self._attempts[attempt]
-        if attempt.cancelled():
+            del self._tries[one_try]
+        if one_try.cancelled():
             raise closed_client() if self.is_closed else self._unreachable("timeout")
         try:
-            return attempt.result()
+            return one_try.result()
         except asyncio.TimeoutError as cause:
             self._leave_silent(node)
             raise self._unreachable("timeout") from cause
@@ -371,9 +371,9 @@ class Connection:
         for events, its_node in self._live_reads.items():
             if its_node == node:
                 events.close()
-        for attempt, its_node in self._attempts.items():
+        for one_try, its_node in self._tries.items():
             if its_node == node != self.cluster.current:
-                attempt.cancel()
+                one_try.cancel()
 
     def _unreachable(self, cause: str, remedy: str = "") -> MainstemError:
         text = f"No node responds at {', '.join(self.cluster.nodes)} ({cause})."
@@ -459,8 +459,8 @@ async def _read_part(response: aiohttp.ClientResponse, part: range) -> bytes:
     return bytes(body)
 
 
-def _discard(attempt: asyncio.Task[Response]) -> None:
-    if not attempt.cancelled() and not attempt.exception() and (events := attempt.result().events):
+def _discard(one_try: asyncio.Task[Response]) -> None:
+    if not one_try.cancelled() and not one_try.exception() and (events := one_try.result().events):
         events.close()
 
 

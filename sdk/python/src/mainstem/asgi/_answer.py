@@ -166,7 +166,7 @@ class Answer:
         try:
             messages = await _connection.impatiently(self.run.steering.take())
         except MainstemError as error:
-            logger.error("The answer %s cannot read new questions. %s", self.turn.chat.name, error)
+            logger.error("The answer %s cannot read new user messages. %s", self.turn.chat.name, error)
             return []
         if not self.run.is_active:
             return []
@@ -412,7 +412,7 @@ class Answer:
 
     def _end_response(self, interruption: Interruption | None) -> None:
         self._ended_at, self._interruption = time.monotonic(), interruption
-        self.run.has_lost_client = self._request.left.is_set()
+        self.run.has_lost_sender = self._request.left.is_set()
         self._may_disconnect.set()
         if self._body:
             self._body.end(interruption)

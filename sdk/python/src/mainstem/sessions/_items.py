@@ -20,7 +20,7 @@ from ..errors import GoneError, InvalidRequestError, NotFoundError, UnavailableE
 
 T = TypeVar("T")
 
-_ATTEMPTS_MAX = 100
+_TRIES_MAX = 100
 _PAGE_ENTRIES_MAX = 1000
 
 # The last unfinished change of each stream in each client and event loop.
@@ -87,11 +87,11 @@ class Items:
         return task.result()
 
     async def _change(self, edit: Callable[[Log], Awaitable[T]], labels_of: Callable[[Json], dict[str, str]]) -> T:
-        for attempt in range(_ATTEMPTS_MAX):
+        for tries in range(_TRIES_MAX):
             log, result = await self._view(edit, 2, waits_for_writer=True)
             if not log.is_changed or await log.commit(self._ttl_seconds, labels_of(log.state)):
                 return result
-            await asyncio.sleep(_times.CONFLICT_SECONDS * attempt * random.random())
+            await asyncio.sleep(_times.CONFLICT_SECONDS * tries * random.random())
         raise UnavailableError(f"Other clients keep changing {self._name}. Try again.")
 
     async def _view(

@@ -30,8 +30,8 @@ class ContinuingRun(Run):
 
     turn: ContinuingTurn
 
-    def __init__(self, turn: ContinuingTurn, on_stop: Callable[[], object], *, has_client: bool = False) -> None:
-        """With `has_client`, the user gets the events directly, and the stream has no others."""
+    def __init__(self, turn: ContinuingTurn, on_stop: Callable[[], object], *, serves_sender: bool = False) -> None:
+        """With `serves_sender`, the sender gets the events directly, and the stream has no others."""
         super().__init__(turn, LocalRuns(), on_stop)
         self.failure = FAILURE
         self.clean_ups: list[Callable[[], Awaitable[object]]] = []
@@ -39,7 +39,7 @@ class ContinuingRun(Run):
         self.is_between_tools: Callable[[], bool] = lambda: False
         """Reports whether the model has neither a running tool nor its last event. steps.py sets it."""
         self._is_leaving = False
-        self._recording = Recording(has_history=has_client, collects=has_client)
+        self._recording = Recording(has_history=serves_sender, collects=serves_sender)
 
     @property
     def error(self) -> BaseException:

@@ -76,7 +76,7 @@ class FirstAttempt(StepwiseCall, Answering):
     def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         assert plan.format
         turn = StartingTurn(chat, request, plan)
-        super().__init__(turn, plan.format, partial(ContinuingRun, turn, has_client=True))
+        super().__init__(turn, plan.format, partial(ContinuingRun, turn, serves_sender=True))
         self.data = plan.data
         self._init_steps([])
         self._delivery.add_placeholder()

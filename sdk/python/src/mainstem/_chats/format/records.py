@@ -73,8 +73,8 @@ def is_attempt(record: object) -> bool:
     return isinstance(record, dict) and record.get("mainstem") == "attempt"
 
 
-def has_first_client(record: object) -> bool:
-    """Reports whether a message begins a run of `Runs`, whose first attempt sends its events directly to a client."""
+def has_direct_sender(record: object) -> bool:
+    """Reports whether a message begins a run of `Runs`, whose first attempt sends its events directly to the sender."""
     job = record.get("job") if isinstance(record, dict) and "mainstem" in record else None
     return isinstance(job, dict) and "key" in job
 

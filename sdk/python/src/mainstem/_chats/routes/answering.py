@@ -106,7 +106,7 @@ class Answering(ModelCall):
             if delivery.format == "ai-sdk" and sse.DONE not in last.split(b"\n")[-5:]:
                 yield sse.with_id(sse.DONE, delivery.start.at(None))
         finally:
-            self.run.has_lost_client |= self.run.is_active
+            self.run.has_lost_sender |= self.run.is_active
             delivery.outbox.close()
 
 

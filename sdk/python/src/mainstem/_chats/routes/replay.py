@@ -12,7 +12,7 @@ from ..._connection import NO_RULES
 from ..._reader import Batch, batches
 from ...errors import GoneError, MainstemError, NotFoundError
 from ..format.fields import Json, type_of
-from ..format.records import ABORT, FAILURE, WILL, Copies, Format, control_of, has_first_client, number_of
+from ..format.records import ABORT, FAILURE, WILL, Copies, Format, control_of, has_direct_sender, number_of
 from ..store.logger import logger
 from ..store.run_streams import is_removed, stated_outcome
 from . import sse
@@ -167,7 +167,7 @@ class Replay:
 
     def _take(self, record: Any) -> None:
         control = control_of(record)
-        self._can_be_ahead |= has_first_client(record)
+        self._can_be_ahead |= has_direct_sender(record)
         # Only the package writes the chunk `error` into a run of another format.
         if record in (ABORT, WILL, FAILURE) or (self.format != "ai-sdk" and type_of(record) == "error"):
             self.end = "stopped" if record == ABORT else "incomplete"

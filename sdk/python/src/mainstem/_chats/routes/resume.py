@@ -13,7 +13,7 @@ from ... import _times
 from ...errors import InvalidRequestError, MainstemError
 from ..format.fields import Json, type_of
 from ..format.options import Options
-from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_first_client, is_attempt
+from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_direct_sender, is_attempt
 from ..format.results import tools_of
 from ..log.log import Log
 from ..log.pending import pending_runs
@@ -138,7 +138,7 @@ async def _safe_start(place: Place, name: str, first: int) -> int:
     attempts, index = [], 0
     async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
         async for record in messages:
-            if not index and not has_first_client(record):
+            if not index and not has_direct_sender(record):
                 return first
             attempts += [index] if is_attempt(record) else []
             index += 1

@@ -204,7 +204,7 @@ class ModelCall:
         try:
             messages = await impatiently(self.run.steering.take())
         except MainstemError as error:
-            logger.error("The answer %s cannot read new questions. %s", self.run.turn.chat.name, error)
+            logger.error("The answer %s cannot read new user messages. %s", self.run.turn.chat.name, error)
             return []
         for message, _ in messages:
             self._add_all(self._encoder.steer(message))

@@ -85,7 +85,7 @@ class Run:
         """How the run has ended."""
         self.cause: object = None
         """The first failure of the store."""
-        self.has_lost_client = False
+        self.has_lost_sender = False
         """The sender has left, so no tab has more of the answer than its stream."""
         self.failure = WILL
         """The last event of a run that fails."""
@@ -367,7 +367,7 @@ class Run:
 
     async def _store_end(self, events: Events, outcome: Outcome) -> None:
         turn = self.turn
-        if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
+        if turn.is_logged and outcome == "stopped" and self.has_lost_sender and not self.cause:
             await turn.chat.change(turn.chat.runs.end)
         elif turn.is_logged:
             # A writer that has failed notices no deletion, so only the log can show one.
