@@ -59,6 +59,33 @@ async def test_deletion_by_another_server_gets_no_end(
     assert [stream async for stream in site.client.list(site.folder)] == []
 
 
+@pytest.mark.parametrize("has_jobs", [False, True])
+async def test_deletion_gets_no_end_after_a_late_stop_has_created_the_stream_again(
+    connect: Connect, proxy: Proxy, has_jobs: bool
+) -> None:
+    # A live read would see the deletion itself.
+    times.change(writer_pause=1000)
+    site, changed = Site(connect(proxy.url), has_jobs), asyncio.Event()
+    asked = site.ask("q", saying("secret", asyncio.Event()))
+    await eventually(lambda: has_stored(site, "secret"))
+    other = connect()
+    [name] = [stream.name async for stream in other.list(f"{site.name}/answers/")]
+
+    # The writer must not see the moment in which its stream is missing.
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        await request.read()
+        await changed.wait()
+        return await proxy.forward(request)
+
+    proxy.handle, first = handle, len(proxy.requests)
+    await Chats(other).delete(site.name)
+    await Chats(other).stop(site.name, answer_id=name.rpartition("/")[2])
+    assert await other.info(name)
+    changed.set()
+    await asyncio.gather(asked, *site.jobs)
+    assert await texts_sent(proxy, first, "secret") == []
+
+
 async def test_deletion_by_the_same_server_discards_the_waiting_events(connect: Connect, proxy: Proxy) -> None:
     times.change(tick=1000, heartbeat=1000, writer_pause=1000)
     site = Site(connect(proxy.url))
