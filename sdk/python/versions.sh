@@ -32,7 +32,7 @@ tests=(
   # Threads, forks and gevent
   public/test_blocking.py private/test_tasks.py
   # A chat
-  public/asgi/test_answer.py::test_{model_gets_the_history_and_the_fields_of_the_page,stop_cancels_the_model_once}
+  public/asgi/test_answer.py::test_{model_gets_the_history_and_the_fields_of_the_tab,stop_cancels_the_model_once}
   public/asgi/test_answer.py::test_{blocking_model_sees_a_stop_between_two_values,silent_model_fails}
   public/asgi/test_resume.py::test_stop_reaches_a_silent_model
   # A continued run

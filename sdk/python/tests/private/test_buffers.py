@@ -63,7 +63,7 @@ async def test_stalled_store_and_client_bound_the_buffers(
 
 
 @pytest.mark.parametrize("is_async", [True, False])
-async def test_slow_page_gets_the_rest_from_the_store(
+async def test_slow_tab_gets_the_rest_from_the_store(
     connect: Connect, monkeypatch: pytest.MonkeyPatch, is_async: bool
 ) -> None:
     monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)

@@ -97,7 +97,7 @@ async def test_workers_continue_replace_resume_and_stop_each_other(app: Deploy) 
 
 
 @pytest.mark.parametrize(("overlap", "texts"), [("wait", ["q1", "a1", "q2", "a2"]), ("steer", ["q1", "a1 (q2)"])])
-async def test_question_meets_the_answer_of_the_other_worker(app: Deploy, overlap: str, texts: list[str]) -> None:
+async def test_user_message_meets_the_answer_of_the_other_worker(app: Deploy, overlap: str, texts: list[str]) -> None:
     gate = asyncio.Event()
     first = app.ask(["q1"], answer("a1", gate, *["steer"] * (overlap == "steer")), app.first(overlap=overlap))
     await app.until_stored("text-end")
@@ -112,7 +112,7 @@ async def test_question_meets_the_answer_of_the_other_worker(app: Deploy, overla
     assert await app.texts() == texts
 
 
-async def test_slow_route_loses_no_question(app: Deploy) -> None:
+async def test_slow_route_loses_no_user_message(app: Deploy) -> None:
     gate = asyncio.Event()
 
     async def slow(scope: Any, receive: Any, send: Any) -> None:

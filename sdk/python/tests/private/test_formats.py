@@ -112,7 +112,7 @@ def test_value_of_another_format_names_the_remedy(format: str, value: object, re
         encoded(format, value)
 
 
-def test_steered_question_precedes_a_step_with_an_open_call() -> None:
+def test_steered_user_message_precedes_a_step_with_an_open_call() -> None:
     steered = {"type": "steering-message", "id": "q", "parts": QUESTION["parts"]}
     call = {"type": "tool-pay", "toolCallId": "c", "state": "approval-responded", "approval": {"approved": True}}
     step, text = {"type": "step-start"}, {"type": "text", "text": "a"}

@@ -11,7 +11,7 @@ from calls import Call, ask, numbers, wrap
 from chats import Application, message, summary
 from test_answer import Site
 from test_jobs import Page, chats, history_of
-from test_questions import BROWSER, RESUME, jwt, with_default_owner
+from test_user_messages import BROWSER, RESUME, jwt, with_default_owner
 from workers import Model, chat_app, eventually
 
 from mainstem import (

@@ -1,4 +1,4 @@
-"""examples/django with a model that test_celery.py controls. Each question is a directory."""
+"""examples/django with a model that test_celery.py controls. Each user message is a directory."""
 
 import os
 import signal

@@ -105,7 +105,7 @@ class Browser:
         return page
 
     async def check_connections(self, folder: Path) -> None:
-        """A question, a reader and a poll wait for a job. Their headers arrive, and they keep no connection."""
+        """A user message, a reader and a poll wait for a job. Their headers arrive, and they keep no connection."""
         async with self.post(chat := uuid.uuid4().hex, folder) as asked:
             page = Page(chat, asked.headers["Mainstem-Answer"])
             position = (await self.get(f"/api/chat/{chat}/stream?after="))["position"]
@@ -142,7 +142,7 @@ def order(folder: Path, attempt: int, text: str) -> None:
 
 # Four programs have to start.
 @pytest.mark.timeout(600)
-async def test_the_page_ends_with_the_last_attempt(start: Start, fragile_cluster: Cluster, tmp_path: Path) -> None:
+async def test_the_tab_ends_with_the_last_attempt(start: Start, fragile_cluster: Cluster, tmp_path: Path) -> None:
     addresses = {kind: free_address() for kind in ("gthread", "gevent", "asgi")}
     for kind in "gthread", "gevent":
         start("-m", "gunicorn", "faulty:application", "-b", addresses[kind], "-k", kind, "--threads=32", "--timeout=0")
@@ -151,7 +151,7 @@ async def test_the_page_ends_with_the_last_attempt(start: Start, fragile_cluster
 
     async def run(browser: Browser, fault: str, folder: Path) -> None:
         folder.mkdir()  # noqa: ASYNC240
-        # One page stays connected, and the other one reconnects after the fault.
+        # One tab stays connected, and the other one reconnects after the fault.
         live = await browser.ask(folder)
         reading = asyncio.create_task(browser.read(live))
         offline = await browser.read(Page(live.chat, live.answer_id), until="0.2")

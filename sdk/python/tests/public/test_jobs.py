@@ -120,7 +120,7 @@ async def test_a_stop_reaches_the_job(chats: Chats, client: Mainstem, name: str,
     assert await history_of(chats, name) == histories.get(when, ([], []))
 
 
-async def test_the_next_question_stops_a_job(chats: Chats, name: str) -> None:
+async def test_the_next_user_message_stops_a_job(chats: Chats, name: str) -> None:
     first, second = await chats.reserve(name, "q1"), await chats.reserve(name, "q2")
     assert (await chats.history(name)).answer_id == second
     assert not await chats.stop(name, first)

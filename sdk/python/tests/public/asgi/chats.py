@@ -57,7 +57,7 @@ def chunks_in(body: bytes) -> list[Any]:
 
 
 class Application:
-    """Its route sends the next script. A script has events, gates, exceptions, and "steer" for new questions."""
+    """Its route sends the next script. A script has events, gates, exceptions, and "steer" for new user messages."""
 
     def __init__(self, client: Mainstem, **options: Any) -> None:
         self.client, self.chats, self.owner = client, Chats(client), uuid.uuid4().hex
@@ -183,14 +183,14 @@ class Asked:
         self.is_aborted = False
         self._app, self._script, self._question = app, events_of(step), message(step["request"]["messages"][-1])
         self._paused_after: int | None = None
-        # A model gets steering questions only at a worker with this option.
+        # A model gets steering user messages only at a worker with this option.
         options = app.options | options_of(step) | ({"overlap": "steer"} if "steer" in self._script else {})
         self._worker = Resumable(self._route, mainstem=app.client, **options)
         self.call = app.ask(worker=self._worker, **step["request"])
         self.id = ""
 
     async def has_paused(self) -> bool:
-        # A page gets the ID of a waiting question only with its response.
+        # A tab gets the ID of a waiting user message only with its response.
         self.id = next(iter(times.runs_of(self._worker)), self.id)
         waiting = (await self._app.chats.history(self._app.name)).waiting
         info = await self._app.client.info(f"{self._app.name}/answers/{self.id}") if self.id else None

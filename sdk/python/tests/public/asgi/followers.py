@@ -1,4 +1,4 @@
-"""A page that applies changes as docs/chat-routes.md says, and the steps of the scenarios that use the routes."""
+"""A tab that applies changes as docs/chat-routes.md says, and the steps of the scenarios that use the routes."""
 
 import json
 from collections.abc import Callable
@@ -29,7 +29,7 @@ async def patch(worker: Any, body: object, path: str = "/chat/c/stream") -> int:
 
 
 def applied(page: View, view: View | None) -> View:
-    """Returns what a page shows after a response."""
+    """Returns what a tab shows after a response."""
     if not view or "keep" not in view:
         return view or page
     ids = [one["id"] for one in page["messages"]]
@@ -47,7 +47,7 @@ def applied(page: View, view: View | None) -> View:
 
 
 class Followers:
-    """Pages that have last asked after the first step of a scenario, and after the last two."""
+    """Tabs that have last asked after the first step of a scenario, and after the last two."""
 
     def __init__(self, summary: Callable[[list[View]], list[str]]) -> None:
         self.pages: list[View] = []

@@ -24,7 +24,7 @@ class Route:
     app: Any
     # A text in the last event before a tool runs.
     before_tool: str
-    # Returns the body of a question in a chat.
+    # Returns the body of a user message in a chat.
     body: Callable[[str], object] = lambda _: None
     path: str = "/chat"
     stopped: tuple[str, ...] = ("event: stopped\ndata: {}",)

@@ -20,7 +20,7 @@ class Call:
 
 
 class Script:
-    """The model, and the airline of its tools. The last question decides what the model does."""
+    """The model, and the airline of its tools. The last user message decides what the model does."""
 
     def __init__(self) -> None:
         self.prompts: list[list[str]] = []

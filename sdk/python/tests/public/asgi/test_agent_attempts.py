@@ -127,7 +127,7 @@ async def deploy(open_page: Callable[..., Page]) -> AsyncIterator[Deploy]:
 
 
 def then(script: Script, last_line: str, question: str, times: int = 1) -> None:
-    """Lets the model respond to this line as it does to the question."""
+    """Lets the model respond to this line as it does to the user message."""
     respond, left = script.respond, [question] * times
 
     async def changed(prompt: list[str]) -> Any:

@@ -82,7 +82,7 @@ class Page:
         return (lambda: self.post(resume=resume)) if self.is_ag_ui else lambda: self.post(answer)
 
     async def next_prompt(self) -> list[str]:
-        """Returns what the model gets before a further question."""
+        """Returns what the model gets before a further user message."""
         assert (await self.ask("next")).status == 200
         assert self.script.prompts[-1][-1] == "user: next"
         return self.script.prompts[-1][:-1]
@@ -173,7 +173,7 @@ async def test_approvals_beside_a_finished_call(open_page: Open, framework: str)
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
-async def test_question_in_place_of_an_approval(open_page: Open, framework: str) -> None:
+async def test_user_message_in_place_of_an_approval(open_page: Open, framework: str) -> None:
     page = open_page(framework)
     asked = await page.ask("use pay")
     await page.texts()
@@ -214,7 +214,7 @@ async def test_steering(open_page: Open, framework: str) -> None:
     page.script.gate.clear()
     asked = page.ask("use search")
     await eventually(lambda: page.script.effects)
-    # This question makes the model search again, so it must also be in the request after that.
+    # This user message makes the model search again, so it must also be in the request after that.
     steering = page.ask("use  search")
     await eventually(page.has_waiting)
     page.script.gate.set()
@@ -503,7 +503,7 @@ async def test_langgraph_omits_the_text_of_a_model_within_a_tool(open_page: Open
     assert await page.next_prompt() == [*SEARCH, "result: IT RAINS.", RAINS]
 
 
-def test_each_framework_gets_the_files_of_a_question_and_no_unknown_part() -> None:
+def test_each_framework_gets_the_files_of_a_user_message_and_no_unknown_part() -> None:
     from mainstem.frameworks import langgraph, openai_agents, pydantic_ai
 
     image = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64,QQ==", "later": 1}
@@ -549,7 +549,7 @@ async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: O
     wrap_adapter(page, context=context)
     events = chunks_in((await page.ask("use pay")).body)
     id = next(event["toolCallId"] for event in events if event["type"] == "TOOL_CALL_START")
-    # The page shows another amount than the model has asked for.
+    # The tab shows another amount than the model has asked for.
     call = {"id": id, "type": "function", "function": {"name": "pay", "arguments": json.dumps({"euros": 1})}}
     page.shown = [{"id": "use pay", "role": "user", "content": "use pay"}]
     page.shown.append({"id": "a", "role": "assistant", "content": "Wait.", "toolCalls": [call]})
@@ -563,7 +563,7 @@ async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: O
 @pytest.mark.parametrize(
     ("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")]
 )
-async def test_middleware_gives_a_steered_question_to_the_next_model(
+async def test_middleware_gives_a_steered_user_message_to_the_next_model(
     open_page: Open, framework: str, context: str
 ) -> None:
     from pydantic_ai import RunContext
@@ -596,7 +596,7 @@ async def test_middleware_gives_a_steered_question_to_the_next_model(
 
 @pytest.mark.parametrize("context", ["page", "store"])
 @pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui"])
-async def test_middleware_gives_a_late_question_the_previous_answer(
+async def test_middleware_gives_a_late_user_message_the_previous_answer(
     open_page: Open, framework: str, context: str
 ) -> None:
     page = open_page(framework)

@@ -96,7 +96,7 @@ def site(connect: Connect, request: pytest.FixtureRequest) -> Site:
     return Site(connect(), request.param == "job")
 
 
-async def test_model_gets_the_history_and_the_fields_of_the_page(site: Site) -> None:
+async def test_model_gets_the_history_and_the_fields_of_the_tab(site: Site) -> None:
     async def model(run: ModelRun) -> AsyncIterator[str]:
         assert (run.name, run.message_id, run.has_older) == (site.name, run.answer_id, False)
         yield run.body["tone"]
@@ -105,7 +105,7 @@ async def test_model_gets_the_history_and_the_fields_of_the_page(site: Site) -> 
     types = [chunk["type"] for chunk in chunks_in(first.body) if not chunk.get("transient")]
     assert types == ["start", "text-start", "text-delta", "text-delta", "text-end", "finish"]
     assert first.body.count(b"data: [DONE]") == 1 and first.headers["x-vercel-ai-ui-message-stream"] == "v1"
-    # A page continues a broken response with the number of the chunks that it has got.
+    # A tab continues a broken response with the number of the chunks that it has got.
     rest = await site.serve(
         f"GET /c/stream?answer={first.headers['mainstem-answer']}&from={len(chunks_in(first.body)) - 3}"
     )
@@ -156,7 +156,7 @@ async def test_blocking_model_sees_a_stop_between_two_values(site: Site) -> None
     assert threads != [threading.current_thread()]
 
 
-async def test_answer_outlives_its_page(site: Site) -> None:
+async def test_answer_outlives_its_tab(site: Site) -> None:
     asked = site.ask("q", saying("a", gate := asyncio.Event(), "b"))
     await eventually(lambda: text_in(asked.body))
     asked.left.set()
@@ -188,7 +188,7 @@ async def test_approval_runs_its_tool_once(site: Site) -> None:
     assert (await site.history(), paid) == ((["q", "output-available"], []), [5])
 
 
-async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(site: Site) -> None:
+async def test_waiting_user_message_gets_bytes_and_then_the_earlier_answer(site: Site) -> None:
     times.change(keep_alive=0.01)
     first = site.ask("q1", saying("a", gate := asyncio.Event(), "1"))
     await eventually(lambda: text_in(first.body))
@@ -200,7 +200,7 @@ async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(site: Sit
     assert (site.prompts[1], await site.history()) == (["q1", "a1", "q2"], (["q1", "a1", "q2", "a2"], []))
 
 
-async def test_page_that_overtakes_a_waiting_question_does_not_wait_for_its_turn(
+async def test_tab_that_overtakes_a_waiting_user_message_does_not_wait_for_its_turn(
     proxy: Proxy, connect: Connect
 ) -> None:
     site = Site(connect(proxy.url))
@@ -219,7 +219,7 @@ async def test_page_that_overtakes_a_waiting_question_does_not_wait_for_its_turn
     await asyncio.gather(first, second)
 
 
-async def test_question_steers_the_running_answer(site: Site) -> None:
+async def test_user_message_steers_the_running_answer(site: Site) -> None:
     async def model(run: ModelRun) -> AsyncIterator[str]:
         yield "a"
         await eventually(site.has_waiting)
@@ -247,7 +247,7 @@ async def test_repeated_request_starts_no_second_model(site: Site) -> None:
 
 
 @pytest.mark.parametrize(("last", "cause"), [(RuntimeError("secret"), "secret"), ({"a": 1}, 'format="text" takes')])
-async def test_failure_of_the_model_reaches_the_page_without_its_text(
+async def test_failure_of_the_model_reaches_the_tab_without_its_text(
     site: Site, errors: list[logging.LogRecord], last: Any, cause: str
 ) -> None:
     asked = await site.ask("q", saying("a", last))
@@ -308,7 +308,7 @@ async def test_blocked_chat_starts_no_model(site: Site) -> None:
     assert ((await site.ask("q", saying("a"))).status, site.prompts, site.jobs) == (409, [], [])
 
 
-async def test_failed_attempt_breaks_the_response_and_the_page_resumes(connect: Connect) -> None:
+async def test_failed_attempt_breaks_the_response_and_the_tab_resumes(connect: Connect) -> None:
     site, sent = Site(connect(), has_jobs=True), []
     asked = site.ask("q", None, job=lambda *job: sent.append(job))
     await eventually(lambda: sent)
@@ -388,7 +388,7 @@ async def test_blocking_function_is_called_in_the_thread_of_its_values(site: Sit
     assert threads[0] is threads[1] is not threading.current_thread()
 
 
-async def test_reserve_takes_the_body_of_a_page(connect: Connect) -> None:
+async def test_reserve_takes_the_body_of_a_tab(connect: Connect) -> None:
     site = Site(connect())
     id = await site.chats.reserve(site.name, {"messages": [message("q")]})
     assert await site.chats.write(site.name, id, saying("a")) == "finished"
@@ -397,7 +397,7 @@ async def test_reserve_takes_the_body_of_a_page(connect: Connect) -> None:
     assert await site.history() == (["q", "a"], [])
 
 
-async def test_kinds_of_questions_and_of_models(connect: Connect) -> None:
+async def test_kinds_of_user_messages_and_of_models(connect: Connect) -> None:
     class Body(BaseModel):
         id: str
         messages: list[dict[str, Any]]
@@ -425,7 +425,7 @@ async def test_model_can_load_older_messages(connect: Connect) -> None:
     assert text_in((await site.ask("q", model)).body) == "7 False"
 
 
-async def test_question_gets_a_status_without_the_store(
+async def test_user_message_gets_a_status_without_the_store(
     connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
 ) -> None:
     proxy.respond(503)
@@ -439,7 +439,7 @@ async def test_question_gets_a_status_without_the_store(
     errors.clear()
 
 
-async def test_page_of_a_job_waits_for_the_store(
+async def test_tab_of_a_job_waits_for_the_store(
     connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
 ) -> None:
     site, away = Site(connect()), Chats(connect(proxy.url, retry_seconds=0))

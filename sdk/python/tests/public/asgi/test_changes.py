@@ -1,4 +1,4 @@
-"""What a page gets after its position, beyond the cases of sdk/chat-scenarios.json."""
+"""What a tab gets after its position, beyond the cases of sdk/chat-scenarios.json."""
 
 import asyncio
 import json
@@ -150,20 +150,20 @@ async def test_metadata_has_a_limit_for_the_whole_chat(client: Mainstem) -> None
 
 
 async def open_call(client: Mainstem) -> Callable[[str], Awaitable[int]]:
-    """Returns a function that claims an open call for a page."""
+    """Returns a function that claims an open call for a tab."""
     app, call = Application(client), {"type": "tool-look", "toolCallId": "t", "state": "input-available", "input": {}}
     await app.chats.add_messages(app.name, [message("q"), {**message("a"), "parts": [call]}])
     return lambda page: patch(app.worker(), {"claim": "t", "page": page})
 
 
-async def test_claim_goes_to_one_page_which_can_renew_it(client: Mainstem) -> None:
+async def test_claim_goes_to_one_tab_which_can_renew_it(client: Mainstem) -> None:
     times.change(claim=3600)
     claim, pages = await open_call(client), ["a", "A", "b", "B", "c" * 64]
     statuses = await asyncio.gather(*map(claim, pages))
     assert (sorted(statuses), await asyncio.gather(*map(claim, pages))) == ([204, 409, 409, 409, 409], statuses)
 
 
-async def test_claim_expires_while_another_page_asks(client: Mainstem) -> None:
+async def test_claim_expires_while_another_tab_asks(client: Mainstem) -> None:
     times.change(claim=1)
     claim = await open_call(client)
     assert await claim("gone") == 204

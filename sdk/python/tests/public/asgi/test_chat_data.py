@@ -82,7 +82,7 @@ async def test_pages_of_the_list_have_each_chat_of_one_time_once(client: Mainste
     assert [one.id for one in first.chats + rest.chats] == ["a@", "b", "c"]
 
 
-async def test_store_refuses_a_question_with_parts_of_an_answer(client: Mainstem) -> None:
+async def test_store_refuses_a_user_message_with_parts_of_an_answer(client: Mainstem) -> None:
     app = Application(client, context="store")
     for part in {"type": "tool-pay"}, {"type": "dynamic-tool"}, {"type": "reasoning"}, {"type": "x", "toolCallId": "c"}:
         asked = await app.ask([{**message("q"), "parts": [part]}])

@@ -1,4 +1,4 @@
-"""The history, the list, and the questions that meet a running answer."""
+"""The history, the list, and the user messages that meet a running answer."""
 
 import asyncio
 import json
@@ -83,7 +83,7 @@ async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Applicat
 
 
 @pytest.mark.parametrize(("has_left", "text"), [(False, "ab"), (True, "a")])
-async def test_history_has_what_pages_have_shown_of_a_stopped_answer(
+async def test_history_has_what_tabs_have_shown_of_a_stopped_answer(
     app: Application, has_left: bool, text: str
 ) -> None:
     # The worker learns of the stop only from the refusal of its next event.
@@ -100,7 +100,7 @@ async def test_history_has_what_pages_have_shown_of_a_stopped_answer(
 
 @pytest.mark.parametrize("status", [429, 503])
 @pytest.mark.parametrize("options", [{}, {"context": "store"}, {"overlap": "steer"}])
-async def test_question_that_the_route_refuses_changes_nothing(
+async def test_user_message_that_the_route_refuses_changes_nothing(
     connect: Connect, options: dict[str, str], status: int
 ) -> None:
     app = Application(connect(), **options)
@@ -114,7 +114,7 @@ async def test_question_that_the_route_refuses_changes_nothing(
 
 
 @pytest.mark.parametrize("status", [200, 202, 303, 429, 503])
-async def test_waiting_question_leaves_the_history_if_the_route_refuses_it(client: Mainstem, status: int) -> None:
+async def test_waiting_user_message_leaves_the_history_if_the_route_refuses_it(client: Mainstem, status: int) -> None:
     app = Application(client, overlap="wait", context="store")
     await app.ask(["q1"], say("a1"))
     assert (await app.ask(["q2"], JSONResponse("No.", status))).status == status
@@ -141,7 +141,7 @@ async def test_approval_that_the_route_refuses_remains_open(connect: Connect, co
 
 
 @pytest.mark.parametrize(("overlap", "is_refused"), [("wait", False), ("wait", True), ("steer", False)])
-async def test_waiting_question_gets_keep_alives(connect: Connect, overlap: str, is_refused: bool) -> None:
+async def test_waiting_user_message_gets_keep_alives(connect: Connect, overlap: str, is_refused: bool) -> None:
     times.change(middleware_keep_alive=0.01)
     app = Application(connect(), overlap=overlap)
     first = app.ask(["q1"], unfinished("a1", gate := asyncio.Event()))
@@ -157,7 +157,7 @@ async def test_waiting_question_gets_keep_alives(connect: Connect, overlap: str,
 
 
 @pytest.mark.parametrize("is_ai_sdk", [False, True])
-async def test_waiting_question_gets_keep_alives_while_the_model_thinks(connect: Connect, is_ai_sdk: bool) -> None:
+async def test_waiting_user_message_gets_keep_alives_while_the_model_thinks(connect: Connect, is_ai_sdk: bool) -> None:
     times.change(middleware_keep_alive=0.01)
     app = Application(connect(), overlap="wait")
     app.headers, worker = app.headers if is_ai_sdk else {}, app.worker()
@@ -179,7 +179,7 @@ async def test_silent_route_fails(connect: Connect, errors: list[logging.LogReco
     assert list((await app.chats.history(app.name)).outcomes.values()) == ["failed"]
 
 
-async def test_question_waits_for_the_running_answer(client: Mainstem) -> None:
+async def test_user_message_waits_for_the_running_answer(client: Mainstem) -> None:
     app = Application(client, overlap="wait")
     first = app.ask(["q1"], unfinished("a1", gate := asyncio.Event()))
     await app.until_stored("a1")
@@ -196,7 +196,7 @@ async def test_question_waits_for_the_running_answer(client: Mainstem) -> None:
     assert await app.texts() == ["q1", "a1", "q2", "a2"]
 
 
-async def test_question_steers_the_running_answer_or_follows_it(client: Mainstem) -> None:
+async def test_user_message_steers_the_running_answer_or_follows_it(client: Mainstem) -> None:
     app = Application(client, overlap="steer")
     first = app.ask(["q1"], [*say("a1"), "steer", *say("more")])
     await app.until_stored("a1")
@@ -204,7 +204,7 @@ async def test_question_steers_the_running_answer_or_follows_it(client: Mainstem
     await first
     assert await app.texts() == ["q1", "a1 (q2) more"]
 
-    # This model takes no questions, and is stopped.
+    # This model takes no user messages, and is stopped.
     first = app.ask(["q3"], unfinished("a3"))
     await app.until_stored("a3")
     second = app.ask(["q4"], say("a4"))
@@ -220,7 +220,7 @@ async def test_question_steers_the_running_answer_or_follows_it(client: Mainstem
 
 @pytest.mark.parametrize("context", ["page", "store"])
 @pytest.mark.parametrize("end", ["is refused", "fails", "is stopped", "steers", "waits", "follows"])
-async def test_question_steers_only_after_the_checks_of_its_route(client: Mainstem, context: str, end: str) -> None:
+async def test_user_message_steers_only_after_the_checks_of_its_route(client: Mainstem, context: str, end: str) -> None:
     app, gate, checked = Application(client, overlap="steer", context=context), asyncio.Event(), asyncio.Event()
     prompts = []
 
@@ -333,7 +333,7 @@ async def test_deletions_store_each_id_only_a_few_times(app: Application) -> Non
     assert await app.texts() == ["q640"]
 
 
-async def test_racing_questions_are_neither_lost_nor_doubled(client: Mainstem) -> None:
+async def test_racing_user_messages_are_neither_lost_nor_doubled(client: Mainstem) -> None:
     times.change(precedence=0.05)
     app = Application(client, overlap="wait")
     await asyncio.gather(*(app.ask([f"q{i}"], say("a")) for i in range(8)))
@@ -364,7 +364,7 @@ async def test_unknown_events_give_a_warning_and_no_text(app: Application, caplo
     assert await app.texts() == ["q"]
 
 
-async def test_history_of_ag_ui_has_the_results_of_the_page(app: Application) -> None:
+async def test_history_of_ag_ui_has_the_results_of_the_tab(app: Application) -> None:
     app.headers, ids = {}, {"threadId": "c", "runId": "r"}
     call = [
         {"type": f"TOOL_CALL_{step}", "toolCallId": "t", "toolCallName": "look", "delta": "[1]"}
@@ -507,7 +507,7 @@ async def test_without_a_history_each_answer_of_use_chat_keeps_its_id(client: Ma
 
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("fields", [{}, {"threadId": "c", "runId": "r"}])
-async def test_without_a_history_a_page_asks_two_models_at_once(client: Mainstem, workers: int, fields: Any) -> None:
+async def test_without_a_history_a_tab_asks_two_models_at_once(client: Mainstem, workers: int, fields: Any) -> None:
     app, gate, calls = Application(client, history=False), asyncio.Event(), []
     servers = [app.worker() for _ in range(workers)]
     for i in range(3):

@@ -1,4 +1,4 @@
-"""Refused questions, bad messages and events, damaged logs, and a store that is down."""
+"""Refused user messages, bad messages and events, damaged logs, and a store that is down."""
 
 import asyncio
 import json
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.usefixtures("errors")
 
 @pytest.mark.parametrize("options", [{"context": "store"}, {"context": "store", "overlap": "wait"}])
 @pytest.mark.parametrize("refused", ["q2", "q1=edited"])
-async def test_no_model_gets_a_refused_question(client: Mainstem, options: dict[str, str], refused: str) -> None:
+async def test_no_model_gets_a_refused_user_message(client: Mainstem, options: dict[str, str], refused: str) -> None:
     app = Application(client, **options)
     await app.ask(["q1"], say("a1"))
     assert (await app.ask([refused], REFUSAL)).status == 429

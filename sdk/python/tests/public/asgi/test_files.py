@@ -86,7 +86,7 @@ class Server:
         return [file.ttl_seconds for file in sorted(files, key=lambda file: file.size_bytes)]
 
 
-async def test_file_is_stored_once_and_reaches_models_and_pages(client: Mainstem) -> None:
+async def test_file_is_stored_once_and_reaches_models_and_tabs(client: Mainstem) -> None:
     server, data = Server(client), bytes(range(256)) * 12_000
     photo, again = await asyncio.gather(server.upload(data, "image/jpeg"), server.upload(data, "image/jpeg"))
     await server.ask(with_files("q1", photo))
@@ -146,7 +146,7 @@ async def test_upload_lists_no_other_file_and_a_range_reads_to_its_end(
         assert (part.body == data[first : last + 1], last < sum(sizes) < last + 100_000) == (True, True)
 
 
-async def test_name_of_a_file_is_the_title_of_a_question_without_text(client: Mainstem) -> None:
+async def test_name_of_a_file_is_the_title_of_a_user_message_without_text(client: Mainstem) -> None:
     server = Server(client)
     await server.ask({**message("q"), "parts": [{**await server.upload(b"1"), "filename": "plan.txt"}]})
     assert (await server.chats.list(server.folder)).chats[0].title == "plan.txt"
@@ -192,7 +192,7 @@ async def test_files_of_a_model_become_references_if_the_request_names_its_run(c
     assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in rest.body.decode()
     await server.ask(message("q3"))
     assert server.prompts[0][3].split() == urls
-    # A page of version 0.2.0 follows the answer.
+    # A tab of version 0.2.0 follows the answer.
     records = await Call(server.app, f"GET /chat/c/stream?answer={'a' * 16}&from=0")
     assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in records.body.decode()
 
@@ -264,7 +264,7 @@ async def test_steering_has_its_file_and_the_answer_only_the_reference(client: M
     assert ("base64" in stored, file["url"].encode() in first.body) == (False, True)
 
 
-async def test_route_behind_resumable_gets_the_files_of_a_page_of_0_2_0(client: Mainstem) -> None:
+async def test_route_behind_resumable_gets_the_files_of_a_tab_of_0_2_0(client: Mainstem) -> None:
     app = Application(client)
     uploaded = await send(app.worker(), "PUT /chat/c/stream?mainstem-file", b"1", {"content-type": "text/plain"})
     file = {"type": "file", "mediaType": "text/plain", **json.loads(uploaded.body)}

@@ -90,7 +90,7 @@ class ModelOfRequest:
 
 
 def observed(app: Any, models: dict[str, Model]) -> Any:
-    """Selects the model of a question, and notes how the application ends."""
+    """Selects the model of a user message, and notes how the application ends."""
 
     async def call(scope: Any, receive: Any, send: Any) -> None:
         _model.set(model := models[dict(scope["headers"])[b"answer-id"].decode()])
@@ -162,7 +162,7 @@ class Stage:
             assert await self.user.stop(worker, asked.answer) == 204
             events = await self.rest(asked)
         await self.settled()
-        # The next question shows what the framework has kept of the stopped answer.
+        # The next user message shows what the framework has kept of the stopped answer.
         self.model.calls_tool = False
         self.model.finish()
         return events + await self.rest(await self.ask("<9>"))

@@ -79,7 +79,7 @@ async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -
 
 
 @pytest.mark.parametrize("target", ["/api/chat/c/stream", "/api/chat"])
-async def test_poll_ends_when_its_page_leaves(client: Mainstem, target: str) -> None:
+async def test_poll_ends_when_its_tab_leaves(client: Mainstem, target: str) -> None:
     server = Server(client)
     position = json.loads((await server.call(f"GET {target}?after=")).body)["position"]
     poll = server.call(f"GET {target}?after={position}")
@@ -183,7 +183,7 @@ async def test_fastapi_sends_the_task_of_the_guide(client: Mainstem, cluster: Cl
     await server.until_stored(["Count to 2", "1 2 "])
 
 
-async def test_route_of_the_reference_takes_a_question_during_its_answer(client: Mainstem) -> None:
+async def test_route_of_the_reference_takes_a_user_message_during_its_answer(client: Mainstem) -> None:
     user, gate, app = SimpleNamespace(id=uuid.uuid4().hex), asyncio.Event(), FastAPI()
     prompts = []
 

@@ -192,7 +192,7 @@ ALL_KINDS = [
 ]
 
 
-async def test_history_and_reload_equal_the_page_that_has_asked(js: JavaScript, client: Mainstem, start: Start) -> None:
+async def test_history_and_reload_equal_the_tab_that_has_asked(js: JavaScript, client: Mainstem, start: Start) -> None:
     app = Application(client)
     api = start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat"
     app.scripts = [ALL_KINDS, unfinished("more", gate := asyncio.Event(), say("")[2])]
@@ -206,7 +206,7 @@ async def test_history_and_reload_equal_the_page_that_has_asked(js: JavaScript, 
     shown = await js("show", "asking")
     assert (await app.chats.history(app.name)).messages == shown["messages"] and "error" not in shown
 
-    # The page completes its tool, and reloads while the answer continues.
+    # The tab completes its tool, and reloads while the answer continues.
     await js("call", "asking", "addToolOutput", {"tool": "look", "toolCallId": "5", "output": "seen"})
     await js("begin", "asking", "sendMessage")
     await app.until_stored("more")
@@ -221,7 +221,7 @@ async def test_history_and_reload_equal_the_page_that_has_asked(js: JavaScript, 
 
 
 @pytest.mark.parametrize("history", [False, True])
-async def test_plain_page_resumes_without_doubled_text(
+async def test_plain_tab_resumes_without_doubled_text(
     js: JavaScript, client: Mainstem, start: Start, history: bool
 ) -> None:
     app = Application(client, history=history)
@@ -233,7 +233,7 @@ async def test_plain_page_resumes_without_doubled_text(
     await js("call", "page", "stop")
     await eventually(lambda: client.info(f"{app.name}/log"))
 
-    # One page has kept the beginning of the answer.
+    # One tab has kept the beginning of the answer.
     for count in 1, 2:
         await js("open", count, second, shown["messages"][:count])
         await js("begin", count, "resumeStream")
@@ -245,7 +245,7 @@ async def test_plain_page_resumes_without_doubled_text(
     async def has_ended() -> bool:
         return not (await app.chats.history(app.name)).answer_id
 
-    # This page loads the whole answer from the history, or with another ID from a database.
+    # This tab loads the whole answer from the history, or with another ID from a database.
     await eventually(has_ended)
     loaded = (await app.chats.history(app.name)).messages if history else [message("q"), message("a7=ab")]
     await js("open", "later", second, loaded)
@@ -497,7 +497,7 @@ async def test_shared_chat_shows_a_failure_or_the_next_attempt(js: JavaScript, t
     tabs.gate.set()
     if tabs.jobs:
         await tabs.until(["fail", "2"], outcomes={})
-        # The response to the question breaks at the new attempt, and uvicorn reports this.
+        # The response to the user message breaks at the new attempt, and uvicorn reports this.
         errors[:] = [one for one in errors if "without completing response" not in one.getMessage()]
     else:
         await tabs.until(["fail", "1"], "error", outcomes={answer: "failed"})

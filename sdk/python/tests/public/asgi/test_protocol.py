@@ -157,7 +157,7 @@ async def test_keep_alives_precede_the_first_event(
 
 
 @pytest.mark.parametrize("line", ["GET /chat/a/stream", "GET /chat/a/stream?after=", "GET /chat"])
-async def test_page_that_leaves_before_its_response_raises_nothing(cluster: Cluster, line: str) -> None:
+async def test_tab_that_leaves_before_its_response_raises_nothing(cluster: Cluster, line: str) -> None:
     is_asked = asyncio.Event()
 
     async def token() -> None:

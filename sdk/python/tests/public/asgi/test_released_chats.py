@@ -119,7 +119,7 @@ async def attach(chats: Chats, chat: str) -> dict[str, Any]:
 
 
 async def store_files_and_metadata(chats: Chats, folder: str) -> None:
-    """The question of "files" has no text, and its model returns a file. No message refers to the last upload."""
+    """The user message of "files" has no text, and its model returns a file. No message refers to the last upload."""
 
     async def model(run: ModelRun) -> AsyncIterator[Any]:
         table = {"type": "file", "mediaType": "text/csv", "url": "data:text/csv;base64,YSxi"}

@@ -105,7 +105,7 @@ async def test_repetition_after_the_end_replaces_nothing(client: Mainstem, way: 
     assert (model.started, await app.texts()) == (["a1", "a2", "a3"], ["q1", "a2", "q2", "a3"])
 
 
-async def test_stop_before_the_request_keeps_the_question(client: Mainstem, way: str) -> None:
+async def test_stop_before_the_request_keeps_the_user_message(client: Mainstem, way: str) -> None:
     app = (model := Model(way, client)).app
     await Call(app.worker(), f"DELETE /chat/c/stream?answer={model.id_of('a')}")
     for _ in range(2):

@@ -151,7 +151,7 @@ async def test_stop_reaches_an_unlogged_run(start: Start, environment: Environme
     other = start(chat_app(model))
     body = {"id": "chat", "messages": [{"id": "q", "role": "user", "parts": [{"type": "text", "text": "Hi"}]}]}
     model.allowed = 2
-    # The second question has the chat of an answer that has ended.
+    # The second user message has the chat of an answer that has ended.
     for runs in 1, 2:
         gate = Gate(environment)
         asked = await (await user.ask(start(chat_app(model), mainstem=gate.store), json=body)).until(1)
@@ -160,14 +160,14 @@ async def test_stop_reaches_an_unlogged_run(start: Start, environment: Environme
         assert (await asked.to_end()).events[-1].text == STOPPED
         await eventually(lambda runs=runs: model.runs == ["interrupted"] * runs)
 
-    # These stops do not apply to a later question.
+    # These stops do not apply to a later user message.
     asked = await (await user.ask(other, json=body)).until(1)
     tab = await (await user.follow(other, "chat", asked.events[0].id)).until(1)
     model.finish()
     assert (await tab.to_end()).tokens == ALL[1:]
 
 
-async def test_slow_stop_spares_a_later_question(
+async def test_slow_stop_spares_a_later_user_message(
     start: Start, proxy: Proxy, connect: Connect, model: Model, user: User
 ) -> None:
     is_held, released = asyncio.Event(), asyncio.Event()
@@ -403,7 +403,7 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
 
 
 @pytest.mark.usefixtures("unlogged")
-async def test_question_replaces_the_run_of_its_worker_without_the_store(
+async def test_user_message_replaces_the_run_of_its_worker_without_the_store(
     start: Start, environment: Environment, model: Model, user: User
 ) -> None:
     gate = Gate(environment)

@@ -201,7 +201,7 @@ async def test_run_without_a_failure(site: Site) -> None:
     run, id = site.agent.runs[0], asked.headers["mainstem-answer"]
     assert (run.attempt, run.data, run.interrupted, run.continues) == (1, {"user": "secret"}, [], True)
     assert (await site.chats.history(site.name)).attempts == {}
-    # A page counts the messages of the stream.
+    # A tab counts the messages of the stream.
     resumed = await site.get(f"/c/stream?answer={id}")
     assert len(chunks_in(asked.body)) == len(chunks_in(resumed.body)) == len(await site.records(id))
     assert b"secret" not in asked.body + resumed.body
@@ -287,7 +287,7 @@ async def test_thawed_server_leaves_an_answer_that_another_has_finished(site: Si
     assert b"abort" not in asked.body and b"[DONE]" not in asked.body
 
 
-async def test_page_that_is_ahead_of_the_store_gets_the_attempt(site: Site) -> None:
+async def test_tab_that_is_ahead_of_the_store_gets_the_attempt(site: Site) -> None:
     site.agent.pause_at("before b")
     asked = site.ask(site.fragile_server())
     await site.agent.reaches("before b")
@@ -433,7 +433,7 @@ async def test_copy_of_a_run_that_was_handed_over_is_lost(site: Site) -> None:
     assert ((await site.settled())[1], site.agent.effects, site.starts) == (["lost"], ["a"], [])
 
 
-async def test_late_question_is_handed_over_without_a_model(site: Site) -> None:
+async def test_late_user_message_is_handed_over_without_a_model(site: Site) -> None:
     await (old := site.server()).hand_over()
     assert ((await site.ask(old)).status, site.agent.runs) == (200, [])
     with pytest.raises(InvalidRequestError, match="handed over"):
@@ -542,7 +542,7 @@ async def test_approval_that_waits_is_not_interrupted(site: Site) -> None:
 
 
 @pytest.mark.parametrize("overlap", ["wait", "steer"])
-async def test_second_question_survives(site: Site, overlap: str) -> None:
+async def test_second_user_message_survives(site: Site, overlap: str) -> None:
     gate = site.agent.pause_at("in a")
     site.agent.pause_at("before b")
     site.ask(old := site.fragile_server())
@@ -717,7 +717,7 @@ async def test_server_without_a_right_for_the_chat_reports_it(
     assert (await site.settled(), site.agent.effects) == (WHOLE, ["a", "b"])
 
 
-async def test_question_without_the_right_starts_no_model(site: Site, cluster: Cluster, errors: list[Any]) -> None:
+async def test_user_message_without_the_right_starts_no_model(site: Site, cluster: Cluster, errors: list[Any]) -> None:
     scopes = ["read", "append", "create", "delete"]
     client = site.connect(token=create_token(private_key=cluster.private_key, streams="users/**", scopes=scopes))
     asked = await site.ask(site.server(client=client))
@@ -826,7 +826,7 @@ async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: 
     assert (await site.settled(), model.count) == (want, 1)
 
 
-async def test_queued_question_whose_job_finds_no_worker_is_lost(site: Site) -> None:
+async def test_queued_user_message_whose_job_finds_no_worker_is_lost(site: Site) -> None:
     chats = Chats(site.client, deadline_seconds=NEVER)
     ids = [await chats.reserve(site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
     await expire(site.client, f"{site.name}/answers/{ids[1]}")

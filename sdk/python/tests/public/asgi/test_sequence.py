@@ -173,7 +173,7 @@ async def test_deletion_before_the_append_leaves_nothing(
 
 
 @pytest.mark.parametrize("options", [{}, {"context": "store"}])
-async def test_blocked_folder_refuses_a_question(client: Mainstem, options: dict[str, str]) -> None:
+async def test_blocked_folder_refuses_a_user_message(client: Mainstem, options: dict[str, str]) -> None:
     app = Application(client, **options)
     await client.delete_prefix(app.folder, block_seconds=600)
     asked = await app.ask(["q"], [RuntimeError("The model has started.")])

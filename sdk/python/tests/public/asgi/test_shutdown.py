@@ -1,4 +1,4 @@
-"""Real servers get SIGTERM while a page polls, while the thread of a stopped model hangs, and during a tool."""
+"""Real servers get SIGTERM while a tab polls, while the thread of a stopped model hangs, and during a tool."""
 
 import asyncio
 import os

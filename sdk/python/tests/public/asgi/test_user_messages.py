@@ -28,7 +28,7 @@ RESUME, STOP = "GET /chat/a/stream", "DELETE /chat/a/stream"
 
 
 class Chat:
-    """Two workers. The first has answered once, and now works on a question until the test gives it a response."""
+    """Two workers. The first has answered once, and now works on a user message until the test gives it a response."""
 
     def __init__(self, client: Mainstem, **options: Any) -> None:
         self.client, self.owner = client, uuid.uuid4().hex
@@ -99,7 +99,7 @@ async def test_stop_reaches_a_route_before_its_response(client: Mainstem, worker
     assert numbers((await Call(chat.second, RESUME)).body) == [3]
 
 
-async def test_slow_route_does_not_replace_the_next_question(client: Mainstem) -> None:
+async def test_slow_route_does_not_replace_the_next_user_message(client: Mainstem) -> None:
     chat = Chat(client)
     slow = await chat.ask_again()
     await ask(wrap(streaming([b"data: <3>\n\n"]), client, owner=lambda _: chat.owner))
@@ -132,7 +132,7 @@ async def test_two_slow_routes_keep_their_order(client: Mainstem, end: str) -> N
     assert numbers((await Call(chat.second, RESUME)).body) == [3 if end == "both answer" else 2]
 
 
-async def test_refused_question_keeps_the_earlier_answer(client: Mainstem) -> None:
+async def test_refused_user_message_keeps_the_earlier_answer(client: Mainstem) -> None:
     chat = Chat(client)
     asked, reloaded = await chat.ask_again(), await chat.reload()
     chat.responses.put_nowait(JSONResponse("Wait a minute.", 429))
