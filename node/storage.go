@@ -14,6 +14,7 @@ import (
 	"mainstem/internal/closers"
 	"mainstem/internal/durable"
 	"mainstem/internal/oldnames"
+	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
 	"mainstem/storage/inventory"
@@ -90,6 +91,12 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	}
 	if err := consensus.CheckLogLevel(s.Stores.Log, s.Engine.Globals().Applied, cfg.Machine.SkipEntries); err != nil {
 		return s, err
+	}
+	if !cfg.inMemory() {
+		stores := recovery.Stores{Dir: dir, Database: s.Engine, Log: s.raftLog, Stable: s.Stores.Stable, Fatal: cfg.Fatal}
+		if err := stores.RedateExpiries(cfg.Now()); err != nil {
+			return s, fmt.Errorf("prepare the first start after a restore or a recovery: %w", err)
+		}
 	}
 	s.recordVersion(datadir.Version{Name: cfg.Cluster.Version, Level: stream.FeatureLevel})
 	s.monitorSpace()

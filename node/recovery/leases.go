@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -31,8 +32,8 @@ type leases struct {
 	level    byte                 // of the rules that the old cluster has used
 }
 
-// envelopes returns the commands that expire the leases in a term.
-func (l leases) envelopes(term uint64) (all [][]byte) {
+// entries returns the log entries that expire the leases at a time. They begin at an index.
+func (l leases) entries(index, term uint64, now time.Time) (all []*raft.Log) {
 	for part := range slices.Chunk(l.expiries, expiriesPerEntry) {
 		envelope := stream.NewEnvelope(nil)
 		for _, c := range part {
@@ -40,19 +41,25 @@ func (l leases) envelopes(term uint64) (all [][]byte) {
 			envelope = stream.AppendToEnvelope(envelope, c)
 		}
 		stream.RaiseFeatureLevel(envelope, l.level)
-		all = append(all, envelope)
+		_ = stream.SetTime(envelope, stream.TimeOf(now)) // It fails only for a damaged envelope.
+		all = append(all, &raft.Log{Index: index + uint64(len(all)), Term: term, Type: raft.LogCommand, Data: envelope})
 	}
 	return all
 }
 
-// findLeases returns the leases after the entry last. If the database is behind this entry, findLeases applies the rest of
-// the log to a temporary copy. The node applies these entries itself, with its own settings.
+// findLeases is leasesAfter for a database that is not open.
 func findLeases(dir datadir.Dir, log *raftlog.Log, last uint64, o Options) (_ leases, err error) {
 	engine, err := storage.Open(storage.Config{Dir: dir.Database(), Fatal: o.Fatal})
 	if err != nil {
 		return leases{}, err
 	}
 	defer closeInto(&err, engine)
+	return leasesAfter(dir, engine, log, last, o.Fatal)
+}
+
+// leasesAfter returns the leases after the entry last. If the database is behind this entry, leasesAfter applies the rest of
+// the log to a temporary copy. The node applies these entries itself, with its own settings.
+func leasesAfter(dir datadir.Dir, engine *storage.Engine, log *raftlog.Log, last uint64, fatal func(error)) (_ leases, err error) {
 	if engine.Globals().Applied >= last {
 		return readLeases(engine)
 	}
@@ -60,7 +67,7 @@ func findLeases(dir datadir.Dir, log *raftlog.Log, last uint64, o Options) (_ le
 		return leases{}, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir.Replay())) }()
-	copied, err := storage.Open(storage.Config{Dir: filepath.Join(dir.Replay(), "database"), Fatal: o.Fatal})
+	copied, err := storage.Open(storage.Config{Dir: filepath.Join(dir.Replay(), "database"), Fatal: fatal})
 	if err != nil {
 		return leases{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -135,6 +136,57 @@ func TestARecoveryExpiresAllLeasesIfEntriesMayBeLost(t *testing.T) {
 					t.Fatalf("the copy of the database remains: %v", err)
 				}
 				wantLeases(t, c, names, test.isExpired)
+			})
+		})
+	}
+}
+
+func TestTheTTLAfterAnExpiryCountsFromTheFirstStart(t *testing.T) {
+	restore := func(t *testing.T, c *sim.Cluster, dir datadir.Dir) {
+		r := restorationOf(t, c.Node("n1"))
+		c.Crash("n1")
+		must(t, os.RemoveAll(string(dir)))
+		time.Sleep(time.Hour)
+		_, err := recovery.Restore(dir, r, recovery.Options{})
+		must(t, err)
+	}
+	for name, stepBack := range map[string]func(*testing.T, *sim.Cluster, datadir.Dir){
+		"restore": restore,
+		"recovery": func(t *testing.T, c *sim.Cluster, dir datadir.Dir) {
+			c.Crash("n1")
+			time.Sleep(time.Hour)
+			_, err := makePlan(t, "x", dir).Apply(t.Context(), dir, recovery.Options{Force: true})
+			must(t, err)
+		},
+		"a start that has only deleted the entry": func(t *testing.T, c *sim.Cluster, dir datadir.Dir) {
+			restore(t, c, dir)
+			log, err := raftlog.Open(raftlog.Config{Dir: dir.Log()})
+			must(t, err)
+			_, last := bounds(t, log)
+			var expiry raft.Log
+			must(t, errors.Join(log.GetLog(last, &expiry), log.DeleteRange(last, last), log.Close()))
+			if h, _, err := stream.ParseHeader(expiry.Data); err != nil || h.At != stream.TimeOf(time.Now()) {
+				t.Fatalf("got %+v and %v, want the time of the restore, which 0.3.0 uses", h, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, 1, func(t *testing.T, c *sim.Cluster) {
+				h := leased()
+				h["Stream-TTL-After-Close"] = "600"
+				send(t, c.Node("n1"), "PUT", "job", h, "a", 201)
+				stepBack(t, c, c.DataDir("n1"))
+				time.Sleep(time.Hour)
+				for i, status := range []int{200, 200, 404} { // A later start applies the same entry again.
+					n := c.Start("n1")
+					c.WaitReady()
+					ask(t, n, "PUT", fmt.Sprint("other", i), "", 201) // advances the time of the log
+					if r := ask(t, n, "HEAD", "job", "", status); status == 200 && r.Header.Get("Stream-Close-Cause") != "expiry" {
+						t.Fatalf("got %v, want an expired lease", r)
+					}
+					c.Crash("n1")
+					time.Sleep(6 * time.Minute)
+				}
 			})
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -72,6 +73,11 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 	if j.StepsBack() {
 		if expiring, err = findLeases(dir, log, j.SoleVoter.Index-1, o); err != nil {
 			return fmt.Errorf("find the writer leases: %w", err)
+		}
+	}
+	if len(expiring.expiries) > 0 {
+		if err := noteExpiries(stable, *j.SoleVoter); err != nil {
+			return err
 		}
 	}
 	if err := storeFirstEntries(log, firstEntries(j, expiring)); err != nil {
@@ -154,11 +160,7 @@ func firstEntries(j datadir.Journal, expiring leases) []*raft.Log {
 		{Index: j.SoleVoter.Index + 1, Term: j.SoleVoter.Term, Type: raft.LogCommand,
 			Data: stream.AppendToEnvelope(stream.NewEnvelope(nil), branch)},
 	}
-	for _, envelope := range expiring.envelopes(j.SoleVoter.Term) {
-		index := j.SoleVoter.Index + uint64(len(entries))
-		entries = append(entries, &raft.Log{Index: index, Term: j.SoleVoter.Term, Type: raft.LogCommand, Data: envelope})
-	}
-	return entries
+	return append(entries, expiring.entries(j.SoleVoter.Index+entriesBeforeExpiries, j.SoleVoter.Term, time.Now())...)
 }
 
 // storeFirstEntries appends those of the first entries that an interrupted change has not stored.

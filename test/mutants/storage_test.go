@@ -59,6 +59,12 @@ var storageMutants = []mutant{
 			inUnit("node/recovery", "TestARecoveryExpiresAllLeasesIfEntriesMayBeLost")},
 	},
 	{
+		name:   "expiries with the time of the restore",
+		breaks: "the first start deletes a leased stream whose TTL after the close has passed since the restore",
+		edits:  []edit{{"node/recovery/firststart.go", "term != v.Term {\n\t\treturn err", "term >= v.Term {\n\t\treturn err"}},
+		caught: []catcher{inUnit("node/recovery", "TestTheTTLAfterAnExpiryCountsFromTheFirstStart")},
+	},
+	{
 		name:   "leases found without the log",
 		breaks: "after a recovery with losses, the leases remain that only the log has",
 		edits:  []edit{{"node/recovery/leases.go", "Applied >= last {", "Applied >= last || true {"}},
