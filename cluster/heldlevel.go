@@ -58,6 +58,19 @@ func (f *featureLevels) watchHold(list *conditions.List, status func() Status) {
 	})
 }
 
+// whyNotFinal returns Status.UpgradeNotFinal. A member that has been down since the start of this node keeps the level from
+// rising too, but this node cannot know whether it has the setting.
+func (f *featureLevels) whyNotFinal(members []Member) string {
+	behind := f.behind(f.own)
+	if len(behind) == 0 || max(f.agreedLevel(), f.local.UsedLevel()) >= f.own {
+		return ""
+	}
+	if held := heldLevelFaults(members); len(held) > 0 {
+		return held[0].Cause
+	}
+	return fmt.Sprintf("feature level %d has not been reported by %s", f.own, strings.Join(behind, ", "))
+}
+
 // heldLevelFaults returns one fault if a member holds a level. It also names the members that would let the level rise.
 func heldLevelFaults(members []Member) []conditions.Fault {
 	holders := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.HoldsLevel })

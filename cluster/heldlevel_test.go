@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -141,6 +142,40 @@ func TestAHeldLevelIsAReminderAndNoProblem(t *testing.T) {
 				t.Errorf("%s: got %+v and %+v, want only the reminder %q", id, st.Summary, st.Conditions, want)
 			}
 		}
+	})
+}
+
+func TestTheStatusSaysWhyAnUpgradeIsNotFinal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHolding(t, 3, "n3")
+		want := func(why string, ids ...string) {
+			t.Helper()
+			for _, id := range ids {
+				if got := h.Node(id).Status(t.Context()).UpgradeNotFinal; got != why {
+					t.Fatalf("%s: got %q, want %q", id, got, why)
+				}
+			}
+		}
+		h.wantLevel(heldLevel)
+		want("cluster.max_feature_level holds feature level 9 on n3, but not on n1, n2", h.IDs()...)
+		restartWithoutN3 := func() {
+			for _, id := range h.IDs() {
+				h.Stop(id)
+			}
+			h.Start("n1", 3, "n2")
+			h.Start("n2", 3, "n1")
+			h.WaitReady("n1", "n2")
+			time.Sleep(5 * time.Second)
+		}
+		restartWithoutN3()
+		want(fmt.Sprintf("feature level %d has not been reported by n3", stream.FeatureLevel), "n1", "n2")
+		h.holds["n3"] = false
+		h.Start("n3", 3, "n1")
+		h.WaitReady()
+		h.wantLevel(stream.FeatureLevel)
+		want("", h.IDs()...)
+		restartWithoutN3()
+		want("", "n1", "n2")
 	})
 }
 

@@ -36,6 +36,9 @@ type Status struct {
 	// Concerns are the conditions of limits and tasks, in the form that 0.2.0 reads.
 	Concerns []vitals.Concern `json:"concerns,omitempty"`
 
+	// UpgradeNotFinal says why the cluster has not reached the feature level of this node, or is "".
+	UpgradeNotFinal string `json:"upgrade_not_final,omitempty"`
+
 	// RefusesClients is true if this node refuses clients because only other members have access control.
 	RefusesClients bool `json:"refuses_clients,omitempty"`
 }
@@ -135,6 +138,7 @@ func (n *Node) Status(context.Context) Status {
 	if !n.admission.isMember() {
 		st.Waiting = n.admission.waiting.Load()
 	}
+	st.UpgradeNotFinal = n.levels.whyNotFinal(st.Members)
 	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
 	st.Conditions = conditionsOf(st, n.reportedConditions(st.Members), n.cfg.Now())
 	st.FailureTolerance = toleranceWithCuts(st)

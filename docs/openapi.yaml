@@ -2683,6 +2683,7 @@ components:
         applied_index: {type: integer, format: int64}
         last_index: {type: integer, format: int64}
         failure_tolerance: {type: integer, format: int64}
+        upgrade_not_final: {type: string, description: Why the cluster has not reached the feature level of this node.}
         out_of_space: {type: array, items: {type: string}}
         members: {type: array, items: {$ref: '#/components/schemas/Member'}}
         conflicts: {type: array, items: {$ref: '#/components/schemas/Conflict'}}

@@ -25,10 +25,14 @@ func printStatus(out io.Writer, s cluster.Status) error {
 	fmt.Fprintf(w, "term\t%d\n", s.Term)
 	fmt.Fprintf(w, "commit index\t%d\n", s.CommitIndex)
 	fmt.Fprintf(w, "failure tolerance\t%d\n", s.FailureTolerance)
+	why := s.UpgradeNotFinal
 	for _, c := range s.Conditions {
-		if conditions.KindOf(c) == conditions.LevelHeld { // It is no problem, so the summary omits it.
-			fmt.Fprintf(w, "upgrade\tnot final, because %s\n", c.Message)
+		if conditions.KindOf(c) == conditions.LevelHeld { // A node of 0.3.0 only passes on the condition of another member.
+			why = cmp.Or(why, c.Message)
 		}
+	}
+	if why != "" { // It is no problem, so the summary omits it.
+		fmt.Fprintf(w, "upgrade\tnot final, because %s\n", why)
 	}
 	if len(s.OutOfSpace) > 0 {
 		fmt.Fprintf(w, "appends\trejected, because the disk of %s is full\n", strings.Join(s.OutOfSpace, ", "))

@@ -11,6 +11,7 @@ import (
 
 func TestClusterStatusPrintsTheResponse(t *testing.T) {
 	const response = `{"node_id":"b","cluster_id":"c1","leader":"a","term":7,"commit_index":42,"failure_tolerance":1,` +
+		`"upgrade_not_final":"d is old",` +
 		`"summary":{"text":"One sentence.","problems":[{"message":"d is unreachable","fix":"start it"}]},` +
 		`"out_of_space":["d"],"members":[` +
 		`{"node_id":"a","peer_addr":"h1:4438","http_addr":"h1:4437","version":"v1","voter":true,"leader":true,` +
@@ -33,7 +34,7 @@ func TestClusterStatusPrintsTheResponse(t *testing.T) {
 	}{
 		"as text": {[]string{"--url", server.URL + "/"}, []string{
 			"cluster            c1\n", "reported by        b\n", "leader             a\n", "term               7\n",
-			"commit index       42\n", "failure tolerance  1\n",
+			"commit index       42\n", "failure tolerance  1\n", "upgrade            not final, because d is old\n",
 			"appends            rejected, because the disk of d is full\n",
 			"a     leader     yes", "d     non-voter  no (12s)   -        -    -  ",
 			"42       0    full: 56.0 MiB free, 64.0 MiB required",
