@@ -68,7 +68,10 @@ func (d *disk) failSync(matches func(path string) bool) <-chan struct{} {
 		}
 	}
 	d.logCache.FailSync(matches, func() error { fail(); return errFailedSync })
-	d.memCache.FailSync(matches, func() error { fail(); return nil }) // Pebble would panic after an error.
+	// The database and the snapshots answer a failed fsync with Fatal, which must not return. Here it has to, because its
+	// goroutine has locks that the close needs, and Pebble would then panic. The process therefore ends without the error.
+	// TestEveryFailedFsyncIsFatal in package storage returns it for each of their fsyncs.
+	d.memCache.FailSync(matches, func() error { fail(); return nil })
 	return failed
 }
 
