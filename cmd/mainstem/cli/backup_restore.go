@@ -137,7 +137,9 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 			"`mainstem tier status` shows no foreign objects", formatBytes(int64(m.ArchivedBytes)))
 	}
 	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
-		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s%s",
+		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s%s\n"+
+		"add the usual settings of the node, because a backup has none: without them, it has no access control, "+
+		"no join token and no cluster.max_feature_level",
 		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr, tierFlag)
 }
 
