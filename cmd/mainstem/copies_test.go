@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mainstem/client"
+	"mainstem/cmd/mainstem/cli"
 	"mainstem/cmd/mainstem/migrate"
 )
 
@@ -197,7 +198,7 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 	streamRequest(t, "PUT", from+"/fork", "", "Stream-Forked-From", "/v1/stream/running")
 	ofOriginals, ofTarget := []string{"running has a writer", "trimmed was trimmed", "fork is a fork"}, "failed was closed because"
 	wanted := map[string][]string{"export": ofOriginals, "import": {ofTarget}, "migrate": append(ofOriginals, ofTarget),
-		"restore": append(ofOriginals[1:], ofTarget, "trimmed has checkpoints")}
+		"restore": append(ofOriginals, ofTarget, "trimmed has checkpoints")}
 	commands := copyCommands(t, from)
 	commands["export"] = []string{"export"}
 	_, to := dev(t)
@@ -219,25 +220,19 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 	}
 }
 
-func TestAStreamFromABackupEndsLikeAnExpiredLease(t *testing.T) {
+func TestTheCopyOfALeasedStreamFromABackupStaysOpen(t *testing.T) {
 	_, from := dev(t)
 	_, to := dev(t)
-	_, expired := dev(t)
-	for name, s := range map[string]struct{ contentType, data, will, whole string }{
-		"json":    {copyJSON, `[1]`, `[{"error":"lost"},[2]]`, `[1,{"error":"lost"},[2]]`},
-		"text":    {"text/plain", "a", "!", "a!"},
-		"no-will": {copyJSON, `[1]`, "", `[1]`},
-	} {
-		headers := []string{"Content-Type", s.contentType, "Stream-Lease", "3600"}
-		if s.will != "" {
-			headers = append(headers, "Stream-Will", s.will)
-		}
-		streamRequest(t, "PUT", from+"/"+name, s.data, headers...)
-		streamRequest(t, "PUT", expired+"/"+name, s.whole, "Content-Type", s.contentType,
-			"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", "expiry")
+	_, open := dev(t)
+	streamRequest(t, "PUT", from+"/s", "[1]", "Content-Type", copyJSON, "Stream-Lease", "3600", "Stream-Will", `"lost"`)
+	streamRequest(t, "PUT", open+"/s", "[1]", "Content-Type", copyJSON)
+	var out strings.Builder
+	args := append(copyCommands(t, from)["restore"], "--url", to)
+	code := run(t.Context(), cli.Invocation{Args: args, Stdout: &out, Stderr: &out})
+	if code != 0 || !strings.Contains(out.String(), "s has a writer") {
+		t.Fatalf("got exit code %d and %q, want a warning", code, &out)
 	}
-	works(t, to, "", "", append(copyCommands(t, from)["restore"], "--url", to)...)
-	wantStreams(t, to, describeAll(t, expired))
+	wantStreams(t, to, describeAll(t, open))
 }
 
 func TestTheAdviceForACopyWithoutItsLeaseWorks(t *testing.T) {

@@ -50,11 +50,11 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 		Long: "Restore a backup.\n\n" +
 			"With --data-dir and --node-id, the command creates the data directory for the first node of a new " +
 			"cluster, which contains all data of the backup. Start this node, and then the other nodes with --join " +
-			"and its address. If the command is interrupted, run it again.\n\n" +
+			"and its address. Each stream that had a writer lease gets its will and is closed. " +
+			"If the command is interrupted, run it again.\n\n" +
 			"With --streams and --into, the command creates streams on a running server and appends the data of the " +
 			"backup. Without --into or --context, the URL variables or the current " +
 			"context select the server. " + migrate.NotCopied + "\n\n" +
-			"In both cases, each stream that had a writer lease gets its will and is closed.\n\n" +
 			objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem \\\n" +
 			"    --node-id a --peer-addr 10.0.0.1:4438\n" +
@@ -210,14 +210,13 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 	messages := func(add func([]byte) error) (migrate.End, error) {
 		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String(),
 			Cause: s.State.ReasonForReaders().Cause()}
-		err := c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
+		return end, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
 			written(len(data))
-			return addMessages(s.State.ContentType, data, add)
+			if s.State.ContentType.JSON() { // In the backup, a comma follows each message.
+				data = slices.Concat([]byte{'['}, bytes.TrimSuffix(data, []byte{','}), []byte{']'})
+			}
+			return migrate.EachMessage(options.ContentType, data, add)
 		})
-		if err != nil || !s.State.Lease.Active() {
-			return end, err
-		}
-		return expireLease(s.State, add)
 	}
 	copied := migrate.Stream{Name: name, Options: options, Messages: messages, Losses: r.losses}
 	restored, err = r.onConflict.create(ctx, to, copied, r.progress)
@@ -227,27 +226,9 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 	return restored, err
 }
 
-// expireLease ends the copy of a stream like an expired lease, because the copy has no writer.
-func expireLease(s stream.State, add func([]byte) error) (migrate.End, error) {
-	end := migrate.End{Closed: true, Reason: stream.ClosedByExpiry.String(), Cause: stream.ClosedByExpiry.Cause()}
-	will, err := stream.Frame(s.ContentType, []byte(s.Lease.Will))
-	if err != nil || will.Empty() {
-		return end, nil
-	}
-	return end, addMessages(s.ContentType, will.Data, add)
-}
-
-// addMessages calls add with each message of stored data.
-func addMessages(contentType stream.ContentType, data []byte, add func([]byte) error) error {
-	if contentType.JSON() { // A comma follows each stored message.
-		data = slices.Concat([]byte{'['}, bytes.TrimSuffix(data, []byte{','}), []byte{']'})
-	}
-	return migrate.EachMessage(string(contentType), data, add)
-}
-
 // checkLosses reports what the copy of a stream lacks.
 func (r *backupRestore) checkLosses(s backup.Stream) {
-	original := client.Info{Name: string(s.Name)}
+	original := client.Info{Name: string(s.Name), Closed: s.State.Closed, LeaseSeconds: s.State.Lease.Seconds}
 	if s.State.IsTrimmed() {
 		original.Earliest = s.State.EarliestOffset().String()
 	}
