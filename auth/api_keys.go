@@ -27,8 +27,8 @@ const (
 	keyFileBytesMax = 4 << 20
 	// apiKeyPrefix is the beginning of all API keys, so that secret scanners can find leaked ones.
 	apiKeyPrefix = "ms_"
-	// removedTime is the time for which a removed key is recognised. Later, its holder is a stranger.
-	removedTime = time.Hour
+	// formerTime is the time after which the holder of a removed or expired key is a stranger.
+	formerTime = time.Hour
 )
 
 // APIKeysConfig configures APIKeys.
@@ -156,28 +156,29 @@ func (k *APIKeys) load(content []byte) error {
 
 func (k *APIKeys) rememberRemoved(previous, keys map[keyHash]*apiKey) {
 	removed := maps.Clone(*k.removed.Load())
-	maps.DeleteFunc(removed, func(_ keyHash, r removal) bool { return time.Since(r.at) >= removedTime })
+	maps.DeleteFunc(removed, func(_ keyHash, r removal) bool { return time.Since(r.at) >= formerTime })
 	for hash, key := range previous {
 		if keys[hash] == nil {
-			removed[hash] = removal{key.former(errRemoved), time.Now()}
+			removed[hash] = removal{key.former(errRemoved, k.cfg.Now()), time.Now()}
 		}
 	}
 	k.removed.Store(&removed)
 }
 
-// removedKey returns nil unless a token was a valid key within removedTime. k can be nil.
+// removedKey returns nil unless a token was a valid key within formerTime. k can be nil.
 func (k *APIKeys) removedKey(token string) *FormerKeyError {
 	if k == nil {
 		return nil
 	}
-	if r, ok := (*k.removed.Load())[sha256.Sum256([]byte(token))]; ok && time.Since(r.at) < removedTime {
+	if r, ok := (*k.removed.Load())[sha256.Sum256([]byte(token))]; ok && time.Since(r.at) < formerTime {
 		return r.cause
 	}
 	return nil
 }
 
-func (key *apiKey) former(err error) *FormerKeyError {
-	return &FormerKeyError{Name: key.principal.Name, err: err}
+func (key *apiKey) former(err error, now time.Time) *FormerKeyError {
+	expires := key.principal.expires
+	return &FormerKeyError{Name: key.principal.Name, IsRecent: expires.IsZero() || now.Sub(expires) < formerTime, err: err}
 }
 
 func (k *APIKeys) warnAboutPatterns(e keyEntry) {
@@ -251,7 +252,7 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		}
 		key.refusedAt.Store(&now)
 		k.expiredUsedAt.Store(&now)
-		return nil, key.former(errExpired)
+		return nil, key.former(errExpired, k.cfg.Now())
 	}
 	return key.principal, nil
 }

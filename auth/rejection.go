@@ -41,8 +41,9 @@ var ErrUnknownCredential = errors.New("the credential is unknown")
 
 // FormerKeyError is the Cause of the Rejection of an API key that has expired, or that was removed recently.
 type FormerKeyError struct {
-	Name string // in the file
-	err  error
+	Name     string // in the file
+	IsRecent bool   // The key was valid within the last hour.
+	err      error
 }
 
 func (e *FormerKeyError) Error() string { return e.err.Error() }

@@ -75,6 +75,7 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 	expired, large := token(map[string]any{"sub": "ann", "exp": 1}), strings.Repeat("x", 2000)
 	for name, c := range map[string]struct {
 		hasService bool // It accepts all requests for five seconds.
+		anyOrigin  bool
 		step       func(s send, i int)
 		want       string // the severity and a part of the message
 	}{
@@ -93,6 +94,41 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			s(own, "GET", "/.env", "", "")
 			s(own, "POST", "/login", "a", "")
 			s(own, "GET", stream, "", "")
+		}},
+		"posts to many paths":     {step: func(s send, i int) { s(public, "POST", fmt.Sprint("/page", i), "a", "") }, want: "notice NO_ROUTE"},
+		"posts to one wrong path": {step: func(s send, _ int) { s(own, "POST", "/s", "a", "") }, want: "advice NO_ROUTE"},
+		"guessed names":           {step: func(s send, i int) { s(own, "GET", fmt.Sprint(stream, i), "", "") }, want: "notice no credential"},
+		"new names and a poll": {step: func(s send, i int) { s(own, "PUT", fmt.Sprint(stream, i), "", ""); s(own, "GET", stream, "", "") },
+			want: "advice no credential"},
+		"new names from a known address": {step: func(s send, i int) { s(public, "PUT", fmt.Sprint(stream, i), "", "") },
+			want: "advice no credential"},
+		"guesses in another header": {step: func(s send, i int) { s(public, "GET", stream, "", "", "X-API-Key", fmt.Sprint(i)) }},
+		"guesses in the query":      {step: func(s send, i int) { s(public, "GET", fmt.Sprint(stream, "?api_key=", i), "", "") }},
+		"cookies through a proxy for CORS": {anyOrigin: true, step: func(s send, _ int) {
+			s(own, "GET", stream, "", key, "Origin", "https://new.example", "Cookie", "a=b")
+		}},
+		"appends that lose a header": {want: "advice 30 attempts to append", step: func(s send, i int) {
+			s(own, "PUT", fmt.Sprint(stream, i), "", key)
+			s(own, "POST", fmt.Sprint(stream, i), "a", key, "Producer-Id", "p")
+		}},
+		"appends that lose their body": {want: "advice 30 attempts to append without a body", step: func(s send, _ int) {
+			s(own, "POST", stream, "a", key, "Content-Type", "application/octet-stream")
+			s(own, "POST", stream, "", key)
+			s(own, "POST", stream+"2", "", key, "Stream-Closed", "true")
+		}},
+		"names that are too deep": {want: "advice 30 attempts to create", step: func(s send, _ int) {
+			s(own, "PUT", stream, "", key)
+			s(own, "PUT", stream+strings.Repeat("/a", 600), "", key)
+		}},
+		"large bodies among many reads": {want: "advice 30 attempts to append", step: func(s send, _ int) {
+			s(own, "POST", stream, large, key)
+			for range 10 {
+				s(own, "GET", stream, "", key)
+			}
+		}},
+		"a curious user": {step: func(s send, _ int) {
+			s(own, "GET", "/v1/stream/foreign", "", user(0))
+			s(own, "GET", "/v1/stream/users/ann1/s", "", user(1))
 		}},
 		"a stranger behind the same proxy": {step: func(s send, _ int) { s(own, "GET", stream, "", ""); s(own, "GET", stream, "", key) }},
 		"a stubborn stranger":              {step: func(s send, _ int) { s("203.0.113.2:5", "GET", stream, "", "") }, want: "notice no credential"},
@@ -123,7 +159,11 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 						Transport: serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
 					clients = &auth.Authenticator{ForwardAuth: service}
 				}
-				server, current := withConditions(t, httpapi.Config{Authenticator: clients, BodyBytesMax: 1024, CORSOrigins: []string{"https://app.example"}})
+				cfg := httpapi.Config{Authenticator: clients, BodyBytesMax: 1024}
+				if !c.anyOrigin {
+					cfg.CORSOrigins = []string{"https://app.example"}
+				}
+				server, current := withConditions(t, cfg)
 				s := func(from, method, path, body, credential string, headers ...string) int {
 					r := request(method, path, body, headers...)
 					r.RemoteAddr = from

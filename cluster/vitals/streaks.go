@@ -17,7 +17,7 @@ import (
 const (
 	lastingFailures = 5
 	lastingTime     = 15 * time.Second
-	// A streak ends after four of its mean pauses without a failure, within these bounds.
+	// A streak ends after four of its mean pauses without a failure, or more than its longest one, within these bounds.
 	silenceMin, silenceMax = 20 * time.Second, 2 * time.Minute
 	// halfLife lets few successes end a long streak.
 	halfLife = 10 * time.Second
@@ -26,7 +26,7 @@ const (
 	failureWeight  = 3
 	successWeight  = 9 * failureWeight // nine of ten attempts must fail
 	noiseWeight    = 2 * failureWeight
-	otherUseWeight = 1 // of the success of another operation: a quarter of all attempts must fail
+	otherUseWeight = 1 // of the success of another operation: a quarter of the attempts must fail
 
 	manySources = 3 // see Failure.SeverityOfMany
 	guessesMin  = 4 // A source with this number of repeated claims tries a list.
@@ -39,6 +39,12 @@ const (
 	sightSlots, servedSlots, ownerSlots = 1 << 16, 1 << 12, 1 << 12
 )
 
+// Operation is what a request does. The zero value stands for all operations.
+type Operation struct {
+	Verb  string // completes "attempts to", such as "append"
+	Depth int    // of the name of the stream, which tells apart the uses that an application has for one verb
+}
+
 // Failure is an attempt of a client that has failed. Texts from the client must be quoted and short.
 type Failure struct {
 	Who    string // completes "nearly all attempts", such as `with the API key "app"`
@@ -49,8 +55,11 @@ type Failure struct {
 
 	// Owner is the name under which CountSuccess and CountNoise count against the streak. "": nothing does.
 	Owner string
-	// Operation is set if the cause concerns only one operation, such as appends.
-	Operation string
+	// Operation gives the failure a streak of its own, which can stand while other operations succeed.
+	Operation Operation
+	// Target is set if a stranger varies only what it asks for. The streak is a notice until a target has been repeated.
+	// Only its hash is kept.
+	Target string
 	// Source is the client or its address. Only its hash is kept.
 	Source string
 	// IsClaim is true if a client can invent Who or Secret.
@@ -89,7 +98,7 @@ func (m *Monitor) CountFailure(f Failure) {
 }
 
 // CountSuccess counts an attempt of an owner that the node has served. It takes no lock unless the owner has a streak.
-func (m *Monitor) CountSuccess(owner, operation string) {
+func (m *Monitor) CountSuccess(owner string, operation Operation) {
 	if m == nil {
 		return
 	}
@@ -128,6 +137,7 @@ func (m *Monitor) HasServed(owner string) bool {
 // streaks has the streaks of a node in bounded memory.
 type streaks struct {
 	seed   maphash.Seed
+	start  time.Time
 	served [servedSlots]atomic.Uint64 // hashes of owners
 	owners [ownerSlots]atomic.Int32   // numbers of streaks by the hash of their owner; written under mu
 
@@ -140,21 +150,25 @@ type streaks struct {
 }
 
 type streakID struct {
-	room   room
-	kind   *conditions.Kind
-	who    string
-	secret uint64
+	room      room
+	kind      *conditions.Kind
+	who       string
+	secret    uint64
+	operation Operation
 }
 
 // evidence is an attempt that counts against streaks.
 type evidence struct {
 	weight         int
-	operation      string // "" for all
-	isOfConnection bool   // It concerns only the streaks with Failure.IsOfConnection.
+	operation      Operation
+	isOfConnection bool // It concerns only the streaks with Failure.IsOfConnection.
 }
 
 // sight counts a claim that has no streak yet. Claims that do not repeat only overwrite each other.
-type sight struct{ fingerprint, count uint16 }
+type sight struct {
+	fingerprint, count uint16
+	first              uint32 // in seconds since streaks.start
+}
 
 type streak struct {
 	id       streakID
@@ -166,10 +180,14 @@ type streak struct {
 	count                 int
 	first, last, halvedAt time.Time
 	failed, others        int // weights
+	otherVerbs            int // the weight of the successes that only lower the severity
+	longestPause          time.Duration
+	hasRepeatedTarget     bool
 }
 
 func newStreaks(list *conditions.List) *streaks {
-	s := &streaks{seed: maphash.MakeSeed(), byID: map[streakID]*streak{}, byOwner: map[uint64][]*streak{}, bySource: map[uint64]int{}}
+	s := &streaks{seed: maphash.MakeSeed(), start: time.Now(), byID: map[streakID]*streak{}, byOwner: map[uint64][]*streak{},
+		bySource: map[uint64]int{}}
 	for _, k := range []*conditions.Kind{conditions.AttemptsFail, conditions.UsersForbidden} {
 		list.Watch(k, func() []conditions.Fault { return s.faults(k) })
 	}
@@ -179,41 +197,59 @@ func newStreaks(list *conditions.List) *streaks {
 func (s *streaks) hash(text string) uint64 { return maphash.String(s.seed, text) }
 
 func (s *streaks) fail(f Failure) {
-	id := streakID{f.room(), cmp.Or(f.Kind, conditions.AttemptsFail), f.Who, s.hash(f.Secret)}
+	id := streakID{f.room(), cmp.Or(f.Kind, conditions.AttemptsFail), f.Who, s.hash(f.Secret), f.Operation}
 	source, now := s.hash(f.Source), time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.byID[id]
+	isTargetRepeated := f.Target == "" || s.see(s.hash(f.Source+" "+f.Target), now).isRepeated()
 	if st == nil {
-		if f.IsClaim && !s.isRepeated(id) {
+		seen := sights{first: now}
+		if f.IsClaim {
+			seen = s.see(s.hash(id.who)^id.secret, now)
+		}
+		if f.IsClaim && !seen.isRepeated() {
 			s.weighLocked(source, evidence{weight: noiseWeight})
 			return
 		}
 		if s.sizes[id.room] >= streaksMax || f.IsClaim && s.bySource[source] >= claimsMax {
 			return
 		}
-		st = &streak{id: id, sources: []uint64{source}, first: now, halvedAt: now}
+		st = &streak{id: id, sources: []uint64{source}, first: now, last: now, halvedAt: now}
+		if seen.earlier < sightsMin { // Otherwise, they belong to a streak that has ended.
+			st.count, st.first = seen.earlier, seen.first
+		}
 		if f.Owner != "" {
 			st.owner = s.hash(f.Owner)
 		}
 		s.add(st)
 	}
-	f.Secret, f.Owner, f.Source = "", "", ""
+	f.Secret, f.Owner, f.Source, f.Target = "", "", "", ""
+	st.hasRepeatedTarget = st.hasRepeatedTarget || isTargetRepeated
 	st.fail(f, source, now)
 }
 
-// isRepeated counts the sight of a claim.
-func (s *streaks) isRepeated(id streakID) bool {
+// sights are the sights of a claim before the current one.
+type sights struct {
+	earlier int // at most sightsMin
+	first   time.Time
+}
+
+func (seen sights) isRepeated() bool { return seen.earlier+1 >= sightsMin }
+
+// see counts the sight of a claim or a target. Sights that are too rare for a streak are forgotten.
+func (s *streaks) see(hash uint64, now time.Time) sights {
 	if s.sights == nil {
 		s.sights = make([]sight, sightSlots)
 	}
-	hash := s.hash(id.who) ^ id.secret
-	slot, fingerprint := &s.sights[hash%sightSlots], uint16(hash>>48)
-	if slot.fingerprint != fingerprint {
-		*slot = sight{fingerprint: fingerprint}
+	slot, fingerprint, second := &s.sights[hash%sightSlots], uint16(hash>>48), uint32(now.Sub(s.start)/time.Second)
+	age := time.Duration(second-slot.first) * time.Second
+	if slot.count == 0 || slot.fingerprint != fingerprint || slot.count < sightsMin && age > silenceMax {
+		*slot, age = sight{fingerprint: fingerprint, first: second}, 0
 	}
+	seen := sights{int(slot.count), now.Add(-age)}
 	slot.count = min(slot.count+1, sightsMin)
-	return slot.count == sightsMin
+	return seen
 }
 
 func (s *streaks) weigh(owner uint64, e evidence) {
@@ -229,12 +265,14 @@ func (s *streaks) weigh(owner uint64, e evidence) {
 func (s *streaks) weighLocked(owner uint64, e evidence) {
 	for _, st := range slices.Backward(s.byOwner[owner]) { // remove moves only the later ones
 		st.fade(time.Now())
-		switch only := st.majority.Operation; {
+		switch only := st.id.operation; {
 		case e.isOfConnection && !st.majority.IsOfConnection:
-		case only != "" && e.operation != "" && e.operation != only:
+		case only.Verb == "", e.operation.Verb == "", e.operation == only:
+			st.others += e.weight
+		case e.operation.Verb == only.Verb, st.owner != st.sources[0]: // One source does not speak for a shared owner.
 			st.others += otherUseWeight
 		default:
-			st.others += e.weight
+			st.otherVerbs += otherUseWeight
 		}
 		if st.others > st.failed {
 			s.remove(st)
@@ -291,7 +329,8 @@ func (s *streaks) faults(k *conditions.Kind) (faults []conditions.Fault) {
 			cmp.Compare(a.id.room, b.id.room), a.first.Compare(b.first), cmp.Compare(a.id.who, b.id.who))
 	})
 	for _, st := range lasting {
-		isGuess := st.id.room != ofKnown && len(st.sources) < manySources && s.bySource[st.sources[0]] >= guessesMin
+		isGuess := st.id.room != ofKnown && st.id.operation.Verb == "" && len(st.sources) < manySources &&
+			s.bySource[st.sources[0]] >= guessesMin
 		isListed := slices.ContainsFunc(faults, func(f conditions.Fault) bool { return f.Subject == st.id.who })
 		if !isGuess && !isListed && len(faults) < streaksListed {
 			faults = append(faults, st.fault())
@@ -302,6 +341,7 @@ func (s *streaks) faults(k *conditions.Kind) (faults []conditions.Fault) {
 
 func (st *streak) fail(f Failure, source uint64, now time.Time) {
 	st.fade(now)
+	st.longestPause = max(st.longestPause, now.Sub(st.last))
 	st.count, st.failed, st.last = st.count+1, st.failed+failureWeight, now
 	if len(st.sources) < manySources && !slices.Contains(st.sources, source) {
 		st.sources = append(st.sources, source)
@@ -316,7 +356,8 @@ func (st *streak) fail(f Failure, source uint64, now time.Time) {
 
 func (st *streak) fade(now time.Time) {
 	if n := now.Sub(st.halvedAt) / halfLife; n > 0 {
-		st.failed, st.others, st.halvedAt = st.failed>>n, st.others>>n, st.halvedAt.Add(n*halfLife)
+		st.failed, st.others, st.otherVerbs = st.failed>>n, st.others>>n, st.otherVerbs>>n
+		st.halvedAt = st.halvedAt.Add(n * halfLife)
 	}
 }
 
@@ -325,11 +366,16 @@ func (st *streak) silence() time.Duration {
 	if st.count < lastingFailures {
 		return silenceMax
 	}
-	return min(max(4*st.last.Sub(st.first)/time.Duration(st.count-1), silenceMin), silenceMax)
+	return min(max(4*st.last.Sub(st.first)/time.Duration(st.count-1), st.longestPause*3/2, silenceMin), silenceMax)
 }
 
 func (st *streak) severity() conditions.Severity {
-	if len(st.sources) >= manySources {
+	switch {
+	case !st.hasRepeatedTarget:
+		return conditions.Notice
+	case st.otherVerbs > st.failed && st.majority.Severity == conditions.Warning: // The client may not need this operation.
+		return conditions.Advice
+	case len(st.sources) >= manySources:
 		return cmp.Or(st.majority.SeverityOfMany, st.majority.Severity)
 	}
 	return st.majority.Severity
@@ -337,8 +383,8 @@ func (st *streak) severity() conditions.Severity {
 
 func (st *streak) fault() conditions.Fault {
 	f, what := st.majority, "attempts"
-	if f.Operation != "" {
-		what += " to " + f.Operation
+	if f.Operation.Verb != "" {
+		what += " to " + f.Operation.Verb
 	}
 	return conditions.Fault{Subject: f.Who, Severity: st.severity(), Fix: f.Fix,
 		Cause: fmt.Sprintf("%d %s %s: %s", st.count, what, f.Who, f.Cause)}

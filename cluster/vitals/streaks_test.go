@@ -43,31 +43,38 @@ func (w *watcher) wantSubjects(t *testing.T, want string) {
 }
 
 func TestAStreakNeedsNearlyAllAttempts(t *testing.T) {
+	appends, deepAppends, creates := Operation{Verb: "append"}, Operation{Verb: "append", Depth: 3}, Operation{Verb: "create"}
 	for name, c := range map[string]struct {
-		only, succeeds      string // operations
-		failures, successes int    // per second
-		stands              bool
+		only, succeeds      Operation
+		failures, successes int // per second
+		isShared, stands    bool
 	}{
 		"all":                        {failures: 1, stands: true},
 		"19 of 20":                   {failures: 19, successes: 1, stands: true},
 		"four of five":               {failures: 4, successes: 1},
 		"few":                        {failures: 1, successes: 50},
-		"all appends":                {only: "append", succeeds: "create", failures: 1, successes: 2, stands: true},
-		"half of the appends":        {only: "append", succeeds: "append", failures: 1, successes: 1},
-		"an operation that is rare":  {only: "delete", succeeds: "append", failures: 1, successes: 10},
-		"a cause for all operations": {succeeds: "create", failures: 1, successes: 1},
+		"all appends":                {only: appends, succeeds: creates, failures: 1, successes: 2, stands: true},
+		"half of the appends":        {only: appends, succeeds: appends, failures: 1, successes: 1},
+		"an operation that is rare":  {only: creates, succeeds: appends, failures: 1, successes: 100, stands: true},
+		"a rare operation of a user": {only: creates, succeeds: appends, failures: 1, successes: 10, isShared: true},
+		"one of two uses":            {only: deepAppends, succeeds: appends, failures: 1, successes: 1, stands: true},
+		"a use that is rare":         {only: deepAppends, succeeds: appends, failures: 1, successes: 10},
+		"a cause for all operations": {succeeds: creates, failures: 1, successes: 1},
 	} {
 		watch(t, func(t *testing.T, w *watcher) {
 			each(90, func(second int) {
 				f := ofKey("a")
 				f.Operation = c.only
+				if c.isShared {
+					f.Source = "a user"
+				}
 				for range c.failures {
 					w.CountFailure(f)
 				}
 				for range c.successes {
 					w.CountSuccess("a", c.succeeds)
 				}
-				w.CountSuccess("b", "")
+				w.CountSuccess("b", Operation{})
 				if got, want := w.subjects() != "", c.stands && second >= 15; got != want {
 					t.Fatalf("%s: after %d s, the condition stands: %v", name, second, got)
 				}
@@ -88,21 +95,50 @@ func TestAStreakBeginsAndEndsSoonAtAModestRate(t *testing.T) {
 				})
 			}
 			for range 100_000 {
-				w.CountSuccess("a", "")
+				w.CountSuccess("a", Operation{})
 			}
 			onOneOfThreeNodes(55, func() { w.CountFailure(ofKey("a")); w.CountFailure(claim("site", "proxy")) })
 			w.wantSubjects(t, "warning with a, advice from site")
-			onOneOfThreeNodes(25, func() { w.CountSuccess("a", "") })
+			onOneOfThreeNodes(25, func() { w.CountSuccess("a", Operation{}) })
 			w.wantSubjects(t, "")
 		})
 	}
+}
+
+func TestASlowClaimStandsAtItsFifthFailure(t *testing.T) {
+	watch(t, func(t *testing.T, w *watcher) {
+		for range sightsMin - 1 { // These are forgotten.
+			w.CountFailure(claim("site", "proxy"))
+		}
+		pass(time.Hour)
+		for range lastingFailures {
+			pass(10 * time.Second)
+			w.wantSubjects(t, "")
+			w.CountFailure(claim("site", "proxy"))
+		}
+		w.wantSubjects(t, "advice from site")
+	})
+}
+
+func TestAStreakOutlastsThePausesBetweenBursts(t *testing.T) {
+	watch(t, func(t *testing.T, w *watcher) {
+		for burst := range 5 {
+			for range 4 {
+				w.CountFailure(claim("site", "proxy"))
+			}
+			pass(25 * time.Second)
+			if burst > 0 {
+				w.wantSubjects(t, "advice from site")
+			}
+		}
+	})
 }
 
 func TestAStreakEndsWithASuccessOrInSilence(t *testing.T) {
 	watch(t, func(t *testing.T, w *watcher) {
 		fail := func() { each(3600, func(int) { w.CountFailure(ofKey("a")) }) }
 		repair := func() {
-			each(3, func(int) { w.CountSuccess("a", "") })
+			each(3, func(int) { w.CountSuccess("a", Operation{}) })
 			w.wantSubjects(t, "")
 		}
 		conditionstest.Cycle(t, conditions.AttemptsFail, w.list.Current, fail, repair)
@@ -151,7 +187,7 @@ func TestStrangersNeitherRaiseNorHideAStreak(t *testing.T) {
 func TestASuccessAllocatesNothing(t *testing.T) {
 	m := &Monitor{streaks: newStreaks(nil)}
 	m.CountFailure(ofKey("b"))
-	if n := testing.AllocsPerRun(100, func() { m.CountSuccess("a", "append") }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { m.CountSuccess("a", Operation{Verb: "append"}) }); n != 0 {
 		t.Fatalf("got %v allocations", n)
 	}
 }

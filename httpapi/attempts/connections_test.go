@@ -45,7 +45,7 @@ func TestScannersAndNodesAreNoClientsAtAWrongPort(t *testing.T) {
 			for range 30 {
 				for _, input := range c.inputs {
 					if input == "" {
-						o.Refused(home, nil, "", problem.NoRoute)
+						o.Refused(home, nil, vitals.Operation{}, problem.NoRoute)
 					} else if !c.port.Expects([]byte(input)) {
 						o.Input(c.port, home.RemoteAddr, []byte(input))
 					}

@@ -21,12 +21,11 @@ var (
 	notListed     = reason{cause: "http.cors_origins lacks the origin, so browsers block the requests", fix: addOrigin}
 )
 
-// Read counts a successful read with the header Origin if a browser hides its response from the page.
+// Read counts a successful read with the header Origin if http.cors_origins is a list that lacks the origin. With *, the node
+// cannot know what a browser does: a proxy can replace the header for a page that sends cookies.
 func (o *Observer) Read(r *http.Request, p *auth.Principal, response http.Header) {
-	allowed := response.Get(allowOrigin)
-	isHidden := allowed == "" || allowed == "*" && r.Header["Cookie"] != nil
 	_, host, _ := strings.Cut(r.Header.Get("Origin"), "://")
-	if isHidden && host != r.Host && r.Header.Get("Sec-Fetch-Site") != "same-origin" {
+	if response.Get(allowOrigin) == "" && host != r.Host && r.Header.Get("Sec-Fetch-Site") != "same-origin" {
 		why := notListed
 		why.isMinor = true // A proxy can add the missing header.
 		o.refusedOrigin(r, p, why)

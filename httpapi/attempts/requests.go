@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"mainstem/auth"
+	"mainstem/cluster/vitals"
 	"mainstem/httpapi/problem"
 	"mainstem/internal/conditions"
 )
 
 // Served counts a request for streams that has reached its stream. p is nil if clients need no credentials.
-func (o *Observer) Served(r *http.Request, p *auth.Principal, operation string) {
+func (o *Observer) Served(r *http.Request, p *auth.Principal, operation vitals.Operation) {
 	o.Monitor.CountSuccess(addressOf(r.RemoteAddr), operation)
 	if p == nil {
 		return
@@ -32,7 +33,7 @@ func (o *Observer) Served(r *http.Request, p *auth.Principal, operation string) 
 func credentialOwner(credential string) string { return "credential " + credential }
 
 // Refused counts a request for streams that has got an error. p is nil if it was not authenticated.
-func (o *Observer) Refused(r *http.Request, p *auth.Principal, operation string, err error) {
+func (o *Observer) Refused(r *http.Request, p *auth.Principal, operation vitals.Operation, err error) {
 	if o == nil {
 		return
 	}
@@ -84,12 +85,10 @@ func reasonOf(k *problem.Kind) reason {
 	return why
 }
 
-func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem.Kind, operation string) {
+func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem.Kind, operation vitals.Operation) {
 	why, isForbidden := reasonOf(k), k.Status == http.StatusForbidden
 	why.isMinor = !isForbidden && k != problem.BodyTooLarge
-	if k == problem.LacksScope || k == problem.BodyTooLarge || k.Reason == "MISSING_CONTENT_TYPE" {
-		why.operation = operation
-	}
+	why.operation = operation
 	if p == nil {
 		o.Monitor.CountFailure(o.ofAnonymous(r, why))
 		return
@@ -97,6 +96,9 @@ func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem
 	f := ofPrincipal(p, r, why)
 	if isForbidden && p.IsUser() && !p.RequestOnly() {
 		f.Kind, f.Fix, f.SeverityOfMany = conditions.UsersForbidden, "", conditions.Advice
+		if k != problem.LacksScope {
+			f.Operation = vitals.Operation{} // Each user can ask for foreign streams.
+		}
 	}
 	o.Monitor.CountFailure(f)
 }
@@ -128,6 +130,7 @@ func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Re
 	key, isKey := errors.AsType[*auth.FormerKeyError](rejection.Cause)
 	token, isToken := errors.AsType[*auth.TokenError](rejection.Cause)
 	switch {
+	case isKey && !key.IsRecent: // conditions.APIKeyExpired remains.
 	case isKey: // It has no owner, because its successor can have the same name.
 		why = reason{cause: fmt.Sprintf("the key %v (401 %s)", key, k.Reason), fix: "give the client a valid key"}
 		f := why.failure("with the former API key " + quote(key.Name))
@@ -147,7 +150,8 @@ func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Re
 	case k.Reason == "NO_CREDENTIALS":
 		why.fix = "give the clients a credential, and check that their proxy passes the header Authorization on"
 		f := o.ofAddress(r.RemoteAddr, why)
-		f.Secret += r.Header.Get("Origin") // Cookies are no credential here, and differ between users.
+		f.Secret += r.Header.Get("Origin") + guessesOf(r) // Cookies are no credential here, and differ between users.
+		f.Target = o.targetOf(r)
 		o.Monitor.CountFailure(f)
 	case k.Reason == "UNKNOWN_HOST":
 		why.cause = "the host name " + quote(r.Host) + " is unknown (403 UNKNOWN_HOST)"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,8 +35,8 @@ type Observer struct {
 // reason is why an attempt has failed.
 type reason struct {
 	cause, fix string
-	operation  string // see vitals.Failure
-	isMinor    bool   // The users of a backend can cause it with their input.
+	operation  vitals.Operation
+	isMinor    bool // The users of a backend can cause it with their input.
 }
 
 func (why reason) failure(who string) vitals.Failure {
@@ -72,9 +73,21 @@ func (o *Observer) ofAnonymous(r *http.Request, why reason) vitals.Failure {
 	f := o.ofAddress(r.RemoteAddr, why)
 	f.Secret += r.Header.Get("Origin")
 	if o.Clients != nil {
-		f.Secret += credentialOf(r)
+		f.Secret += credentialOf(r) + guessesOf(r)
+		if credentialOf(r) == "" {
+			f.Target = o.targetOf(r)
+		}
 	}
 	return f
+}
+
+// targetOf returns what a request without a credential must repeat. An address that was served before has probably lost its
+// credential, and need not repeat anything.
+func (o *Observer) targetOf(r *http.Request) string {
+	if o.Monitor.HasServed(addressOf(r.RemoteAddr)) {
+		return ""
+	}
+	return r.URL.RequestURI()
 }
 
 // misdirected counts a request that was refused before its authentication. place is "" for the right port and scheme.
@@ -85,6 +98,9 @@ func (o *Observer) misdirected(r *http.Request, place string, why reason) {
 		f = ofPrincipal(p, r, why)
 	case o.isOfProtocol(r):
 		f = o.ofAnonymous(r, why)
+	case r.Method == http.MethodPut, r.Method == http.MethodPost && r.ContentLength != 0: // A scanner also sends these.
+		f = o.ofAnonymous(r, why)
+		f.Target = r.URL.RequestURI()
 	case isProbe(r):
 		o.Monitor.CountProbe(addressOf(r.RemoteAddr))
 		return
@@ -114,8 +130,7 @@ func (o *Observer) identify(r *http.Request) *auth.Principal {
 // isOfProtocol reports whether a request looks like one for streams, even if its path is wrong.
 func (o *Observer) isOfProtocol(r *http.Request) bool {
 	isOwn := func(part string) bool { return part != "/" && strings.Contains(r.URL.Path, part) }
-	return slices.ContainsFunc([]string{o.Base, "/v1/stream", "/v1/appends", "/v1/reads", "/streams/"}, isOwn) ||
-		r.Method == http.MethodPut || r.Method == http.MethodPost && r.ContentLength != 0 ||
+	return slices.ContainsFunc([]string{o.Base, "/v1/stream", "/v1/appends", "/v1/reads", "/stream/", "/streams/"}, isOwn) ||
 		strings.Contains(r.URL.RawQuery, "offset=")
 }
 
@@ -153,6 +168,23 @@ func credentialOf(r *http.Request) string {
 		return r.Header.Get("Cookie")
 	}
 	return credential
+}
+
+// credentialName matches the headers and the parameters in which other servers accept a credential.
+var credentialName = regexp.MustCompile(`(?i)^(x-)?key$|(api|access).?key|token|auth|secret|pass`)
+
+// guessesOf returns the values in which a stranger tries credentials without knowing where they belong.
+func guessesOf(r *http.Request) string {
+	var guesses []string
+	for _, fields := range []map[string][]string{r.Header, r.URL.Query()} {
+		for name, values := range fields {
+			if credentialName.MatchString(name) || slices.ContainsFunc(values, auth.ContainsAPIKey) {
+				guesses = append(guesses, values...)
+			}
+		}
+	}
+	slices.Sort(guesses)
+	return strings.Join(guesses, " ")
 }
 
 // addressOf removes the port without an allocation.

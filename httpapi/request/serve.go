@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,7 +105,7 @@ func (c *Context) respond(w http.ResponseWriter, route *Route) {
 // countAttempt reports the result of a request. The success of a public route proves nothing about its client, and that of a
 // shared request depends on its parts.
 func (c *Context) countAttempt(err error) {
-	observer, r, operation := &c.pipeline.attempts, c.request, c.Operation.action()
+	observer, r, operation := &c.pipeline.attempts, c.request, c.attempted()
 	switch {
 	case c.route != nil && c.route.Needs == nil && c.Operation != Other:
 	case err != nil:
@@ -117,6 +118,25 @@ func (c *Context) countAttempt(err error) {
 	case c.Operation.isWrite() && c.Operation != Shared:
 		observer.Served(r, c.Principal, operation)
 	}
+}
+
+// depthMax limits the number of operations that one client can have.
+const depthMax = 8
+
+// attempted returns the operation of a request. A close can succeed while all other appends fail, and the reverse.
+func (c *Context) attempted() vitals.Operation {
+	r, verb, name := c.request, c.Operation.action(), c.part.Stream
+	if name == "" {
+		name = strings.TrimPrefix(r.URL.Path, c.pipeline.cfg.Base)
+		switch {
+		case c.Operation != Append:
+		case r.Header[header.Closed] != nil:
+			verb = "close"
+		case r.ContentLength == 0: // It has lost its body, or the header of a close.
+			verb = "append without a body"
+		}
+	}
+	return vitals.Operation{Verb: verb, Depth: min(strings.Count(name, "/"), depthMax)}
 }
 
 // KeepAlive implements admit.Keeper. It calls Route.KeepAlive if the request is permitted.

@@ -11,6 +11,7 @@ import (
 
 	"mainstem/auth"
 	"mainstem/cluster"
+	"mainstem/cluster/vitals"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/console"
@@ -100,7 +101,7 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejection := hosts.Check(r)
 		if rejection != nil && !adminapi.IsProbe(r.URL.Path) && r.URL.Path != wire.MetricsPath {
-			s.attempts.Load().Refused(r, nil, "", rejection)
+			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
 			problem.Write(w, r, rejection)
 			return
 		}
@@ -167,7 +168,7 @@ func (s *server) routes() http.Handler {
 		rejection := s.credentials.clients.CheckOrigin(r)
 		switch {
 		case rejection != nil && !s.node.Streams.IsSharedRead(r):
-			s.attempts.Load().Refused(r, nil, "", rejection)
+			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
 			problem.Write(w, r, rejection)
 		case adminapi.Serves(r.URL.Path):
 			s.admin.ServeHTTP(w, r)

@@ -4,7 +4,7 @@ var httpMutants = []mutant{
 	{
 		name:   "each guess gets a streak",
 		breaks: "strangers who invent keys or origins hide a client whose attempts all fail",
-		edits:  []edit{{"cluster/vitals/streaks.go", "if f.IsClaim && !s.isRepeated(id) {", "if false {"}},
+		edits:  []edit{{"cluster/vitals/streaks.go", "if f.IsClaim && !seen.isRepeated() {", "if false {"}},
 		caught: []catcher{inUnit("cluster/vitals", "TestStrangersNeitherRaiseNorHideAStreak")},
 	},
 	{
