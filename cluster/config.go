@@ -38,8 +38,8 @@ type Local interface {
 	Note() json.RawMessage
 	// Purged returns the ID of the last stream.Purge that is complete on this node.
 	Purged() uint64
-	// LateSince returns the time from which on the log of this node can have the data of complete purges again, or 0.
-	LateSince() stream.Time
+	// CleanIndex returns the index up to which this node has applied the log, and has removed its late writes.
+	CleanIndex() uint64
 	// HasQuarantine reports whether this node has old data from before a recovery.
 	HasQuarantine() bool
 	// UsedLevel returns the feature level that the database of this node requires, or 0 if it has not stored one.
@@ -68,8 +68,8 @@ func (DefaultLocal) HasReaders() bool { return true }
 // Purged implements Local.
 func (DefaultLocal) Purged() uint64 { return 0 }
 
-// LateSince implements Local.
-func (DefaultLocal) LateSince() stream.Time { return 0 }
+// CleanIndex implements Local.
+func (DefaultLocal) CleanIndex() uint64 { return 0 }
 
 // HasQuarantine implements Local.
 func (DefaultLocal) HasQuarantine() bool { return false }

@@ -231,9 +231,9 @@ func (r *reporter) ownReport() report {
 		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: raft.LastIndex, HasReaders: r.cfg.Local.HasReaders(),
 		Closing: r.group.Closing(), Draining: r.departure.begun(),
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
-		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady,
+		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady, CleanIndex: r.cfg.Local.CleanIndex(),
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
-		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(), LateSince: r.cfg.Local.LateSince(),
+		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
 		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
-	"mainstem/stream"
 )
 
 // reportsReachable is the number of status intervals after which a member without a new report
@@ -49,7 +48,7 @@ type report struct {
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
 	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
-	LateSince     stream.Time      `json:"late_since,omitempty"`     // Local.LateSince
+	CleanIndex    uint64           `json:"clean_index,omitempty"`    // Local.CleanIndex
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
 	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
 	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns

@@ -11,7 +11,6 @@ import (
 	"mainstem/cluster/gossip"
 	"mainstem/cluster/vitals"
 	"mainstem/internal/conditions"
-	"mainstem/stream"
 )
 
 // Status describes the cluster as this node sees it.
@@ -93,7 +92,7 @@ type Member struct {
 	Purged uint64          `json:"-"` // Local.Purged of the member
 	Note   json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
 
-	LateSince stream.Time `json:"-"` // Local.LateSince of the member
+	CleanIndex uint64 `json:"-"` // Local.CleanIndex of the member
 
 	ReachesTier   bool `json:"-"` // Local.ReachesTier of the member; false for this node
 	HasQuarantine bool `json:"-"` // Local.HasQuarantine of the member
@@ -169,7 +168,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
 		m.Level, m.Disk, m.Damage = n.levels.offered(), n.cfg.Local.Disk(), n.cfg.Health.Damage()
-		m.HasQuarantine, m.HoldsLevel, m.LateSince = n.cfg.Local.HasQuarantine(), n.levels.holds(), n.cfg.Local.LateSince()
+		m.HasQuarantine, m.HoldsLevel, m.CleanIndex = n.cfg.Local.HasQuarantine(), n.levels.holds(), n.cfg.Local.CleanIndex()
 		m.LastBackup, m.reportsBackup = n.cfg.Local.LastBackupTime(), true
 		raft := n.group.Status()
 		m.Purged, m.LogEnd, m.Stalled = n.cfg.Local.Purged(), raft.LastIndex, n.reports.commits.stalled(raft.LastIndex, raft.Stalled)
@@ -180,7 +179,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
 		m.Purged, m.ReachesTier, m.LogEnd, m.Stalled = r.Purged, r.ReachesTier, r.LogEnd, r.Stalled
-		m.HasQuarantine, m.HoldsLevel, m.LateSince = r.HasQuarantine, r.HoldsLevel, r.LateSince
+		m.HasQuarantine, m.HoldsLevel, m.CleanIndex = r.HasQuarantine, r.HoldsLevel, r.CleanIndex
 		if m.reportsBackup = r.LastBackup != nil; m.reportsBackup {
 			m.LastBackup = *r.LastBackup
 		}

@@ -16,19 +16,6 @@ type lateWrites struct {
 	// Without a block and a recent erase, a write needs no check.
 	hasBlocks atomic.Bool
 	erasedAt  atomic.Int64 // a stream.Time; 0 for never
-
-	last atomic.Pointer[LateWrite]
-}
-
-// LateWrite is a late write that has reached the log.
-type LateWrite struct {
-	Index uint64
-	Since stream.Time // It can have the data of the purges from this time on.
-}
-
-// LastLateWrite returns the last one that this process has applied, or the zero value.
-func (m *Machine) LastLateWrite() LateWrite {
-	return *cmp.Or(m.late.last.Load(), &LateWrite{})
 }
 
 // RejectLate returns the rejection of a late write by the state of this replica, and nil for all other commands. now
@@ -36,23 +23,48 @@ func (m *Machine) LastLateWrite() LateWrite {
 func (m *Machine) RejectLate(c stream.Command, now func() stream.Time) (rej *stream.Rejection, isErased bool, _ error) {
 	erasedAt := stream.Time(m.late.erasedAt.Load())
 	isRecent := erasedAt != 0 && m.engine.Globals().Now < erasedAt+lateWindow
-	name, ok := stream.WrittenStream(c)
-	if !ok || !isRecent && !m.late.hasBlocks.Load() {
+	name := stream.NamedStream(c)
+	if name == "" || !isRecent && !m.late.hasBlocks.Load() {
 		return nil, false, nil
 	}
-	if s, err := m.cache.state(name); err != nil || s != nil && !s.SoftDeleted { // the usual case
+	target, err := m.findAbsent(c, name, now)
+	if target == nil {
 		return nil, false, m.reportCorruption(err)
+	}
+	rej, isErased = stream.RejectLate(c, target.state, target.isErased, target.blocked), target.isLate()
+	if rej == nil && target.state == nil && stream.ForkSource(c) != "" {
+		source, err := m.findAbsent(c, stream.ForkSource(c), now)
+		if source == nil {
+			return nil, false, m.reportCorruption(err)
+		}
+		rej, isErased = stream.RejectLateFork(c.(stream.Create), source.state), source.isLate()
+	}
+	if !isErased && !isRecent {
+		return nil, false, nil
+	}
+	return rej, isErased, nil
+}
+
+// absentStream is a stream that is missing or deleted in the committed state.
+type absentStream struct {
+	state    *stream.State // nil if it is missing
+	isErased bool
+	blocked  *stream.Rejection // nil without a block
+}
+
+func (a *absentStream) isLate() bool { return a.isErased || a.blocked != nil }
+
+// findAbsent returns nil unless a command can be late for a stream.
+func (m *Machine) findAbsent(c stream.Command, name stream.Name, now func() stream.Time) (*absentStream, error) {
+	if s, err := m.cache.state(name); err != nil || !stream.CanBeLate(c, s) { // the usual case
+		return nil, err
 	}
 	blocked, blockErr := m.committedBlockOver(name, now())
 	s, err := m.cache.state(name) // A stream that is missing before a block begins can exist when it begins.
-	if err = cmp.Or(blockErr, err); err != nil || s != nil && !s.SoftDeleted {
-		return nil, false, m.reportCorruption(err)
+	if err = cmp.Or(blockErr, err); err != nil || !stream.CanBeLate(c, s) {
+		return nil, err
 	}
-	isStreamErased := s != nil && m.engine.ErasedTo(s.Incarnation) == stream.AllErased
-	if isErased = isStreamErased || blocked != nil; !isErased && !isRecent {
-		return nil, false, nil
-	}
-	return stream.RejectLate(c, s, isStreamErased, blocked), isErased, nil
+	return &absentStream{s, s != nil && m.engine.ErasedTo(s.Incarnation) == stream.AllErased, blocked}, nil
 }
 
 func (m *Machine) committedBlockOver(name stream.Name, now stream.Time) (rej *stream.Rejection, err error) {
@@ -60,7 +72,7 @@ func (m *Machine) committedBlockOver(name stream.Name, now stream.Time) (rej *st
 		return nil, nil
 	}
 	globals := m.engine.Globals()
-	_, rej = stream.BlockOver(name, max(now, globals.Now), func(folder stream.Digest) stream.Block {
+	rej = stream.RejectBlocked(name, max(now, globals.Now), func(folder stream.Digest) stream.Block {
 		block, readErr := m.engine.Block(folder)
 		block.Since, err = globals.Rewind.Adjust(block.Since, globals.Now), cmp.Or(err, readErr)
 		return block
@@ -80,12 +92,8 @@ func (m *Machine) loadLateWrites() error {
 
 // noteIfLate requests another round of the erase if a command that has stored nothing is late.
 func (m *Machine) noteIfLate(c stream.Command) {
-	if name, ok := stream.WrittenStream(c); ok {
-		m.noteIfErased(name)
-	}
-	if c, ok := c.(stream.Create); ok && c.Fork != nil && c.Fork.Loaded != nil { // It has bytes of its source.
-		m.noteIfErased(c.Fork.Source)
-	}
+	m.noteIfErased(c, stream.NamedStream(c))
+	m.noteIfErased(c, stream.ForkSource(c))
 }
 
 // noteRepeated is noteIfLate for a batch that is in the log for the second time. Its first entry can precede the erase.
@@ -100,23 +108,22 @@ func (m *Machine) noteRepeated(commands []byte) {
 	}
 }
 
-func (m *Machine) noteIfErased(name stream.Name) {
-	t := m.txn
-	s := t.Stream(name)
-	if s != nil && !s.SoftDeleted { // The deletion of the folder is still to come, and its purge too.
+func (m *Machine) noteIfErased(c stream.Command, name stream.Name) {
+	if name == "" {
 		return
 	}
-	var since stream.Time
+	t := m.txn
+	s := t.Stream(name)
+	if !stream.CanBeLate(c, s) { // The deletion of the folder is still to come, and its purge too.
+		return
+	}
 	if s != nil && t.ErasedTo(s.Incarnation) == stream.AllErased {
-		since = t.globals.Now
-		m.late.erasedAt.Store(int64(since)) // This node rejects the further writes itself.
+		t.batch.NoteLateWrite(0, t.tier.index)
+		m.late.erasedAt.Store(int64(t.globals.Now)) // This node rejects the further writes itself.
 	}
 	if t.HasBlocks() {
-		block, _ := stream.BlockOver(name, t.globals.Now, t.Block)
-		since = cmp.Or(block.Since, since)
-	}
-	if since != 0 {
-		t.batch.NoteLateWrite(since)
-		m.late.last.Store(&LateWrite{t.tier.index, since})
+		for block := range stream.BlocksOver(name, t.globals.Now, t.Block) {
+			t.batch.NoteLateWrite(block.Since, t.tier.index)
+		}
 	}
 }

@@ -38,9 +38,13 @@ func TestLateWritesGetTheRejectionOfTheLog(t *testing.T) {
 	} {
 		creating, continuing := add(name, "x"), add(name, "x")
 		creating.Create, continuing.Create, continuing.Producer = &stream.Policy{}, &stream.Policy{}, &stream.Producer{ID: "p", Seq: 1}
+		conditional := forkOf("open/new", name, nil, 0)
+		conditional.If = &stream.Condition{Incarnation: 1}
 		for _, c := range []stream.Command{
 			create(name, ""), forkOf(name, "open/live", nil, 0), add(name, "x"), creating, continuing,
 			stream.Append{Name: name, Close: true}, stream.SetLabels{Name: name, Labels: "a=b"},
+			stream.SetPolicy{Name: name, Parts: stream.PartLifetime}, stream.Delete{Name: name}, stream.Trim{Name: name},
+			stream.Erase{Name: name}, stream.Touch{Name: name}, forkOf("open/new", name, nil, 0), conditional,
 		} {
 			n := newErasedNode(t)
 			early, isErased, err := n.RejectLate(c, func() stream.Time { return 1000 })
@@ -49,7 +53,7 @@ func TestLateWritesGetTheRejectionOfTheLog(t *testing.T) {
 			if err != nil || (early != nil || mustReject) && !reflect.DeepEqual(early, want) || early != nil && isErased != isLate {
 				t.Errorf("%+v: got %v, %v, %v, want %v", c, early, isErased, err, want)
 			}
-			if got := n.engine.Reclaimer().Backlog().LateSince != 0; got != mustReject {
+			if got := n.engine.Reclaimer().Backlog().LateIndex != 0; got != mustReject {
 				t.Errorf("%+v: another round is due: %v, want %v", c, got, mustReject)
 			}
 		}
@@ -70,6 +74,7 @@ func TestErasedBytesThatReturnToTheLogCauseARound(t *testing.T) {
 	fork.Fork.Loaded = &stream.LoadedBytes{Data: []byte("x")}
 	for name, bringBack := range map[string]func(*node){
 		"copy for a fork": func(n *node) { applyAtLevel(n, nil, fork) },
+		"renewal":         func(n *node) { applyAtLevel(n, nil, stream.RenewLease{Name: "blocked/missing"}) },
 		"repeated batch": func(n *node) {
 			session := applyAtLevel(n, nil, stream.OpenSession{})[0].Outcome.Session
 			inSession := func(envelope []byte) { stream.SetSession(envelope, session, 1, 0) }
@@ -81,8 +86,20 @@ func TestErasedBytesThatReturnToTheLogCauseARound(t *testing.T) {
 		},
 	} {
 		n := newErasedNode(t)
-		if bringBack(n); n.engine.Reclaimer().Backlog().LateSince != 1000 || n.LastLateWrite().Index != n.AppliedIndex() {
-			t.Errorf("%s: got %+v and %+v", name, n.engine.Reclaimer().Backlog(), n.LastLateWrite())
+		bringBack(n)
+		if got := n.engine.Reclaimer().LateWrites(); len(got) != 1 || got[1000] != n.AppliedIndex() {
+			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestALateWriteIsNotedForEachOfItsBlocks(t *testing.T) {
+	n := newErasedNode(t)
+	inner := entry(n.AppliedIndex()+1, 2000, stream.BlockFolder{Folder: stream.DigestOf("blocked/inner/"), Seconds: 1, BlocksMax: 2},
+		add("blocked/inner/a", "x"))
+	stream.RaiseFeatureLevel(inner.Data, stream.FeatureLevel)
+	n.ApplyBatch([]*raft.Log{inner})
+	if got := n.engine.Reclaimer().LateWrites(); got[1000] != inner.Index || got[2000] != inner.Index {
+		t.Errorf("got %v", got)
 	}
 }

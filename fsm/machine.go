@@ -278,7 +278,7 @@ func (m *Machine) applyCommand(c stream.Command) (stream.Result, error) {
 	if _, isPurge := c.(stream.Purge); isPurge || t.erasures > erasures {
 		m.late.erasedAt.Store(int64(t.globals.Now))
 	}
-	if result.Rejection != nil {
+	if _, isNeverRejected := c.(stream.RenewLease); isNeverRejected || result.Rejection != nil {
 		m.noteIfLate(c)
 	}
 	return result, err

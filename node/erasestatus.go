@@ -61,7 +61,7 @@ func (n eraseProgress) EraseStatus(ctx context.Context, id uint64) (status httpa
 	if !ok && (i == len(purges) || len(purges) < stream.PurgesMax) {
 		return status, false, nil
 	}
-	p := purges[i]
+	p, late := purges[i], lateIndexOf(n.Engine.Reclaimer().LateWrites(), purges, i)
 	tier, tierErr := tables.State()
 	recorded, err := tables.PurgedOnMembers()
 	if err = errors.Join(tierErr, err); err != nil {
@@ -70,7 +70,7 @@ func (n eraseProgress) EraseStatus(ctx context.Context, id uint64) (status httpa
 	status = httpapi.EraseStatus{ID: id, RequestedAt: time.UnixMilli(int64(p.At)).UTC(), Holds: []string{},
 		TierComplete: p.TierIndex != 0 || tier.Owner == ""}
 	for _, m := range n.Cluster.Status(ctx).Members {
-		isComplete := max(m.Purged, recorded) >= id && !n.hasLateWrite(m, p)
+		isComplete := max(m.Purged, recorded) >= id && max(n.cleanIndexOf(m, purges), recorded) >= late
 		status.Members = append(status.Members, httpapi.EraseMember{NodeID: m.NodeID, Reachable: m.Reachable, Complete: isComplete})
 		if m.HasQuarantine { // Also a later one can have the data, because the member may have missed the erase.
 			status.Quarantines = append(status.Quarantines, m.NodeID)

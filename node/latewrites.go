@@ -2,35 +2,47 @@ package node
 
 import (
 	"context"
+	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
-// A late write that reaches the log causes another round of the erase on each node; see fsm/late.go.
+// A late write that reaches the log causes another round of the erase on each node; see fsm/late.go. Each node keeps
+// its note until all members have had this round.
 
-// lateRoundsFeatureLevel is the level of the first version that begins such a round by itself.
-const lateRoundsFeatureLevel = 10
+const (
+	// lateRoundsFeatureLevel is the level of the first version that begins such a round by itself.
+	lateRoundsFeatureLevel = 10
+	// A client can keep writing through a node that does not reject it. After lateBurst rounds, one starts in each lateSpacing.
+	lateBurst   = 3
+	lateSpacing = time.Minute
+	// blockToPurge is the time that a request has from its block to its purge; see lateIndexOf.
+	blockToPurge stream.Time = 60 * 1000
+)
 
-// latePace limits these rounds, because a client can keep writing through a node that does not reject it. The pause
-// after each round doubles, from roundSpacing to eraseWaitMax. It is short again after a quiet time of twice its length.
-type latePace struct {
-	endedAt time.Time
-	pause   time.Duration
-
-	purgedBelow uint64 // A stream.Purge follows the late writes below this index, so a failed round needs no other.
-}
-
-func (p *latePace) isRested() bool { return time.Since(p.endedAt) >= p.pause }
-
-// spend counts a round that has run since began.
-func (p *latePace) spend(began time.Time) {
-	if began.Sub(p.endedAt) > 2*p.pause+eraseSpacing {
-		p.pause = 0
+// scheduleLateRound sets isLateDue if late writes need a round, and begins one on the members that overlook them.
+func (r *reclaimer) scheduleLateRound(ctx context.Context) error {
+	writes := r.tables.LateWrites()
+	if len(writes) == 0 || r.isLateDue {
+		return nil
 	}
-	p.endedAt, p.pause = time.Now(), min(max(2*p.pause, roundSpacing), eraseWaitMax)
+	purges, err := r.Engine.Tier().Purges()
+	if err != nil {
+		return err
+	}
+	last := slices.Max(slices.Collect(maps.Values(writes)))
+	needsPurge := (len(purges) == 0 || purges[len(purges)-1].ID < last) &&
+		slices.ContainsFunc(r.members(ctx), func(m cluster.Member) bool { return m.Reachable && r.overlooksLateWrites(m) })
+	r.isLateDue = (needsPurge || r.tables.Backlog().LateIndex != 0) && r.lateRounds.Allow()
+	if r.isLateDue && needsPurge {
+		return r.apply(ctx, stream.Purge{})
+	}
+	return nil
 }
 
 // overlooksLateWrites reports whether a member needs a stream.Purge for another round.
@@ -38,31 +50,49 @@ func (n *Node) overlooksLateWrites(m cluster.Member) bool {
 	return m.NodeID != n.cfg.ID && m.Level < lateRoundsFeatureLevel && !m.HoldsLevel && !n.Cluster.Supports(lateRoundsFeatureLevel)
 }
 
-// purgeForOlderMembers begins a round on the members that overlook late writes.
-func (r *reclaimer) purgeForOlderMembers(ctx context.Context) error {
-	last := r.Machine.LastLateWrite().Index
-	if last < r.late.purgedBelow || !slices.ContainsFunc(r.members(ctx), r.overlooksLateWrites) {
-		return nil
+// CleanIndex implements cluster.Local.
+func (n local) CleanIndex() uint64 {
+	applied := n.Engine.Globals().Applied // A commit stores its notes first.
+	if late := n.Engine.Reclaimer().Backlog().LateIndex; late != 0 {
+		return min(applied, late-1)
 	}
-	if err := r.apply(ctx, stream.Purge{}); err != nil {
-		return err
-	}
-	r.late.purgedBelow = last + 1
-	return nil
+	return applied
 }
 
-// LateSince implements cluster.Local.
-func (n local) LateSince() stream.Time { return n.Engine.Reclaimer().Backlog().LateSince }
+// cleanIndexOf returns the index up to which a member has no late write on its disk.
+func (n *Node) cleanIndexOf(m cluster.Member, purges []stream.PurgeState) uint64 {
+	// A snapshot of 0.3.0 replaces the notes of a member. The member then repeats the last purge.
+	if n.overlooksLateWrites(m) || m.Purged == 0 && len(purges) > 0 {
+		return m.Purged
+	}
+	return max(m.Purged, m.CleanIndex)
+}
 
-// hasLateWrite reports whether a late write can have brought the data of a purge back to a member.
-func (n *Node) hasLateWrite(m cluster.Member, p stream.PurgeState) bool {
-	if m.LateSince != 0 && m.LateSince <= p.At {
-		return true
+// forgetLateWrites removes the notes of the writes that have left all members.
+func (n *Node) forgetLateWrites(ctx context.Context) error {
+	if len(n.Engine.Reclaimer().LateWrites()) == 0 {
+		return nil
 	}
-	last := n.Machine.LastLateWrite()
-	if last.Index < p.ID || last.Since > p.At {
-		return false
+	members := n.Cluster.Status(ctx).Members
+	purges, err := n.Engine.Tier().Purges()
+	if err != nil || len(members) == 0 {
+		return err
 	}
-	// The member reports nothing before it has applied the write, or if a snapshot has replaced its database.
-	return m.Applied < last.Index || m.Purged < p.ID || n.overlooksLateWrites(m) && m.Purged < last.Index
+	clean := uint64(math.MaxUint64)
+	for _, m := range members {
+		clean = min(clean, n.cleanIndexOf(m, purges))
+	}
+	return n.Engine.Reclaimer().ForgetLateWrites(clean)
+}
+
+// lateIndexOf returns the index of the last late write that can belong to purges[i], or 0. A purge names no folder. The
+// writes to a blocked folder therefore count for the first purge after the start of the block, and for all within blockToPurge.
+func lateIndexOf(writes storage.LateWrites, purges []stream.PurgeState, i int) (last uint64) {
+	at := purges[i].At
+	for since, index := range writes {
+		if since != 0 && since <= at && (at <= since+blockToPurge || i == 0 || purges[i-1].At < since) {
+			last = max(last, index)
+		}
+	}
+	return last
 }

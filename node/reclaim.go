@@ -121,10 +121,12 @@ type reclaimer struct {
 	tables    storage.Reclaimer
 	erases    *rate.Limiter
 	budget    eraseBudget
-	late      latePace
 	turn      turn
 	notices   loglimit.Limiter
 	startedAt time.Time
+
+	lateRounds *rate.Limiter
+	isLateDue  bool // lateRounds has permitted a round, which has not ended yet.
 
 	// The following fields describe the last check. removed only grows.
 	stored, removed uint64
@@ -143,7 +145,7 @@ type reclaimer struct {
 func (n *Node) reclaim(ctx context.Context) {
 	now := time.Now()
 	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
-		startedAt: now, endedAt: now, turn: turn{grace: n.cfg.EraseGrace}}
+		startedAt: now, endedAt: now, turn: turn{grace: n.cfg.EraseGrace}, lateRounds: rate.NewLimiter(rate.Every(lateSpacing), lateBurst)}
 	r.notices.Interval = time.Minute
 	r.saved = r.tables.InheritedOwed()
 	r.inherited, r.keptLog = r.saved.SinceFull, r.saved.HasLog
@@ -174,6 +176,9 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	if r.Engine.IsDiscarded() {
 		return 0, nil
 	}
+	if err := r.scheduleLateRound(ctx); err != nil {
+		return 0, err
+	}
 	b, purge, err := r.measure(ctx)
 	if err != nil {
 		return 0, err
@@ -190,7 +195,6 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	if kind == eraseRound && r.lackedRoom && r.Space != nil { // An erase cannot wait until the disk is full or has room.
 		defer r.Space.Borrow()()
 	}
-	began, isLate := time.Now(), kind == eraseRound && r.tables.Backlog().LateSince != 0
 	compacted, err = r.round(ctx, kind, purge)
 	r.endedAt, r.lackedRoom = time.Now(), errors.Is(err, storage.ErrNoRoom)
 	r.endTurn(ctx, err == nil)
@@ -200,15 +204,13 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 		return compacted, err
 	}
 	r.rounds.finished.Add(1)
-	if isLate {
-		r.late.spend(began)
-	}
 	r.removedAtLast = r.removed
 	if kind != largeRound {
 		r.removedAtFull = r.removed
 	}
 	r.saveOwed()
 	if kind == eraseRound {
+		r.isLateDue = false
 		r.cfg.Log.Info("erased data removed from this node", "erase_id", purge)
 	} else {
 		r.cfg.Log.Debug("space of removed data released", "removed_bytes", b.sinceLast)
@@ -234,7 +236,7 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 	}
 	claim := logClaim{end: max(g.Applied, 1) - 1}
 	return backlog{
-		hasErase:     tables.HasErase || purge > tables.Purged || tables.LateSince != 0 && r.late.isRested(),
+		hasErase:     tables.HasErase || purge > tables.Purged || r.isLateDue,
 		isEraseEarly: r.erases.Tokens() < 1, isEraseCostly: r.budget.isSpent(),
 		stored: stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
 		canDropLog: r.keptLog && (r.appendsNeedLog() || !slices.ContainsFunc(r.members(ctx), claim.isHeldBy)),
@@ -273,11 +275,6 @@ func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (co
 	round, err := r.tables.Begin(kind == largeRound)
 	if err != nil {
 		return 0, err
-	}
-	if kind == eraseRound && round.HasLateWrite() {
-		if err := r.purgeForOlderMembers(ctx); err != nil {
-			return 0, err
-		}
 	}
 	if err := r.waitForViews(ctx, round); err != nil {
 		return 0, err
@@ -408,6 +405,9 @@ func (n *Node) upkeep(ctx context.Context) {
 		cancel()
 		if err := n.recordPurged(ctx); err != nil {
 			n.cfg.Log.Debug("the end of an erase is not in the log yet", "err", err)
+		}
+		if err := n.forgetLateWrites(ctx); err != nil {
+			n.cfg.Log.Debug("a restart would repeat the round for a late write", "err", err)
 		}
 	}
 }

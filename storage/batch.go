@@ -32,7 +32,7 @@ type Batch struct {
 	tails      []tailChange
 	erased     []uint64        // incarnations; see PutErased
 	unmarked   map[uint64]bool // incarnations; see erasures.dropped
-	lateSince  stream.Time     // see NoteLateWrite
+	late       lateNotes
 }
 
 // NewBatch returns an empty batch.
@@ -85,7 +85,7 @@ func (b *Batch) Reset() {
 	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
 	clear(b.tails) // An erase must leave no names in the memory.
 	b.tails = b.tails[:0]
-	b.references, b.erased, b.unmarked, b.lateSince = batchReferences{}, nil, nil, 0
+	b.references, b.erased, b.unmarked, b.late = batchReferences{}, nil, nil, lateNotes{}
 }
 
 // Index makes the changes of the batch visible to its Tier, until Reset.
@@ -170,8 +170,8 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 	}
 	b.target.committing.Lock()
 	defer b.target.committing.Unlock()
-	if len(b.erased) > 0 || b.lateSince != 0 {
-		if err := b.target.erases.add(b.erased, b.lateSince); err != nil { // An erase must also work with a full disk.
+	if len(b.erased) > 0 || len(b.late.writes) > 0 {
+		if err := b.target.erases.add(b.erased, b.late); err != nil { // An erase must also work with a full disk.
 			e.cfg.Log.Warn("erased data can stay on the disk if the node stops before it has removed it", "err", err)
 		}
 	}

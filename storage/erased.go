@@ -56,7 +56,7 @@ func (e *erasures) each(visit func(incarnation uint64)) {
 // copies returns the keys of the erased copies that some of the incarnations have.
 func (e *erasures) copies(incarnations []uint64) (ranges []keyRange) {
 	for _, incarnation := range incarnations {
-		if end := e.end(incarnation); end != stream.AllErased && incarnation&lateBit == 0 {
+		if end := e.end(incarnation); end != stream.AllErased {
 			ranges = append(ranges, recordKeys(stream.Span{Incarnation: incarnation, To: end}))
 		}
 	}
@@ -100,15 +100,4 @@ func (b *Batch) PutErased(incarnation, end uint64) {
 	}
 	b.target.erased.add(incarnation, end)
 	delete(b.unmarked, incarnation) // An erase first drops the incarnation.
-}
-
-// NoteLateWrite records that the log has erased data again; see Backlog.LateSince. It changes no key.
-func (b *Batch) NoteLateWrite(since stream.Time) { b.lateSince = earlier(b.lateSince, since) }
-
-// earlier returns the earlier one of two times, of which 0 means none.
-func earlier(a, b stream.Time) stream.Time {
-	if a == 0 || b == 0 {
-		return max(a, b)
-	}
-	return min(a, b)
 }

@@ -18,17 +18,13 @@ import (
 // These files are in the directory of a database, and have numbers of 8 bytes. They describe one node, so they must
 // not be keys. They have no checksum, because a needless Round changes no data.
 const (
-	// pendingFile lists the erased incarnations whose data can still be on the disk. A checkpoint has it too.
+	// pendingFile lists the erased incarnations whose data can still be on the disk, and LateWrites. A checkpoint has it too.
 	pendingFile = "PURGE"
 	// purgedFile has Backlog.Purged. A checkpoint does not have it, so a node that installs one purges again.
 	purgedFile = "PURGED"
 	// owedFile has the fields of Owed.
 	owedFile = "OWED"
 )
-
-// lateBit marks a number in pendingFile that has the time of Batch.NoteLateWrite in its other bits. Release 0.3.0 takes
-// it for an incarnation without data, and also runs a round.
-const lateBit = 1 << 63
 
 // eraseFiles keeps the progress of erases through a restart.
 type eraseFiles struct {
@@ -39,14 +35,12 @@ type eraseFiles struct {
 
 	mu           sync.Mutex // guards the following fields and the files
 	incarnations []uint64   // only appended to, or replaced
-	isSaved      bool       // This process has written pendingFile, which has exactly these incarnations.
-	// lateSince is the earliest late write that was added since the start of the last Round. The next Round covers all
-	// later ones too, so they need no number and no sync.
-	lateSince stream.Time
+	late         lateNotes
+	isSaved      bool // This process has written pendingFile, which has exactly the numbers of these two fields.
 }
 
 // load reads the files. Without pendingFile, the data of all erased incarnations can still be in the tables.
-func (f *eraseFiles) load(fs vfs.FS, dir string, erased *erasures) error {
+func (f *eraseFiles) load(fs vfs.FS, dir string, erased *erasures, applied uint64) error {
 	f.fs, f.dir = fs, dir
 	if content, err := durable.ReadFile(fs, fs.PathJoin(dir, purgedFile), 8); err == nil && len(content) == 8 {
 		f.purged.Store(binary.BigEndian.Uint64(content))
@@ -62,54 +56,61 @@ func (f *eraseFiles) load(fs vfs.FS, dir string, erased *erasures) error {
 		return nil
 	}
 	for ; len(content) >= 8; content = content[8:] { // A crash can leave a part of a number.
-		f.incarnations = append(f.incarnations, binary.BigEndian.Uint64(content))
+		if n := binary.BigEndian.Uint64(content); n&lateBit == 0 {
+			f.incarnations = append(f.incarnations, n)
+		} else { // The file does not say which writes a Round has covered.
+			f.late.merge(lateNotes{writes: LateWrites{stream.Time(n &^ lateBit): applied}, unfinished: 1, unbegun: 1})
+		}
 	}
 	return err
 }
 
+// pending returns the content of pendingFile.
 func (f *eraseFiles) pending() []uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.incarnations
+	return f.numbers()
 }
 
-// take returns the numbers that a new Round covers.
+// numbers is pending for a caller that holds the lock.
+func (f *eraseFiles) numbers() []uint64 {
+	numbers := slices.Clip(f.incarnations)
+	for since := range f.late.writes {
+		numbers = append(numbers, lateBit|uint64(since))
+	}
+	return numbers
+}
+
+// take begins a Round, and returns the incarnations that it covers.
 func (f *eraseFiles) take() []uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lateSince = 0
+	f.late.unbegun = 0
 	return f.incarnations
 }
 
-// backlog returns Backlog.HasErase and Backlog.LateSince.
-func (f *eraseFiles) backlog() (hasErase bool, lateSince stream.Time) {
-	for _, n := range f.pending() {
-		if n&lateBit == 0 {
-			hasErase = true
-		} else {
-			lateSince = earlier(lateSince, stream.Time(n&^lateBit))
-		}
-	}
-	return hasErase, lateSince
-}
-
-// add adds incarnations, and a late write unless lateSince is 0. After an error, they are only in memory until the next change.
-func (f *eraseFiles) add(incarnations []uint64, lateSince stream.Time) error {
+// backlog returns Backlog.HasErase and Backlog.LateIndex.
+func (f *eraseFiles) backlog() (hasErase bool, lateIndex uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if earlier(f.lateSince, lateSince) != f.lateSince {
-		f.lateSince, incarnations = lateSince, append(slices.Clip(incarnations), lateBit|uint64(lateSince))
-	}
-	if len(incarnations) == 0 {
+	return len(f.incarnations) > 0, f.late.unfinished
+}
+
+// add adds incarnations and late writes. After an error, they are only in memory until the next change.
+func (f *eraseFiles) add(incarnations []uint64, late lateNotes) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at := 8 * int64(len(f.incarnations)+len(f.late.writes))
+	numbers := append(f.late.merge(late), incarnations...)
+	if len(numbers) == 0 {
 		return nil
 	}
-	at := 8 * int64(len(f.incarnations))
 	if f.incarnations = append(f.incarnations, incarnations...); !f.isSaved {
 		return f.save()
 	}
 	file, err := f.fs.OpenReadWrite(f.fs.PathJoin(f.dir, pendingFile), vfs.WriteCategoryUnspecified)
 	if err == nil {
-		_, err = file.WriteAt(appendNumbers(nil, incarnations...), at)
+		_, err = file.WriteAt(appendNumbers(nil, numbers...), at)
 		err = errors.Join(err, file.Sync(), file.Close())
 	}
 	f.isSaved = err == nil
@@ -118,18 +119,19 @@ func (f *eraseFiles) add(incarnations []uint64, lateSince stream.Time) error {
 
 // save replaces pendingFile. The caller holds the lock.
 func (f *eraseFiles) save() error {
-	err := f.write(f.dir, pendingFile, f.incarnations...)
+	err := f.write(f.dir, pendingFile, f.numbers()...)
 	f.isSaved = err == nil
 	return err
 }
 
-// finish removes the first count incarnations, and records the ID of a purge.
+// finish ends a Round. It removes the first count incarnations, and records the ID of a purge.
 func (f *eraseFiles) finish(count int, purge uint64) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := durable.SyncDir(f.fs, f.dir); err != nil { // A power cut must not bring a deleted table back.
 		return err
 	}
+	f.late.unfinished = f.late.unbegun
 	if count > 0 {
 		f.incarnations = slices.Clone(f.incarnations[count:])
 		err = f.save()

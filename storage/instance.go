@@ -64,7 +64,7 @@ func (e *Engine) openInstance(name string, mustExist bool) (*instance, error) {
 	in.segments = keptSegments{cfg: &e.cfg, dir: dir, db: db, committing: &in.committing}
 	g, err := loadGlobals(db)
 	if err == nil { // A database of a newer version can have other keys.
-		err = cmp.Or(loadErasures(db, &in.erased), in.erases.load(e.cfg.FS, dir, &in.erased), in.segments.load())
+		err = cmp.Or(loadErasures(db, &in.erased), in.erases.load(e.cfg.FS, dir, &in.erased, g.Applied), in.segments.load())
 	}
 	if err != nil {
 		return nil, errors.Join(wrapError("load the database "+dir, dir, err), db.Close())

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"mainstem/internal/tasks"
-	"mainstem/stream"
 )
 
 const (
@@ -43,15 +42,14 @@ type Backlog struct {
 	Purged          uint64 // ID of the last stream.Purge that is complete on this node
 	ReplacedBytes   uint64 // of the records that Batch.ReplaceRecords has received since Open
 	SupersededBytes int64  // of the tables that compactions have replaced since the last checkpoint, which can keep them
-	// LateSince is the earliest time of Batch.NoteLateWrite that no finished Round covers, or 0.
-	LateSince stream.Time
+	LateIndex       uint64 // of the first Batch.NoteLateWrite that no finished Round covers, or 0
 }
 
 // Backlog returns the zero value after Close.
 func (r Reclaimer) Backlog() (b Backlog) {
 	if in := r.engine.current.Load(); in != nil {
-		hasErase, lateSince := in.erases.backlog()
-		b = Backlog{hasErase, in.erases.purged.Load(), r.engine.replaced.Load(), r.engine.superseded.Load(), lateSince}
+		hasErase, lateIndex := in.erases.backlog()
+		b = Backlog{hasErase, in.erases.purged.Load(), r.engine.replaced.Load(), r.engine.superseded.Load(), lateIndex}
 	}
 	return b
 }
@@ -124,11 +122,6 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 	defer in.committing.Unlock()
 	round.Index = in.globals.Load().Applied
 	return round, wrapError("list tables", in.dir, err)
-}
-
-// HasLateWrite reports whether Finish will cover a Batch.NoteLateWrite.
-func (r *Round) HasLateWrite() bool {
-	return slices.ContainsFunc(r.erases, func(n uint64) bool { return n&lateBit != 0 })
 }
 
 // IsPinned reports whether a view or a read can still see the removed data. No compaction drops it until then.

@@ -249,19 +249,19 @@ func TestAnEraseWritesOnlyItsOwnIncarnation(t *testing.T) {
 	fs := vfs.NewMem()
 	load := func() *eraseFiles {
 		f := &eraseFiles{}
-		check(t, f.load(fs, "/", &erasures{}))
+		check(t, f.load(fs, "/", &erasures{}, 0))
 		return f
 	}
 	f := load()
-	check(t, f.add([]uint64{1, 2}, 0))
+	check(t, f.add([]uint64{1, 2}, lateNotes{}))
 	check(t, f.finish(1, 0))
 	opened := must1[vfs.File](t)(fs.Open("/" + pendingFile)) // It does not see a file that replaces it.
 	defer opened.Close()
-	check(t, errors.Join(f.add([]uint64{3}, 0), f.add([]uint64{4}, 0)))
+	check(t, errors.Join(f.add([]uint64{3}, lateNotes{}), f.add([]uint64{4}, lateNotes{})))
 	if got := must1[[]byte](t)(io.ReadAll(opened)); len(got) != 3*8 {
 		t.Errorf("the first file has %d bytes, want three numbers", len(got))
 	}
-	check(t, load().add([]uint64{5}, 0))
+	check(t, load().add([]uint64{5}, lateNotes{}))
 	if got := load().pending(); !slices.Equal(got, []uint64{2, 3, 4, 5}) {
 		t.Errorf("got %v after a restart", got)
 	}
@@ -374,20 +374,28 @@ func TestALateWriteDuringARoundNeedsAnotherOne(t *testing.T) {
 	fs := vfs.NewMem()
 	load := func() *eraseFiles {
 		f := new(eraseFiles)
-		check(t, f.load(fs, "/", new(erasures)))
+		check(t, f.load(fs, "/", new(erasures), 99))
 		return f
 	}
 	f := load()
-	for _, since := range []stream.Time{20, 10, 10, 30} {
-		check(t, f.add(nil, since))
+	add := func(since stream.Time, index uint64) {
+		var late lateNotes
+		late.note(since, index)
+		check(t, f.add(nil, late))
 	}
+	add(20, 1)
+	add(10, 2)
+	add(10, 3)
 	taken := len(f.take())
-	if hasErase, since := f.backlog(); hasErase || since != 10 || taken != 2 {
-		t.Fatalf("got %v and the time %d in %d numbers, want only the time 10 in 2", hasErase, since, taken)
+	if hasErase, index := f.backlog(); hasErase || index != 1 || len(f.pending()) != 2 {
+		t.Fatalf("got %v and the index %d in %v, want only the index 1 in two numbers", hasErase, index, f.pending())
 	}
-	check(t, f.add(nil, 30))
+	add(10, 4)
 	check(t, f.finish(taken, 0))
-	if _, since := load().backlog(); since != 30 {
-		t.Fatalf("after the round and a restart, got the time %d, want 30", since)
+	if _, index := f.backlog(); index != 4 {
+		t.Fatalf("after the round, got the index %d, want 4", index)
+	}
+	if late := load().late; late.unfinished == 0 || late.writes[10] != 99 || late.writes[20] != 99 {
+		t.Fatalf("after a restart, got %+v", late)
 	}
 }

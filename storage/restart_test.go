@@ -33,7 +33,7 @@ func TestOpenRepeatsAWriteWhoseFsyncHasFailed(t *testing.T) {
 		"compaction": {manifestPrefix, func(t *testing.T, e *Engine) error {
 			return e.current.Load().db.Compact(t.Context(), []byte{0}, []byte{0xff}, false)
 		}},
-		"erase": {pendingFile, func(_ *testing.T, e *Engine) error { return e.current.Load().erases.add([]uint64{8}, 0) }},
+		"erase": {pendingFile, func(_ *testing.T, e *Engine) error { return e.current.Load().erases.add([]uint64{8}, lateNotes{}) }},
 	} {
 		// Pebble begins a new MANIFEST with some changes, and appends the others.
 		for flushes := range uint64(3) {
@@ -41,7 +41,7 @@ func TestOpenRepeatsAWriteWhoseFsyncHasFailed(t *testing.T) {
 				var cache faultfs.PageCache
 				mem := faultfs.NewMem()
 				e := must1[*Engine](t)(Open(testConfig(cache.FS(mem))))
-				err := e.current.Load().erases.add([]uint64{7}, 0)
+				err := e.current.Load().erases.add([]uint64{7}, lateNotes{})
 				for n := range flushes + 1 {
 					err = errors.Join(err, flush(t, e, n+1, n+1))
 				}

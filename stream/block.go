@@ -142,19 +142,28 @@ func (d *decision) checkBlocks(name Name) *Rejection {
 	if s := d.stream(name); s != nil && !s.SoftDeleted && !s.expired(d.now) {
 		return nil
 	}
-	_, rej := BlockOver(name, d.now, d.view.Block)
+	return RejectBlocked(name, d.now, d.view.Block)
+}
+
+// RejectBlocked returns the rejection of a new stream at a time, or nil. Of several blocks, it names the one that ends last.
+func RejectBlocked(name Name, now Time, blockOf func(folder Digest) Block) (rej *Rejection) {
+	for block, length := range BlocksOver(name, now, blockOf) {
+		if end := uint64(block.End()); rej == nil || end > rej.Expected {
+			rej = &Rejection{Code: FolderBlocked, Expected: end, Received: uint64(length)}
+		}
+	}
 	return rej
 }
 
-// BlockOver returns the block that applies to a name at a time, and the rejection of a new stream. Of several blocks, it
-// selects the one that ends last. It returns zero values if there is none.
-func BlockOver(name Name, now Time, blockOf func(folder Digest) Block) (last Block, rej *Rejection) {
-	for length, folder := range foldersOf(string(name)) {
-		if block := blockOf(folder); block.End() > max(now, last.End()) {
-			last, rej = block, &Rejection{Code: FolderBlocked, Expected: uint64(block.End()), Received: uint64(length)}
+// BlocksOver yields the blocks that apply to a name at a time, with the lengths of their folders.
+func BlocksOver(name Name, now Time, blockOf func(folder Digest) Block) iter.Seq2[Block, int] {
+	return func(yield func(Block, int) bool) {
+		for length, folder := range foldersOf(string(name)) {
+			if block := blockOf(folder); block.End() > max(now, 0) && !yield(block, length) {
+				return
+			}
 		}
 	}
-	return last, rej
 }
 
 // foldersOf yields the lengths and the digests of the folders whose blocks apply to a name.

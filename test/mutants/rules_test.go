@@ -34,8 +34,14 @@ var ruleMutants = []mutant{
 	{
 		name:   "late write causes no round",
 		breaks: "a refused write of an erased user stays in the Raft log",
-		edits:  []edit{{"fsm/late.go", "\t\tt.batch.NoteLateWrite(since)\n", ""}},
+		edits:  []edit{{"fsm/late.go", "t.batch.NoteLateWrite(block.Since, t.tier.index)", "_ = block"}},
 		caught: []catcher{inUnit("test/sim", "TestALateWriteInTheLogCausesAnotherRound")},
+	},
+	{
+		name:   "late write forgotten early",
+		breaks: "an erase is complete although a stopped member has a refused write",
+		edits:  []edit{{"node/latewrites.go", "ForgetLateWrites(clean)", "ForgetLateWrites(max(clean, local{n}.CleanIndex()))"}},
+		caught: []catcher{inUnit("test/sim", "TestALateWriteCountsUntilAStoppedMemberHasRemovedIt")},
 	},
 	{
 		name:   "body of a creation copied",

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -65,7 +66,12 @@ func eraseUser(t *testing.T, c *Cluster, query string) string {
 // proposeLate sends an append as a node does that checks nothing.
 func proposeLate(t *testing.T, n *Node) {
 	t.Helper()
-	late := stream.Append{Name: "users/4/log", ContentType: "text/plain", Body: stream.Payload{Data: []byte(lateMark)}}
+	proposeLateTo(t, n, "users/4/log")
+}
+
+func proposeLateTo(t *testing.T, n *Node, name stream.Name) {
+	t.Helper()
+	late := stream.Append{Name: name, ContentType: "text/plain", Body: stream.Payload{Data: []byte(lateMark)}}
 	if result, err := n.Cluster.Submit(t.Context(), late); err != nil || result.Rejection == nil {
 		t.Fatalf("got %+v, %v", result, err)
 	}
@@ -87,6 +93,11 @@ func TestRefusedWritesOfAnErasedFolderReachNoDisk(t *testing.T) {
 				request(t, n, "POST", "users/4/log", text, lateMark, 404)
 				request(t, n, "POST", "users/4/log", Headers{"Stream-Closed": "true", "Stream-Labels": labels["Stream-Labels"]}, "", 404)
 				request(t, n, "PATCH", "users/4/log", labels, "", 404)
+				request(t, n, "PUT", "shared", Headers{"Stream-Forked-From": Base + "users/4/log"}, lateMark, 404)
+				request(t, n, "DELETE", "users/4/"+lateMark, nil, "", 404)
+				for _, change := range []Headers{{"Stream-TTL": "60"}, {"Stream-Erase": "true"}} {
+					request(t, n, "PATCH", "users/4/"+lateMark, change, "", 404)
+				}
 				if block != "" {
 					request(t, n, "PUT", "users/4/file", text, lateMark+strings.Repeat("x", stream.PackedBytesMin), 409)
 					request(t, n, "PUT", "users/4/fork", Headers{"Stream-Forked-From": Base + "source"}, lateMark, 409)
@@ -175,13 +186,14 @@ func TestALateWriteCausesAPurgeForOlderMembers(t *testing.T) {
 		}})
 		id := eraseUser(t, c, "&block=3600")
 		n := c.Node("n1")
+		late := n.Machine.AppliedIndex() + 1
 		proposeLate(t, c.Node("n3"))
 		if err := n.Cluster.WaitCurrent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		waitForErase(t, n, id)
-		if got, late := c.Node("n3").Engine.Reclaimer().Backlog().Purged, n.Machine.LastLateWrite().Index; got <= late {
-			t.Errorf("the last purge of the older member is %d, and the late write has the index %d", got, late)
+		if got := c.Node("n3").Engine.Reclaimer().Backlog().Purged; got <= late {
+			t.Errorf("the last purge of the older member is %d, and the late write has at least the index %d", got, late)
 		}
 		time.Sleep(time.Minute)
 		if purges, err := n.Engine.Tier().Purges(); err != nil || len(purges) > 3 {
@@ -212,6 +224,72 @@ func TestLateWritesCauseFewRoundsAndSpareEarlierErases(t *testing.T) {
 		rounds := bytes.Count(lines, []byte("erased data removed")) - 2
 		if paths := filesWithLateMark(dir); rounds > 7 || paths != nil {
 			t.Errorf("after %d further rounds, the bytes are in %v", rounds, paths)
+		}
+	})
+}
+
+func TestALateWriteCountsUntilAStoppedMemberHasRemovedIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir, OnDisk: true, EraseGrace: 5 * time.Second})
+		id := eraseUser(t, c, "&block=3600")
+		leader := c.WaitLeader()
+		deleteFolder(t, leader, "prefix=users/5/&erase=true&block=3600")
+		waitForErase(t, leader, "last")
+		time.Sleep(5 * time.Second)
+		asked, stopped := c.Others(leader.ID)[0], c.Others(leader.ID)[1]
+		view, err := c.Node(stopped).View() // It holds up the round.
+		if err != nil {
+			t.Fatal(err)
+		}
+		proposeLate(t, leader)
+		time.Sleep(time.Second)
+		c.isolate(stopped)
+		view.Close()
+		c.Stop(stopped)
+		for _, step := range []func(){
+			func() {},
+			func() { proposeLateTo(t, c.WaitLeader(), "users/5/log") },
+			func() { c.Stop(asked); c.Start(asked) },
+		} {
+			step()
+			time.Sleep(time.Minute) // The rounds of the others end without the member.
+			for _, n := range c.Running() {
+				if _, missing := eraseStatus(t, n, id); !slices.Equal(missing, []string{stopped}) {
+					t.Fatalf("%s waits for %v, and the bytes are in %v", n.ID, missing, filesWithLateMark(dir))
+				}
+			}
+		}
+		c.Net.Heal()
+		c.Start(stopped)
+		waitForErase(t, c.Node(asked), id)
+		if paths := filesWithLateMark(dir); paths != nil {
+			t.Errorf("the erase is complete, and the bytes are in %v", paths)
+		}
+		time.Sleep(time.Minute)
+		for _, n := range c.Running() {
+			if notes := n.Engine.Reclaimer().LateWrites(); len(notes) > 0 {
+				t.Errorf("%s keeps the notes %v", n.ID, notes)
+			}
+		}
+	})
+}
+
+func TestLateWritesDoNotHoldUpALaterErase(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir, Nodes: 1})
+		own, n := eraseUser(t, c, "&block=3600"), c.WaitLeader()
+		keepWriting := func(seconds int) {
+			for range seconds {
+				time.Sleep(time.Second)
+				proposeLate(t, n)
+			}
+		}
+		keepWriting(90)
+		deleteFolder(t, n, "prefix=users/5/&erase=true&block=3600")
+		keepWriting(5)
+		_, later := eraseStatus(t, n, "last")
+		if _, missing := eraseStatus(t, n, own); missing == nil || later != nil {
+			t.Errorf("the erase of the folder waits for %v, and a later one for %v", missing, later)
 		}
 	})
 }
