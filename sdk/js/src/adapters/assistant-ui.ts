@@ -11,19 +11,9 @@ import { Delivery } from "./delivery.ts"
 import { hasEffect } from "./effects.ts"
 import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
-import {
-  type AnswerOptions,
-  type BackgroundOptions,
-  type DeliveryOptions,
-  elect,
-  entriesFrom,
-  failForUser,
-  forUser,
-  guarded,
-  incompleteText,
-  prefixOf,
-  ttlOf,
-} from "./shared.ts"
+import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "./options.ts"
+import { elect, entriesFrom, failForUser, forUser, guarded, prefixOf, ttlOf } from "./shared.ts"
+import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"

@@ -21,18 +21,9 @@ import type { Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
 import { takeNew } from "./new-ids.ts"
 import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
-import {
-  type AnswerOptions,
-  type DeliveryOptions,
-  entriesOf,
-  failForUser,
-  forUser,
-  incompleteText,
-  numbered,
-  prefixOf,
-  report,
-  ttlOf,
-} from "./shared.ts"
+import type { AnswerOptions, DeliveryOptions } from "./options.ts"
+import { entriesOf, failForUser, forUser, numbered, prefixOf, report, ttlOf } from "./shared.ts"
+import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"

@@ -8,7 +8,8 @@ import { times } from "../times.ts"
 import type { CloseOptions, Writer } from "../writer.ts"
 import { hasEffect } from "./effects.ts"
 import { Register, settleAll, stopAll } from "./register.ts"
-import { type BackgroundOptions, type DeliveryOptions, report } from "./shared.ts"
+import type { BackgroundOptions, DeliveryOptions } from "./options.ts"
+import { report } from "./shared.ts"
 
 export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOptions, "onError"> {
   /** The name under which other requests of this process find the recording. A chat registers its run instead. */

@@ -2,7 +2,8 @@
 import type { Mainstem } from "../mainstem.ts"
 import { within } from "../streams.ts"
 import { answerTimes, times } from "../times.ts"
-import { type BackgroundOptions, inBackground } from "./shared.ts"
+import type { BackgroundOptions } from "./options.ts"
+import { inBackground } from "./shared.ts"
 
 export interface LocalAnswer {
   /** Stops the model without the store. */

@@ -8,19 +8,9 @@ import { pullerOf, type Writer } from "../writer.ts"
 import { Delivery } from "./delivery.ts"
 import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
-import {
-  type AnswerOptions,
-  type BackgroundOptions,
-  type DeliveryOptions,
-  elect,
-  guarded,
-  inBackground,
-  incompleteText,
-  prefixOf,
-  readForUser,
-  throwToHandler,
-  ttlOf,
-} from "./shared.ts"
+import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "./options.ts"
+import { elect, guarded, inBackground, prefixOf, readForUser, throwToHandler, ttlOf } from "./shared.ts"
+import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"

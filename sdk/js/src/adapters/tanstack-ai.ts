@@ -7,10 +7,8 @@ import { noop, within } from "../streams.ts"
 import { answerTimes } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { jsonOf, Recording, settleHere, stopAnswer } from "./recording.ts"
+import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "./options.ts"
 import {
-  type AnswerOptions,
-  type BackgroundOptions,
-  type DeliveryOptions,
   elect,
   entriesFrom,
   entriesOf,
@@ -18,13 +16,13 @@ import {
   forUser,
   guarded,
   inBackground,
-  incompleteText,
   numbered,
   prefixOf,
   readForUser,
   stopOrPrevent,
   ttlOf,
 } from "./shared.ts"
+import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 

@@ -8,7 +8,9 @@ import type { ReadOptions } from "../reader.ts"
 import { readableOf, sleep } from "../streams.ts"
 import { backoffMs } from "../times.ts"
 import { type CreateOptions, leaseHeaders } from "../writer.ts"
-import { entriesOf, forUser, incompleteText, numbered, prefixOf, stopOrPrevent, type StorageOptions } from "./shared.ts"
+import type { StorageOptions } from "./options.ts"
+import { entriesOf, forUser, numbered, prefixOf, stopOrPrevent } from "./shared.ts"
+import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 

@@ -1,5 +1,5 @@
 // The events of a run: in its own stream while it runs, and afterwards in the log.
-import { incompleteText } from "../../adapters/shared.ts"
+import { incompleteText } from "../../adapters/texts.ts"
 import type { Outcome } from "./entries.ts"
 import { isFields, typeOf } from "./fields.ts"
 import { KeptEvents, type RunEvent } from "./kept-events.ts"

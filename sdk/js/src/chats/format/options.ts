@@ -1,5 +1,5 @@
 // The options of `createChats`, and their check.
-import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "../../adapters/shared.ts"
+import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "../../adapters/options.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import { areTexts } from "./fields.ts"
 

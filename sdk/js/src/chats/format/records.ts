@@ -1,7 +1,7 @@
 // The records in the stream of a run: its events, and those of Mainstem between them. Browsers and servers use this
 // file.
 import type { UIMessageChunk } from "ai"
-import { incompleteText } from "../../adapters/shared.ts"
+import { incompleteText } from "../../adapters/texts.ts"
 import type { Overlap } from "./options.ts"
 import type { ChatRequest } from "./request.ts"
 

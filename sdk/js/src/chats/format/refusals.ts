@@ -1,5 +1,5 @@
 // The reasons for which a request gets no model, and their texts for the user.
-import { incompleteText } from "../../adapters/shared.ts"
+import { incompleteText } from "../../adapters/texts.ts"
 
 /**
  * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was

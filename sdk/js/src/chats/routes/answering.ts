@@ -1,6 +1,7 @@
 // Starts the run of a request, and responds to the tab that has sent it.
 import type { UIMessageChunk } from "ai"
-import { blockedText, guarded } from "../../adapters/shared.ts"
+import { guarded } from "../../adapters/shared.ts"
+import { blockedText } from "../../adapters/texts.ts"
 import { filesOf } from "../format/file-parts.ts"
 import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from "../format/options.ts"
 import { errorTextOf } from "../format/refusals.ts"

@@ -1,6 +1,7 @@
 // The responses that store and serve the files of a chat.
 import type { UIMessage } from "ai"
-import { blockedText, lacksRoom, report } from "../../adapters/shared.ts"
+import { lacksRoom, report } from "../../adapters/shared.ts"
+import { blockedText } from "../../adapters/texts.ts"
 import { isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
