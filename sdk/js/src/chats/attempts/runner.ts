@@ -13,8 +13,9 @@ import type { Job } from "../format/records.ts"
 import type { ChatRequest } from "../format/request.ts"
 import { cutAt } from "../routes/responses.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
+import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
-import { Run } from "../run/run.ts"
+import type { Run } from "../run/run.ts"
 import { Chat } from "../store/chat.ts"
 import { LeasedAttempt } from "./attempt.ts"
 import { type LeaseId, Leases } from "./leases.ts"
@@ -312,7 +313,7 @@ class Runner implements RunsControls, FirstAttempts {
     })
     const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
     const source = { data: job.data, deadline: job.deadline, taken }
-    const { run, ended } = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
+    const { run, ended } = this.#add(id, source, (attempt) => createRun(chat, request, { ...settings, attempt }))
     inBackground(ended, options)
     run.start(this.#generate).catch(noop) // The run has reported its error.
     const info = {

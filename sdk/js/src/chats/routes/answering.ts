@@ -7,8 +7,9 @@ import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from ".
 import { errorTextOf } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
+import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
-import { Run } from "../run/run.ts"
+import type { Run } from "../run/run.ts"
 import { forAsker } from "./joining.ts"
 import { optionsFor, requestOf } from "./request.ts"
 import { cutAt, responseOf, responseOfRun, withAnswerId } from "./responses.ts"
@@ -45,7 +46,7 @@ export async function startRun(
   const chat = scope.chat(request.id, own)
   const last = request.messages.at(-1)
   if (last?.role === "user" && filesOf(last).length) await guarded(options, () => chat.files.check([last]))()
-  const create = (attempt?: Attempt) => new Run(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
+  const create = (attempt?: Attempt) => createRun(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
   const run = attempts ? attempts.begin(data, create) : create()
   await run.start(generate)
   return run

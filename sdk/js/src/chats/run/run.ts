@@ -18,13 +18,11 @@ import type { ChatRequest } from "../format/request.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
 import type { Attempt } from "./attempt-interface.ts"
-import { hasEarlyStop, stopAtOnce, type Unlogged, unloggedWay } from "./compat/unlogged.ts"
-import { UnrecordedTurn } from "./compat/unrecorded.ts"
 import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
 import { callModel, type Generate } from "./model-call.ts"
 import { lazily, sourceOf } from "./sources.ts"
 import { SteeringMessages } from "./steering.ts"
-import { Turn } from "./turn.ts"
+import type { Turn } from "./turn.ts"
 
 export interface RunOptions {
   overlap: Overlap
@@ -43,8 +41,6 @@ export type RunState =
   | "waiting"
   /** The log has the run, and the model runs. */
   | "running"
-  /** Only with an older interface: the store has failed or is slow. The model runs, and the log catches up. */
-  | "unlogged"
   /** The model has ended or was stopped, and the end is on its way into the log. */
   | "ending"
   /** Nothing remains to do. */
@@ -55,10 +51,9 @@ export type RunState =
 // A stopped request still takes its place in the log, so "ending" cannot follow "entering" or "waiting". If the store
 // fails in these states, the request ends without a model.
 const successors: Record<RunState, RunState[]> = {
-  entering: ["waiting", "running", "unlogged", "refused", "ended"],
+  entering: ["waiting", "running", "refused", "ended"],
   waiting: ["running", "refused", "ended"],
   running: ["ending"],
-  unlogged: ["running", "ending"],
   ending: ["ended"],
   ended: [],
   refused: [],
@@ -68,13 +63,12 @@ export class Run implements LocalRun {
   readonly id: string
   readonly name: string
   readonly delivery: Delivery<UIMessageChunk>
-  /** An unlogged run can learn of it late, and then ends as stopped. */
   refusal: Refusal | undefined
-  readonly #chat: Chat
-  readonly #turn: Turn
+  protected readonly chat: Chat
+  protected readonly turn: Turn
+  /** The creation of the stream. */
+  protected writer!: Promise<Writer>
   readonly #options: RunOptions
-  // Only a request of an older interface has it.
-  readonly #unlogged: Unlogged | undefined
   #state: RunState = "entering"
   // Before its first chunk, the model has no outcome.
   #outcome: Outcome | undefined
@@ -84,15 +78,15 @@ export class Run implements LocalRun {
   // The stream of the run, or its entry in the log, was missing after its writer had failed.
   #isGone = false
   readonly #steering: SteeringMessages
-  // Ends the work that accompanies the model.
-  readonly #modelEnd = new AbortController()
+  /** Ends the work that accompanies the model. */
+  protected readonly modelEnd = new AbortController()
 
-  constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
-    const { overlap, storedOnly, attempt } = options
+  constructor(chat: Chat, turn: Turn, options: RunOptions) {
+    const { storedOnly, attempt } = options
     const earlier = runsOf(chat)
-    this.#chat = chat
-    this.#turn = new (chat.options.history ? Turn : UnrecordedTurn)(chat, request, overlap, attempt)
-    this.id = this.#turn.id
+    this.chat = chat
+    this.turn = turn
+    this.id = this.turn.id
     this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
     // After a refusal of the nodes, the model would run without the log.
@@ -100,9 +94,7 @@ export class Run implements LocalRun {
       throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
     }
     this.#options = options
-    const owner = { isCurrent: () => this.isCurrent, modelEnd: this.#modelEnd.signal }
-    this.#unlogged = unloggedWay(chat, this.#turn, options, owner)
-    stopAtOnce(earlier, chat, this.#turn, options)
+    if (turn.replacesAtOnce) for (const run of earlier) if (run.isCurrent) run.stop()
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
       firstIndex: attempt ? 1 : 0,
@@ -116,7 +108,7 @@ export class Run implements LocalRun {
       onMessage: (json, chunk) => this.#note(chunk, json),
       onEnd: (closed) => void this.#end(closed),
       storedOnly,
-      onError: (error) => this.#onError(error),
+      onError: (error) => this.onError(error),
     })
     attempt?.bind(chat, this.delivery)
     this.#outcome = attempt?.taken?.kept.isComplete
@@ -127,7 +119,7 @@ export class Run implements LocalRun {
   }
 
   get request(): ChatRequest {
-    return this.#turn.request
+    return this.turn.request
   }
 
   get attempt(): Attempt | undefined {
@@ -135,7 +127,7 @@ export class Run implements LocalRun {
   }
 
   get isCurrent(): boolean {
-    return this.#state === "entering" || this.#state === "running" || this.#state === "unlogged"
+    return this.#state === "entering" || this.#state === "running"
   }
 
   get isRunning(): boolean {
@@ -146,7 +138,7 @@ export class Run implements LocalRun {
     return !this.#outcome
   }
 
-  /** Stops the model without the store. After the deletion of the chat, the log does not catch up. */
+  /** Stops the model without the store. After the deletion of the chat, the log gets no end. */
   stop({ isDeleted = false } = {}): void {
     if (isDeleted) this.refusal ??= "deleted"
     this.delivery.recording.stopSoon()
@@ -165,14 +157,15 @@ export class Run implements LocalRun {
 
   /** Waits for the log, starts the model, and leaves the rest to the background. */
   async start(generate: Generate): Promise<void> {
-    const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
+    const rest = [this.#watch(this.modelEnd.signal), this.#steps.done.promise]
     const finish = (work: Promise<void>) => {
       const finished = work.finally(() => Promise.all(rest))
-      inBackground(finished, this.#chat.options)
+      inBackground(finished, this.chat.options)
     }
     try {
-      await (this.#unlogged?.waitFor(this.logged()) ?? this.logged().catch(throwToHandler))
-      this.#moveTo("unlogged") // This has no effect if the log has responded.
+      await this.waitForLog()
+      // A stop or a hand-over can have kept the request from the log. This then leads on to "ending".
+      if (this.#state === "entering") this.#moveTo("running")
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
       const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
       const source = isLater ? undefined : await unlessStopped(starting, this.delivery.recording.signal)
@@ -185,14 +178,18 @@ export class Run implements LocalRun {
     }
   }
 
+  protected waitForLog(): Promise<unknown> {
+    return this.logged().catch(throwToHandler)
+  }
+
   #note(chunk: UIMessageChunk, json: string): void {
     this.#outcome = outcomeAfter(this.#outcome, chunk)
     this.#heardAt = performance.now()
-    this.#turn.note(json)
+    this.turn.note(json)
   }
 
-  #onError(error: unknown): void {
-    if (error !== this.#unlogged?.outage) report(error, this.#chat.options)
+  protected onError(error: unknown): void {
+    report(error, this.chat.options)
     if (this.attempt && this.delivery.recording.failure && this.#state === "running") this.#fail(will)
   }
 
@@ -202,67 +199,83 @@ export class Run implements LocalRun {
   }
 
   // The log, the model and a stop do not wait for each other, so a change can come too late. It then has no effect.
-  #moveTo(state: RunState): void {
-    if (!successors[this.#state].includes(state)) return
+  #moveTo(state: RunState): boolean {
+    if (!successors[this.#state].includes(state)) return false
     this.#state = state
     if (state === "waiting") this.#steps.waits.resolve()
-    else if (!this.isCurrent) this.#modelEnd.abort()
+    else if (!this.isCurrent) this.modelEnd.abort()
     else if (this.delivery.recording.signal.aborted) this.#moveTo("ending")
-    if (state === "waiting" || state === "running") this.attempt?.onEntered()
+    return true
+  }
+
+  protected noteEntry(state: "waiting" | "running"): void {
+    if (this.#moveTo(state)) this.attempt?.onEntered()
   }
 
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
   async #open(earlier: LocalRun[]): Promise<Writer | undefined> {
-    const { mainstem, options, runs } = this.#chat
-    const { attempt, overlap } = this.#options
-    const put = (
-      settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will },
-    ) => (this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings))
-    const create = () => (attempt ? attempt.open(this.#chat, this.#turn, overlap, put) : put())
-    const stream = { create, writer: create() }
-    stream.writer.catch(noop)
+    const { attempt } = this
+    this.writer = this.createStream()
+    this.writer.catch(noop)
     try {
-      if (earlier.length) {
-        if (!this.#unlogged) await stream.writer // Its user waits, so it must fail soon.
-        // The requests of one client enter the log in their order, also after an outage.
-        await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.logged())))
-        await settleAll(earlier)
-      }
-      const enter = () => this.#enter(stream.writer)
-      await (this.#unlogged?.enter(stream, enter) ?? enter())
-      return await stream.writer
+      if (earlier.length) await this.waitForEarlier(earlier, this.writer)
+      await this.enter()
+      return await this.writer
     } catch (error) {
-      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return stream.writer
-      await stream.writer.then((writer) => this.#giveUp(writer), noop)
-      if (isBlocked(error)) this.#refuse("blocked")
+      if ((attempt?.taken || this.#state === "waiting") && attempt?.leaveAfter(error)) return this.writer
+      await this.writer.then((writer) => this.#giveUp(writer), noop)
+      if (isBlocked(error)) this.refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
-      else if (error instanceof ConflictError && (await hasEarlyStop(this.#chat, this.#turn)))
-        this.delivery.recording.stop()
-      else throw this.#unlogged?.outage ?? error
+      else if (error instanceof ConflictError && (await this.#hasEarlyStop())) this.delivery.recording.stop()
+      else this.throwFailure(error)
     }
+  }
+
+  protected createStream(): Promise<Writer> {
+    const { mainstem, options, runs } = this.chat
+    const { attempt, overlap } = this.#options
+    const put = (settings: CreateOptions & LeaseOptions) =>
+      this.turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
+    if (attempt) return attempt.open(this.chat, this.turn, overlap, put)
+    return put({ ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+  }
+
+  /** The requests of one client enter the log in their order, also after an outage. */
+  protected async waitForEarlier(earlier: LocalRun[], created: Promise<unknown> | undefined): Promise<void> {
+    await created // The user waits, so the request must fail soon.
+    await within(answerTimes.orderMs, Promise.allSettled(earlier.map((run) => run.logged())))
+    await settleAll(earlier)
+  }
+
+  protected throwFailure(error: unknown): never {
+    throw error
+  }
+
+  // For a run that the tab has named, `createOnce` finds such a stop.
+  async #hasEarlyStop(): Promise<boolean> {
+    return !this.turn.isNamed && !!(await this.chat.runs.findStop(this.id))
   }
 
   async #giveUp(writer: Writer): Promise<void> {
     const failed = writer.fail().catch(noop)
-    if (!this.#turn.isNamed || this.#state !== "entering") return
-    const freed = failed.then(() => this.#chat.runs.free(this.id))
+    if (!this.turn.isNamed || this.#state !== "entering") return
+    const freed = failed.then(() => this.chat.runs.free(this.id))
     await within(times.patienceMs, freed)
   }
 
   async #yieldTo(first: "stop" | "request"): Promise<void> {
-    if (first === "request") return this.#refuse("repeated")
-    const refusal = await this.#turn.enterStopped()
-    if (refusal) return this.#refuse(refusal)
+    if (first === "request") return this.refuse("repeated")
+    const refusal = await this.turn.enterStopped()
+    if (refusal) return this.refuse(refusal)
     this.delivery.recording.stop()
-    this.#moveTo("running") // This leads on to "ending".
+    this.noteEntry("running") // This leads on to "ending".
   }
 
-  async #enter(creating: Promise<Writer>): Promise<void> {
-    const chat = this.#chat
-    const turn = this.#turn
+  protected async enter(): Promise<void> {
+    const { chat, turn, writer } = this
     let entrance
-    while ((entrance = await turn.enter(creating)) === "waiting") {
-      this.#moveTo("waiting")
+    while ((entrance = await turn.enter(writer)) === "waiting") {
+      this.noteEntry("waiting")
       // No change of the log shows that a writer has died.
       await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.left)
       if (this.attempt?.left.aborted) return
@@ -270,17 +283,16 @@ export class Run implements LocalRun {
     // If the tab already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
     if (entrance === "deleted" || stop === "deleted" || this.refusal === "deleted") {
-      this.#refuse("deleted")
+      this.refuse("deleted")
       await turn.undo()
-    } else if (entrance !== "running") this.#refuse(entrance)
+    } else if (entrance !== "running") this.refuse(entrance)
     else if (stop) this.delivery.recording.stop()
-    if (!this.refusal) this.#moveTo("running")
+    if (!this.refusal) this.noteEntry("running")
   }
 
-  #refuse(refusal: Refusal): void {
+  protected refuse(refusal: Refusal): void {
     this.refusal = refusal
-    // A model that has not started needs no stop.
-    if (this.#state === "unlogged" || refusal === "deleted") this.stop()
+    if (refusal === "deleted") this.stop()
     this.#moveTo("refused")
   }
 
@@ -292,17 +304,17 @@ export class Run implements LocalRun {
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
     // With `storedOnly`, and after a repetition of its request, a tab reads only the stream of the run.
     const errorText = errorTextOf(this.refusal)
-    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt))
+    if (errorText && (this.#options.storedOnly || this.turn.isNamed || this.attempt))
       return sourceOf([{ type: "error", errorText }])
-    if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
+    if (!this.isCurrent) return sourceOf(this.turn.earlierAnswer ?? [])
     const { attempt, data } = this.#options
     if (attempt?.taken?.kept.isComplete) return attempt.steps.follow(sourceOf(lastEventsOf(attempt.taken.kept)))
     const { recording } = this.delivery
     return callModel(generate, {
-      chat: this.#chat,
-      turn: this.#turn,
+      chat: this.chat,
+      turn: this.turn,
       steering: this.#steering,
-      pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.#modelEnd.signal },
+      pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.modelEnd.signal },
       recording,
       attempt,
       data,
@@ -313,7 +325,7 @@ export class Run implements LocalRun {
 
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
     const convert = (chunk: UIMessageChunk) => {
-      if (chunk.type === "start") return this.#turn.withMessageId(chunk)
+      if (chunk.type === "start") return this.turn.withMessageId(chunk)
       if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
@@ -327,42 +339,41 @@ export class Run implements LocalRun {
   }
 
   async #end(closed: Promise<void>): Promise<void> {
-    const { options, runs } = this.#chat
+    const { options, runs } = this.chat
     const { recording } = this.delivery
     this.#moveTo("ending")
     try {
       await closed
       if (this.attempt?.left.aborted) return
-      if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
+      if (recording.isDeleted && this.turn.hasCreatedLog && !this.refusal) {
         // The deletion of the chat has come between the creation of the stream and that of the log.
         this.refusal = "deleted"
-        await this.#turn.undo()
+        await this.turn.undo()
       }
-      if (this.#turn.isLogged && lacksRoom(recording.failure)) {
+      if (this.turn.isLogged && lacksRoom(recording.failure)) {
         // Without room for the will, the stream is still open. The next user message would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
-      if (!this.refusal) await this.#addEnd()
+      if (!this.refusal) await this.addEnd(this.#outcome ?? "finished")
     } catch (error) {
-      if (this.#turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.#chat.logName).catch(noop)
+      if (this.turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
       this.#moveTo("ended")
-      removeRun(this.#chat, this)
+      removeRun(this.chat, this)
       if (this.attempt) await this.attempt.end()
       this.#steps.done.resolve()
     }
   }
 
-  async #addEnd(): Promise<void> {
+  protected async addEnd(outcome: Outcome): Promise<void> {
+    const { turn } = this
+    if (!turn.isLogged) return
     const { signal, failure } = this.delivery.recording
-    const turn = this.#turn
-    const outcome = this.#outcome ?? "finished"
     const isGone = this.#isGone || this.delivery.recording.isGone
-    if (!turn.isLogged) await this.#unlogged?.catchUp(outcome, failure)
     // The user has only the events of the stream.
-    else if (this.#options.storedOnly && signal.aborted) await turn.endAsStored(failure ? undefined : outcome, isGone)
+    if (this.#options.storedOnly && signal.aborted) await turn.endAsStored(failure ? undefined : outcome, isGone)
     else await turn.end(outcome, isGone)
   }
 
@@ -370,7 +381,7 @@ export class Run implements LocalRun {
   // this loop then looks for one. It also ends a silent model.
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
-    const { mainstem, logName, options, ttlSeconds } = this.#chat
+    const { mainstem, logName, options, ttlSeconds } = this.chat
     const ruleTtlSeconds = answerTimes.ruleTtlMs / 1000
     const shortest = Math.min(ttlOf(options).ttlSeconds ?? ruleTtlSeconds, ttlSeconds ?? ruleTtlSeconds, 3600)
     const renewMs = (shortest * 1000) / 4
@@ -386,19 +397,19 @@ export class Run implements LocalRun {
   }
 
   #endIfSilent(): void {
-    const { silenceSeconds } = this.#chat.options
+    const { silenceSeconds } = this.chat.options
     if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000)
       return
     const text = `The model has sent nothing for ${silenceSeconds} seconds.`
-    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
+    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.chat.options)
     this.#fail({ type: "error", errorText: `${text} Ask again.` })
   }
 
   async #findsStop(signal: AbortSignal): Promise<boolean> {
-    const stop = await this.#chat.runs.findStop(this.id, signal)
-    if (!this.#turn.isLogged) return stop === "stopped"
+    const stop = await this.chat.runs.findStop(this.id, signal)
+    if (!this.turn.isLogged) return stop === "stopped"
     if (stop === "stopped") return true
-    this.#isGone = stop === "deleted" || (await this.#chat.lastRunId()) !== this.id
+    this.#isGone = stop === "deleted" || (await this.chat.lastRunId()) !== this.id
     return this.#isGone
   }
 }

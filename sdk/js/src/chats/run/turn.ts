@@ -90,6 +90,11 @@ export class Turn {
     return this.id === this.request.mainstem?.answerId
   }
 
+  /** The log cannot refuse the request or make it wait, so the runs that it replaces stop before the log has it. */
+  get replacesAtOnce(): boolean {
+    return !this.isNamed && !this.#attempt && isNewUserMessage(this.request) && this.#overlap === "replace"
+  }
+
   /** The files of the model become references. Only a tab that names its run knows these; others expect data URLs. */
   get storesFiles(): boolean {
     return this.#taken ? !!this.#taken.job.files : this.isNamed
