@@ -8,7 +8,7 @@ import { answerTimes, backoffMs, times } from "../../times.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { isDamage, Log } from "../log/log.ts"
 import { addTitle, labelsOf } from "../log/summary.ts"
-import { type OldLookup, withOldFormat } from "./compat/old-format.ts"
+import { importOldFormat } from "./compat/old-format.ts"
 import { keepTime } from "./compat/old-times.ts"
 import { Files } from "./files.ts"
 import { RunStreams } from "./run-streams.ts"
@@ -17,9 +17,13 @@ import { RunStreams } from "./run-streams.ts"
 const tailEntries = 16
 const triesMax = 100
 
-interface LoadOptions extends OldLookup {
+interface LoadOptions {
   /** The number of the last entries that the first request reads. */
   entries?: number
+  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
+  oldStream?: "messages" | "answers"
+  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
+  expectsOld?: boolean
 }
 
 /** The streams of one chat. */
@@ -145,8 +149,12 @@ export class Chat {
     await this.mainstem.deletePrefix(this.folder, options)
   }
 
-  async #load({ entries = tailEntries, ...lookup }: LoadOptions): Promise<Log> {
-    const log = await withOldFormat(this, Log.read(this.mainstem, this.logName, entries), lookup)
+  async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
+    const oldName = this.folder + (oldStream ?? (this.options.history ? "messages" : "answers"))
+    const findOld = () => this.mainstem.info(oldName)
+    const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
+    const hasOldStreams = log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))
+    if (hasOldStreams) await importOldFormat(this, log)
     if (log.state.files && this.files.isDue) inBackground(this.files.renew(), this.options)
     return log
   }
@@ -166,7 +174,9 @@ export class Chat {
       if (!response.ok) ignore(NotFoundError)(await errorOf(response, `PATCH ${this.logName}`))
       log.state.temporary = undefined
     }
-    if (history) await keepTime(log, this.mainstem, this.folder)
+    const { head, time, timeRun, run } = log.state
+    const isOfEarlierRelease = head !== undefined && !(time && timeRun === run?.id)
+    if (history && isOfEarlierRelease) await keepTime(log, this.mainstem, this.folder)
     // The files come first, so that no crash leaves a reference to one that expires.
     const hasFiles = await this.files.keep(log.added)
     if (hasFiles) log.state.files = true

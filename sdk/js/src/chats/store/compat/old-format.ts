@@ -11,27 +11,17 @@ import { unlessRefused } from "../../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError, NotFoundError } from "../../../errors.ts"
 import type { Mainstem } from "../../../mainstem.ts"
 import type { StreamEntry } from "../../../reader.ts"
-import type { ChatsOptions } from "../../format/options.ts"
 import { format } from "../../format/records.ts"
 import type { Log } from "../../log/log.ts"
 import { addTitle } from "../../log/summary.ts"
 import { isSame, lastNodes, moveHead, type Node, nodesFrom } from "../../log/tree.ts"
 import type { RunStreams } from "../run-streams.ts"
 
-/** How a read of the log looks for the old streams. */
-export interface OldLookup {
-  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
-  oldStream?: "messages" | "answers"
-  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
-  expectsOld?: boolean
-}
-
 /** The chat that can have old streams. */
 interface Owner {
   mainstem: Mainstem
   folder: string
   runs: RunStreams
-  options: ChatsOptions
 }
 
 /** The start of a run. Its message is a user message, or an answer that the tab has continued with tool results. */
@@ -55,17 +45,10 @@ const recentMessages = 50
 // The time of the import is not that of a message.
 const noTime = { time: undefined }
 
-/** Returns a log with all that the old servers have added to their own streams. */
-export async function withOldFormat(chat: Owner, reading: Promise<Log>, lookup: OldLookup): Promise<Log> {
-  const { mainstem, folder, runs, options } = chat
-  const { oldStream = options.history ? "messages" : "answers", expectsOld } = lookup
-  const findOld = () => mainstem.info(folder + oldStream)
-  const [log, old] = await Promise.all([reading, expectsOld && findOld()])
-  if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
-    await addOldFormat(log, mainstem, folder, runs)
-    await addTitle(log)
-  }
-  return log
+/** Gives a log all that the old servers have added to their own streams. */
+export async function importOldFormat({ mainstem, folder, runs }: Owner, log: Log): Promise<void> {
+  await addOldFormat(log, mainstem, folder, runs)
+  await addTitle(log)
 }
 
 /** Reports whether the log of a listing has all that the old history has. */

@@ -11,7 +11,6 @@ import { isImported } from "./old-format.ts"
 /** Gives a chat that an earlier release has changed last the time that the list shows, before a write replaces it. */
 export async function keepTime(log: Log, mainstem: Mainstem, folder: string): Promise<void> {
   const { state } = log
-  if (state.head === undefined || (state.time && state.timeRun === state.run?.id)) return
   const streams = new Map<string | undefined, StreamEntry>()
   const list = async () => {
     for await (const entry of mainstem.list(folder, { shallow: true })) streams.set(entry.name.split("/").at(-1), entry)
