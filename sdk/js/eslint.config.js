@@ -15,6 +15,16 @@ const hiddenSteps = [
     message: "Give each assignment its own statement.",
   },
   { selector: "CallExpression > AssignmentExpression", message: "Assign the value before the call." },
+  // `return (value ??= create())` is one step, and so is the condition of a loop that takes the next value.
+  {
+    selector: [
+      "ReturnStatement > AssignmentExpression[operator='=']",
+      "ReturnStatement > UnaryExpression > AssignmentExpression",
+      ":matches(AwaitExpression, YieldExpression, IfStatement, UnaryExpression[operator='!']) > AssignmentExpression",
+      "CallExpression > MemberExpression > AssignmentExpression",
+    ].join(", "),
+    message: "Assign the value before you use it.",
+  },
 ]
 
 export default defineConfig(

@@ -92,6 +92,7 @@ export class Credentials {
     // A late result can belong to the previous user.
     if (this.#decidedAt > start) return this.last ?? this.#call(signal)
     this.#decidedAt = start
-    return (this.last = { text: text.trim(), end: Date.now() })
+    this.last = { text: text.trim(), end: Date.now() }
+    return this.last
   }
 }

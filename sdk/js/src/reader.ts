@@ -353,7 +353,10 @@ export class Reader {
       offset = batch.offset
       index = batch.index === undefined ? undefined : batch.index + batch.messages.length
       // The connection opens while the caller works on the stored messages.
-      if (batch.upToDate && !batch.closed) (connecting = connect()).catch(noop)
+      if (batch.upToDate && !batch.closed) {
+        connecting = connect()
+        connecting.catch(noop)
+      }
       yield batch
     }
     for (let shortResponses = 0, control = "{}"; ;) {

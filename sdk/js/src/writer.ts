@@ -149,7 +149,8 @@ export class Writer<T = unknown> {
   async claim(message: T): Promise<boolean> {
     try {
       // Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
-      await (this.#claiming = this.#add([encode(message)], { "If-Match": '"-1"' }))
+      this.#claiming = this.#add([encode(message)], { "If-Match": '"-1"' })
+      await this.#claiming
       return true
     } catch (error) {
       if (error instanceof ConflictError || error instanceof ClosedError) return false

@@ -165,7 +165,8 @@ export async function* recordsOfRun(
         count++
         attempt.count++
         failures = 0
-        yield (last = record)
+        last = record
+        yield record
       }
       // The first response does not show whether a proxy has ended it early.
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return

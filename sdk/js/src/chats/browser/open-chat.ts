@@ -276,7 +276,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
 
   #updateToken(): void {
     this.#state = undefined
-    if (this.#throttle) return void (this.#throttle.isDue = true)
+    if (this.#throttle) {
+      this.#throttle.isDue = true
+      return
+    }
     const { throttle = 0 } = this.#options
     const end = () => {
       const isDue = this.#throttle?.isDue

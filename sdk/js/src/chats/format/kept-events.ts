@@ -142,7 +142,9 @@ class Body {
     const endsEvent = text.includes("\n\n") || (this.#endsLine && text.startsWith("\n"))
     this.#rest += text
     this.#endsLine = text.endsWith("\n")
-    if (!endsEvent || !(this.#isSse ??= beginsEvent(this.#rest))) return
+    if (!endsEvent) return
+    this.#isSse ??= beginsEvent(this.#rest)
+    if (!this.#isSse) return
     const end = this.#rest.lastIndexOf("\n\n") + 2
     const events = this.#rest.slice(0, end)
     const rest = this.#rest.slice(end)

@@ -199,7 +199,8 @@ export class Log {
 
   /** Adds an entry to the current branch. */
   extend(step: Step): number {
-    return (this.state.head = this.add({ ...step, parent: this.state.head }))
+    this.state.head = this.add({ ...step, parent: this.state.head })
+    return this.state.head
   }
 
   /** Returns a function that removes all changes from now on. */

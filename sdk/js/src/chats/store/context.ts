@@ -126,7 +126,8 @@ export async function openingOf(log: Log): Promise<NonNullable<State["opening"]>
     }
   }
   const firstId = await findUserMessage().catch(ignore(GoneError))
-  return (log.state.opening = { question: firstId, notes: notes.length ? notes : undefined })
+  log.state.opening = { question: firstId, notes: notes.length ? notes : undefined }
+  return log.state.opening
 }
 
 async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {

@@ -150,7 +150,11 @@ export class Mirror<M extends UIMessage> {
       if (answer && !stopped.has(answer) && stopped.add(answer)) await change(this.#route.send, { answer }, "DELETE")
     }
     const stopOwn = async (request: OwnRequest) => {
-      if (!request.answerId) await new Promise<void>((resolve) => (request.stoppers ??= []).push(resolve))
+      if (!request.answerId)
+        await new Promise<void>((resolve) => {
+          request.stoppers ??= []
+          request.stoppers.push(resolve)
+        })
       await stop(request.answerId)
     }
     const own = this.#own.filter((request) => request.state === "streaming" || !this.#isWaiting(request))
