@@ -1,5 +1,5 @@
-// Prints the exports of a package and their types as lines. test/promises/javascript_test.go compares the lines of a release
-// with today's.
+// Prints the exports of a package and their types as lines. test/promises/javascript_test.go compares the lines of a
+// release with today's.
 //
 //   exports.ts DIRECTORY [--promised]
 //
@@ -14,7 +14,8 @@
 // and aliases are expanded at each use, so a parameter can get another type with the same members. A record keeps these
 // members only once; see test/promises/types_test.go. Classes and the named types of other packages appear by name.
 //
-// If a release promises both directions of an exported type, the path of what it accepts begins with input: instead of type:.
+// If a release promises both directions of an exported type, the path of what it accepts begins with input: instead of
+// type:.
 // Each direction is then equal to its uses.
 //
 // Without --promised, the output also has lines that a release need not record: inherited members, and both

@@ -1,6 +1,7 @@
-// Measures how much later the first token of a model that needs 200 ms arrives with an adapter. The runs with and without
-// the adapter alternate. The exit code is 1 if an adapter with its default options adds more than 25 ms. LATENCY_MS
-// delays each request to the nodes; the limit then grows by the two round trips with which a run enters the log.
+// Measures how much later the first token of a model that needs 200 ms arrives with an adapter. The runs with and
+// without the adapter alternate. The exit code is 1 if an adapter with its default options adds more than 25 ms.
+// LATENCY_MS delays each request to the nodes; the limit then grows by the two round trips with which a run enters the
+// log.
 import { setTimeout as sleep } from "node:timers/promises"
 import { newId } from "../src/adapters/new-ids.ts"
 import { connect } from "./public/cluster.ts"

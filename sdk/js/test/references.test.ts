@@ -46,7 +46,9 @@ const sharedHeadings = new Map([
   ["OpenAISession", "Options of both classes"],
 ])
 
-/** Returns the sections of the references about the functions, methods or classes with a name, with their subsections. */
+/**
+ * Returns the sections of the references about the functions, methods or classes with a name, with their subsections.
+ */
 function sectionsOf(name: string): string {
   const heading = sharedHeadings.get(name) ?? `\`(?:\\w+\\.)?${name}\``
   const form = new RegExp(`^(#+) ${heading}\n(?:(?!#+ ).*\n|\\1#.*\n)*`, "gm")

@@ -18,7 +18,9 @@ const chunks: UIMessageChunk[] = [
   { type: "finish" },
 ]
 
-/** Returns what a page makes of the events. Those of a finished tool call have changed, so that it does not run again. */
+/**
+ * Returns what a page makes of the events. Those of a finished tool call have changed, so that it does not run again.
+ */
 async function pageOf(events: unknown[]) {
   const stream = streamOf(...(events as UIMessageChunk[]))
   const message = (await all(valuesOf(readUIMessageStream({ stream })))).at(-1)

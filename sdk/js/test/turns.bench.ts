@@ -1,5 +1,6 @@
-// Compares the cost of a turn of a chat with Mainstem, and with Postgres, Redis and resumable-stream. `make bench-turns`
-// runs it. It writes its section of docs/benchmarks.md; with the argument --print, it only prints the section.
+// Compares the cost of a turn of a chat with Mainstem, and with Postgres, Redis and resumable-stream. `make
+// bench-turns` runs it. It writes its section of docs/benchmarks.md; with the argument --print, it only prints the
+// section.
 import assert from "node:assert/strict"
 import { type ChildProcess, execFileSync, spawn, type SpawnOptions } from "node:child_process"
 import { once } from "node:events"

@@ -1,4 +1,5 @@
-// Delete this file, syntax.ts and unchanged.ts when 0.3.0 is no longer the previous release. Later ones have test/public.
+// Delete this file, syntax.ts and unchanged.ts when 0.3.0 is no longer the previous release. Later ones have
+// test/public.
 //
 // Turns a copy of the package of a release into a test of today's package, for test/previous:
 //
@@ -8,8 +9,9 @@
 // - the tests that today's suite has unchanged, because that suite runs them;
 // - the repetitions with rules and with latency, which use no other names;
 // - the tests of the release's own packaging and references, in `omissions`;
-// - the tests that depend on an inner name, directly or through the declarations of the tests. An inner name is one that
-//   no entry point exports. `tools` and the functions of a module without imports are none: tests get the release's.
+// - the tests that depend on an inner name, directly or through the declarations of the tests. An inner name is one
+//   that no entry point exports. `tools` and the functions of a module without imports are none: tests get the
+//   release's.
 import { execFileSync, spawnSync } from "node:child_process"
 import { readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
 import { basename, dirname, join, relative, resolve } from "node:path"

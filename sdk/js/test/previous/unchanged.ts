@@ -9,7 +9,9 @@ const folders = [join(import.meta.dirname, "../public"), dirname(import.meta.dir
 /** The statements and names of each file of the release that can behave differently today. */
 const changes = new Map<string, { statements: Set<ts.Statement>; names: Set<string> }>()
 
-/** Returns the outermost groups and tests of a file that today's file has too, with all declarations that they reach. */
+/**
+ * Returns the outermost groups and tests of a file that today's file has too, with all declarations that they reach.
+ */
 export function unchangedTests(file: string): ts.Statement[] {
   return parse(file).statements.filter(
     (node) => testsIn(node).length && !namesOf(node).length && !changesOf(file).statements.has(node),

@@ -1,4 +1,5 @@
-// A page that applies changes as docs/chat-routes.md says, and the steps of sdk/chat-scenarios.json that use the routes.
+// A page that applies changes as docs/chat-routes.md says, and the steps of sdk/chat-scenarios.json that use the
+// routes.
 import assert from "node:assert/strict"
 import type { UIMessage } from "ai"
 import type { Chats, Versions } from "../../src/adapters/ai-sdk.ts"

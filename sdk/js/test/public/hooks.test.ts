@@ -1,4 +1,5 @@
-// The hook without a renderer: its bundle gets the functions below in place of React. The tests of the examples use React.
+// The hook without a renderer: its bundle gets the functions below in place of React. The tests of the examples use
+// React.
 import assert from "node:assert/strict"
 import { symlinkSync } from "node:fs"
 import { join } from "node:path"

@@ -598,7 +598,10 @@ describe("a repetition", { concurrency: 4, timeout }, () => {
     ownStep?: "stored" | "written"
   }
 
-  /** Continues a run after the kept events. It returns the inputs of work, and the texts and results of the prompts and the answer. */
+  /**
+   * Continues a run after the kept events. It returns the inputs of work, and the texts and results of the prompts and
+   * the answer.
+   */
   async function resume(
     site: Site,
     { kept = [call("c")], calls = 0, needsApproval = false, steers, stream = streamText, ...more }: Case,

@@ -1,4 +1,5 @@
-// The stores for the sessions of agent SDKs. sdk/python/tests/public/test_sessions.py compares them with those of Python.
+// The stores for the sessions of agent SDKs. sdk/python/tests/public/test_sessions.py compares them with those of
+// Python.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { listSessions, renameSession, type SessionStoreEntry } from "@anthropic-ai/claude-agent-sdk"

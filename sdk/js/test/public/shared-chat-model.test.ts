@@ -1,5 +1,6 @@
 // Random actions of three pages with SharedChat, with lost requests, lost responses, reloads and returns to the chat.
-// After each step, the action is stored or shown as failed, all pages equal the store, and no model or tool has run twice.
+// After each step, the action is stored or shown as failed, all pages equal the store, and no model or tool has run
+// twice.
 //
 // SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
 import assert from "node:assert/strict"

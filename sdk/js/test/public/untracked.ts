@@ -1,4 +1,5 @@
-// node:test tracks each promise, to assign an uncaught error to its test. That doubles the CPU time of code with streams.
+// node:test tracks each promise, to assign an uncaught error to its test. That doubles the CPU time of code with
+// streams.
 // This module turns the tracking off where Node.js has the option, and must precede the first import of node:test.
 // An uncaught error can then fail the run instead of its test. To find the test, run its file alone.
 //

@@ -7,8 +7,9 @@ import type { Stream } from "./streams.ts"
 export interface Sample {
   streams: Stream[]
   /**
-   * The answer of a chat with `running` had not ended. The release has shown the chat after a stop. The run of a chat with
-   * `continuation` was open for another server, in the folder `ID.runs/`. The release has shown the chat after `continueRun`.
+   * The answer of a chat with `running` had not ended. The release has shown the chat after a stop. The run of a chat
+   * with `continuation` was open for another server, in the folder `ID.runs/`. The release has shown the chat after
+   * `continueRun`.
    */
   chats: Record<string, { history: boolean; running?: boolean; continuation?: Continuation } & Shown>
 }
@@ -31,7 +32,9 @@ interface Shown {
   branches?: UIMessage[][]
   listed?: { title: string; state: string }
   outcomes?: Record<string, string>
-  /** The further fields of the history, and a data URL for each reference to a file. Samples before 0.3.0 have neither. */
+  /**
+   * The further fields of the history, and a data URL for each reference to a file. Samples before 0.3.0 have neither.
+   */
   fields?: object
   files?: Record<string, string>
 }

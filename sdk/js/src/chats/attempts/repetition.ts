@@ -104,7 +104,9 @@ export class Repetition {
 }
 
 function changedInput({ toolCallId, toolName }: Call): Error {
-  const text = `The call ${toolCallId} of ${toolName} is not repeated, because the schema or a callback changes or refuses its stored input.`
+  const text =
+    `The call ${toolCallId} of ${toolName} is not repeated, ` +
+    "because the schema or a callback changes or refuses its stored input."
   return new Error(`${text} Convert the input in execute instead.`)
 }
 

@@ -287,7 +287,8 @@ class Runner implements RunsControls, FirstAttempts {
     const work = takeOver(this.#settings, id).then((taken) => taken && this.#continue(taken))
     this.#takeovers.add(work)
     try {
-      const streams = `${this.#settings.leases.folder}** and for all chats. Without them, this server cannot continue a run`
+      const { folder } = this.#settings.leases
+      const streams = `${folder}** and for all chats. Without them, this server cannot continue a run`
       return await work.then(
         () => true,
         (error: unknown) => throwWithRights(error, streams),

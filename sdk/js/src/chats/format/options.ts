@@ -73,7 +73,8 @@ export function checkOptions(options: ChatsOptions): void {
     throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(
-      'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", and contextTurns at least 1.',
+      'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", ' +
+        "and contextTurns at least 1.",
     )
   }
   if (!history && (context !== "page" || overlap !== "replace")) {

@@ -58,7 +58,7 @@ export interface State {
   /** The time of the last message. It is out of date unless `timeRun` is the ID of `run`, because 0.2.0 keeps both. */
   time?: string | undefined
   timeRun?: string | undefined
-  /** The ID of the first user message (the format calls it `question`), and the entries of the system messages before it. */
+  /** The ID of the first user message (`question` in the format), and the entries of the system messages before it. */
   opening?: { question?: string | undefined; notes?: number[] | undefined } | undefined
   /** An entry refers to a file, so each use of the log has to renew the files too. */
   files?: true | undefined

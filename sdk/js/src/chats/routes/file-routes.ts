@@ -12,7 +12,8 @@ import { binaryType, type Files, mediaTypeOf, uploadSeconds } from "../store/fil
 export type CheckFile = (file: Blob) => Response | undefined | void | Promise<Response | undefined | void>
 
 const noStore = { "Cache-Control": "no-store" }
-const quotaRemedy = `Delete a chat, or choose a smaller one. Files of unsent messages count for ${uploadSeconds / 60} minutes.`
+const quotaRemedy =
+  "Delete a chat, or choose a smaller one. " + `Files of unsent messages count for ${uploadSeconds / 60} minutes.`
 // A browser shows these types without running anything of their content.
 const shownType = /^(image\/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|video)\/[\w.-]+|text\/plain)$/
 // These can have scripts, so a link downloads them. An `img` still shows an SVG, and runs none of its scripts.
@@ -78,10 +79,8 @@ async function upload({ files, options }: Chat, request: Request, check?: CheckF
     if (error.reason === "FILE_TOO_LARGE") return refuse(413, error.message)
     if (!lacksRoom(error)) throw error
     report(error, options)
-    return refuse(
-      413,
-      `The store has no room for the file. ${error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."}`,
-    )
+    const remedy = error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."
+    return refuse(413, `The store has no room for the file. ${remedy}`)
   }
 }
 

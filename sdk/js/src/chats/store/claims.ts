@@ -13,7 +13,8 @@ const claimSeconds = 15
 export async function claim(chat: Chat, toolCallId: unknown, tab: unknown): Promise<void> {
   if (typeof toolCallId !== "string" || typeof tab !== "string" || !/^[\w-]{1,64}$/.test(tab)) {
     throw new InvalidRequestError(
-      "The claim is invalid. Pass the ID of a tool call, and a tab ID of 1 to 64 letters, digits, - or _ in the field page.",
+      "The claim is invalid. Pass the ID of a tool call, " +
+        "and a tab ID of 1 to 64 letters, digits, - or _ in the field page.",
     )
   }
   const findName = () => chat.read((log) => nameOf(chat, log, toolCallId))
