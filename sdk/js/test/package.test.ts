@@ -26,10 +26,10 @@ const read = (file: string) => readFileSync(join(root, file), "utf8")
 const write = (file: string, text: string) => writeFileSync(join(project, file), text)
 const firstBlock = (page: string, language: string) => read(page).split(`\`\`\`${language}\n`)[1]!.split("```")[0]!
 
-function compile(file: string): Promise<string> {
+function compile(file: string, ...more: string[]): Promise<string> {
   const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]
   const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", ...types]
-  return run(join(root, "node_modules/.bin/tsc"), [...options, file])
+  return run(join(root, "node_modules/.bin/tsc"), [...options, ...more, file])
 }
 
 const application = `
@@ -120,5 +120,17 @@ describe("the packed file", { timeout: 600_000 }, () => {
     write("main.ts", main)
     await compile("main.ts")
     assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\].*"Hi".*"Hello"/s)
+  })
+
+  it("lets a library declare the type of its own hook around useSharedChat", async () => {
+    const hook = `
+      import { useSharedChat } from "@mainstem/sdk/react"
+      export function useOwnChat(id: string) {
+        const { messages, send } = useSharedChat({ id })
+        return { messages, send }
+      }`
+    write("hook.ts", hook)
+    await compile("hook.ts", "--declaration")
+    assert.match(readFileSync(join(project, "hook.d.ts"), "utf8"), /messages: import\("ai"\)\.UIMessage/)
   })
 })

@@ -1,9 +1,12 @@
 "use client"
-// A program that uses only the list need not have the package `ai`, so no file that this one imports may import it.
+// A program that uses only the list need not have the package `ai`, so this file and its imports take only types from it.
+// eslint-disable-next-line @typescript-eslint/ban-ts-comment
+/** @ts-ignore A program that uses only `useChatList` need not have the package. */
+import type { UIMessage } from "ai"
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from "react"
 import { ChatHandle } from "../chats/browser/chat-handle.ts"
 import { ChatList, type ChatListOptions, type ChatListState } from "../chats/browser/chat-list.ts"
-import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "../chats/browser/interface.ts"
+import type { SharedChatActions, SharedChatOptions, SharedChatState } from "../chats/browser/interface.ts"
 
 export type { ChatListOptions, ChatListState } from "../chats/browser/chat-list.ts"
 export type { ChatState, ListedChat } from "../chats/format/views.ts"
@@ -23,7 +26,7 @@ export type {
 const loading: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 
 /** Returns the state and the actions of a chat, and follows what all devices do in it. */
-export function useSharedChat<M extends ChatMessage = ChatMessage>(
+export function useSharedChat<M extends UIMessage = UIMessage>(
   options: SharedChatOptions<M>,
 ): SharedChatState<M> & SharedChatActions<M> {
   const { id, user, api } = options
@@ -74,7 +77,7 @@ export function useChatList(
 }
 
 // Each render brings new objects and functions. The chat reads an option when it needs it, so it gets the latest one.
-function open<M extends ChatMessage>(initial: SharedChatOptions<M>) {
+function open<M extends UIMessage>(initial: SharedChatOptions<M>) {
   let latest = initial
   const options = new Proxy({} as SharedChatOptions<M>, { get: (_, name) => latest[name as keyof typeof latest] })
   const chat = new ChatHandle(options, loadReader)

@@ -4,9 +4,6 @@
 /** @ts-ignore A program that uses only `useChatList` need not have the package. */
 import type { FileUIPart, UIMessage } from "ai"
 
-/** A `UIMessage` of the AI SDK. */
-export type ChatMessage = UIMessage
-
 /** Runs a tool in the browser. Its result, or the message of its error, goes to the model. */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- The schema of the input is on the server.
 export type PageTool = (input: any, call: { toolCallId: string; abortSignal: AbortSignal }) => unknown
