@@ -16,13 +16,39 @@ const entryPoints = Object.values(manifest.exports).map((file) => file.replace("
 const stack = ["client", "adapters", "format", "log", "store", "run", "routes", "attempts"]
 const below = (floor: string) => stack.slice(0, stack.indexOf(floor))
 
-/** The floors that each floor may import beside itself. */
+/** The floors that each floor may import beside itself. `format` and `browser` have only `plainFiles` beyond these. */
 const permitted = new Map([
-  ...stack.map((floor) => [floor, below(floor)] as const),
-  ["browser", ["client", "format"]],
+  ...stack.map((floor) => [floor, floor === "format" ? [] : below(floor)] as const),
+  ["browser", ["format"]],
   ["sessions", below("store")],
   ["entry point", [...stack, "browser", "sessions"]],
 ])
+
+/** The small files that send no request. Each floor of the chats may import them, and they import only each other. */
+const plainFiles = [
+  "base64.ts",
+  "errors.ts",
+  "retries.ts",
+  "streams.ts",
+  "times.ts",
+  "adapters/effects.ts",
+  "adapters/options.ts",
+  "adapters/texts.ts",
+]
+
+/** All imports that lead into a folder compat from outside. Each importer decides when the older way applies. */
+const waysIntoCompat = [
+  "adapters/ai-sdk.ts > chats/browser/compat/transport.ts",
+  "chats/format/formats.ts > chats/format/compat/guessed-text.ts",
+  "chats/format/kept-events.ts > chats/format/compat/guessed-text.ts",
+  "chats/run/create.ts > chats/run/compat/unlogged.ts",
+  "chats/run/create.ts > chats/run/compat/unrecorded.ts",
+  "chats/store/chat.ts > chats/store/compat/old-format.ts",
+  "chats/store/chat.ts > chats/store/compat/old-times.ts",
+  "chats/store/history.ts > chats/store/compat/old-format.ts",
+  "chats/store/listing.ts > chats/store/compat/old-format.ts",
+  "chats/store/listing.ts > chats/store/compat/old-times.ts",
+]
 
 function floorOf(file: string): string {
   if (entryPoints.includes(file)) return "entry point"
@@ -58,9 +84,19 @@ function wrongDirections(imports: Imports): string[] {
   return [...imports].flatMap(([file, imported]) => {
     const floors = permitted.get(floorOf(file))
     if (!floors) return [`${file} is on no floor`]
-    const isWrong = (other: string) => ![floorOf(file), ...floors].includes(floorOf(other))
+    const isWrong = (other: string) => {
+      if (plainFiles.includes(file) && !plainFiles.includes(other)) return true
+      if (file.startsWith("chats/") && plainFiles.includes(other)) return false
+      return ![floorOf(file), ...floors].includes(floorOf(other))
+    }
     return imported.filter(isWrong).map((other) => `${file} > ${other}`)
   })
+}
+
+function importsOfCompat(imports: Imports): string[] {
+  const isFrozen = (file: string) => file.includes("/compat/")
+  const outside = [...imports].filter(([file]) => !isFrozen(file))
+  return outside.flatMap(([file, imported]) => imported.filter(isFrozen).map((other) => `${file} > ${other}`)).sort()
 }
 
 function circles(imports: Imports): string[] {
@@ -93,6 +129,24 @@ describe("the imports of the package", () => {
     assert.deepEqual(circles(imports), [])
   })
 
+  it("lead into compat only from the listed files", () => {
+    assert.deepEqual(importsOfCompat(imports), waysIntoCompat)
+  })
+
+  it("give format and browser no way to the nodes", () => {
+    const sample = importsIn({
+      "chats/format/a.ts": 'import "../../errors.ts"; import "../../mainstem.ts"; import "../../adapters/shared.ts"',
+      "chats/browser/b.ts": 'import "../format/a.ts"; import "../../times.ts"; import "../../reader.ts"',
+      "errors.ts": 'import "./times.ts"; import "./connection.ts"',
+    })
+    assert.deepEqual(wrongDirections(sample), [
+      "chats/format/a.ts > mainstem.ts",
+      "chats/format/a.ts > adapters/shared.ts",
+      "chats/browser/b.ts > reader.ts",
+      "errors.ts > connection.ts",
+    ])
+  })
+
   it("are checked in each form", () => {
     const sample = importsIn({
       "chats/log/a.ts": 'import type { B } from "../store/b.ts"; import "../format/c.ts"',
@@ -108,6 +162,7 @@ describe("the imports of the package", () => {
       "chats/browser/e.ts > adapters/ai-sdk.ts",
       "chats/other/f.ts is on no floor",
     ])
+    assert.deepEqual(importsOfCompat(sample), ["chats/store/b.ts > chats/run/compat/d.ts"])
     assert.deepEqual(circles(sample), ["chats/log/a.ts > chats/store/b.ts > chats/browser/e.ts > chats/log/a.ts"])
     assert.throws(() => importsOf("a.ts", "await import(name)"), /computes the name/)
   })
