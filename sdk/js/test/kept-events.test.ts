@@ -20,7 +20,7 @@ function keptOf(records: unknown[]): unknown[] {
   return kept.list
 }
 
-/** Returns the message that a page builds. It continues an answer with a call, a data part and metadata. */
+/** Returns the message that a tab builds. It continues an answer with a call, a data part and metadata. */
 async function messageOf(chunks: unknown[], read = readUIMessageStream): Promise<unknown> {
   const message: UIMessage = {
     id: "a",

@@ -1,4 +1,4 @@
-// What the next attempt of a run keeps of the records, and how a page returns to that point.
+// What the next attempt of a run keeps of the records, and how a tab returns to that point.
 import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -30,7 +30,7 @@ describe("what an attempt keeps", () => {
   }
 })
 
-describe("the rewinder of a page", () => {
+describe("the rewinder of a tab", () => {
   it("replays the kept part of a step, and gives up on several steps", async () => {
     const step = (...events: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start-step" }, ...events]
     const attempt = (...kept: UIMessageChunk[]) => [

@@ -19,12 +19,12 @@ const chunks: UIMessageChunk[] = [
 ]
 
 /**
- * Returns what a page makes of the events. Those of a finished tool call have changed, so that it does not run again.
+ * Returns what a tab makes of the events. Those of a finished tool call have changed, so that it does not run again.
  */
 async function pageOf(events: unknown[]) {
   const stream = streamOf(...(events as UIMessageChunk[]))
   const message = (await all(valuesOf(readUIMessageStream({ stream })))).at(-1)
-  // The release has given each reasoning of a continued answer another ID than the page that has asked.
+  // The release has given each reasoning of a continued answer another ID than the tab that has asked.
   const parts = message?.parts.map((part) => (part.type === "reasoning" ? { ...part, id: "" } : part))
   return JSON.parse(JSON.stringify({ ...message, parts, last: events.at(-1) })) as unknown
 }

@@ -23,7 +23,7 @@ interface Backend {
   resume: (chat: string) => Promise<Response>
 }
 
-/** What the model does for a question, and what it has done. */
+/** What the model does for a user message, and what it has done. */
 interface Script {
   /** The model is silent after this number of tokens, until it is stopped. */
   silentAfter?: number
@@ -80,7 +80,7 @@ async function openBackend(): Promise<Backend> {
 
 const backend = await openBackend()
 
-function questionFor(script: Script): UIMessage {
+function userMessageFor(script: Script): UIMessage {
   const id = unique()
   scripts.set(id, script)
   return { id, role: "user", parts: [{ type: "text", text: "What happened next?" }] }
@@ -115,7 +115,7 @@ async function converse(turns: number): Promise<void> {
     assert.equal(history.length, 2 * turn)
     const script = { sentAt: [] }
     const askedAt = performance.now()
-    const response = await backend.ask(chat, [...history, questionFor(script)])
+    const response = await backend.ask(chat, [...history, userMessageFor(script)])
     const [arrivals] = await Promise.all([receive(response), load === "two readers" && follow(chat, script)])
     assert.equal(arrivals.length, tokenCount)
     delays.firstToken.push(arrivals[0]! - askedAt - thinkMs)
@@ -126,7 +126,7 @@ async function converse(turns: number): Promise<void> {
 // The other server has its own client, so its stop must pass the node.
 async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean): Promise<void> {
   const [chat, script] = [unique(), { sentAt: [], ...(isSilent && { silentAfter: 15 }) } as Script]
-  const received = receive(await backend.ask(chat, [questionFor(script)]))
+  const received = receive(await backend.ask(chat, [userMessageFor(script)]))
   await sleep(1000 + 1000 * Math.random())
   const stoppedAt = performance.now()
   const stopped = other.stop(chat)

@@ -4,7 +4,7 @@ import { downloadFile, uploadFile } from "../src/chats/browser/backend.ts"
 import { openServer } from "./public/pages.ts"
 import { timeout, unique } from "./public/support.ts"
 
-it("a page uploads a file, and sends a data URL to an older backend", { timeout }, async () => {
+it("a tab uploads a file, and sends a data URL to an older backend", { timeout }, async () => {
   const { chats } = openServer({ prefix: `${unique()}/`, context: "store" })
   const send = (query: Record<string, string>, init?: RequestInit) =>
     chats.serve("c", new Request(`http://inner/api/chat/c/stream?${new URLSearchParams(query)}`, init))

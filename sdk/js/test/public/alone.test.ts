@@ -1,4 +1,4 @@
-// Runs each scenario with a framework alone and with its adapter, and compares what the pages and the application
+// Runs each scenario with a framework alone and with its adapter, and compares what the tabs and the application
 // observe. Workflow is missing, because it has no streams without a world.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
@@ -31,7 +31,7 @@ function read(tokens: AsyncIterable<string>) {
   }
 }
 
-/** Runs a model that pauses after two tokens. A second page joins, and `during` ends the pause. */
+/** Runs a model that pauses after two tokens. A second tab joins, and `during` ends the pause. */
 async function withPause({ id, application, stored }: Stage, during: (resume: (error?: Error) => void) => unknown) {
   const gate = deferred<Error | undefined>()
   const hasEnded = deferred<boolean>()

@@ -20,7 +20,7 @@ export class Server {
   readonly errors: unknown[] = []
   readonly chats
   readonly runs: Runs
-  /** The requests of pages. */
+  /** The requests of tabs. */
   readonly routes = switchable((url, init) => {
     const request = new Request(new URL(url as string, "http://localhost"), init)
     return unlessAborted(this.chats.handle(request, this.runs, { data: { user: "ann" } }), init!.signal!)
@@ -114,7 +114,7 @@ export class Site {
     return server
   }
 
-  /** Sends a user message without a page, and returns the ID of its run. */
+  /** Sends a user message without a tab, and returns the ID of its run. */
   async ask(server: Server, text = "q", overlap?: "wait" | "steer"): Promise<string> {
     const body = { id: this.id, messages: [message(text)], mainstem: { answerId: unique() }, tone: "dry" }
     const request = new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })

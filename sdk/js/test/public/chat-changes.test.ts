@@ -1,4 +1,4 @@
-// What a page gets after its position, beyond the cases of sdk/chat-scenarios.json.
+// What a tab gets after its position, beyond the cases of sdk/chat-scenarios.json.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"

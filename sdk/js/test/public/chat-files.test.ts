@@ -65,7 +65,7 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
 }
 
 describe("the files of a chat", { concurrency: true, timeout }, () => {
-  it("are stored once, and reach the model and each page but no history", async () => {
+  it("are stored once, and reach the model and each tab but no history", async () => {
     const { chats, errors, upload, ask, get, files, request } = open()
     const bytes = randomBytes(3e6)
     const [photo, again] = await Promise.all([upload(bytes, "image/jpeg"), upload(bytes, "image/jpeg")])
@@ -86,7 +86,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual([await files(), (await get(photo)).status, errors], [[], 404, []])
   })
 
-  it("give their names as the title of a question without text", async () => {
+  it("give their names as the title of a user message without text", async () => {
     const { chats, upload, ask } = open()
     await ask([{ ...message("q"), parts: [{ ...(await upload("1")), filename: "plan.txt" }] }])
     assert.equal((await chats.list()).chats[0]!.title, "plan.txt")
@@ -215,7 +215,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     )
     assert.deepEqual([await lifetimes(), errors], [[forever, forever], []])
     assert.equal((await ask([message("c")]))[3], urls.join(" "))
-    // A page of 0.2.0 follows the answer.
+    // A tab of 0.2.0 follows the answer.
     const records = await (await request(`answer=${"b".repeat(16)}&from=0`)).text()
     assert.ok(records.includes(`"/api/chat/c/stream?${stored[0]!.replace(":", "=")}"`))
     isFull = true
@@ -273,7 +273,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual((await chats.list()).chats, [])
     await ask([withFiles("q1", asked)])
     await ask([message("q2")])
-    // The log refuses the edit of a page that has not seen the second question.
+    // The log refuses the edit of a tab that has not seen the second user message.
     await ask([withFiles("q1", unused)], { messageId: "q1", seen: ["q1"] })
     assert.deepEqual(await ask([withFiles("q1", edited)], { messageId: "q1" }), [`q1 ${dataUrl("333")}`])
     assert.deepEqual([await lifetimes(), errors], [[forever, 900, forever], []])
@@ -319,7 +319,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(connect({ fetch: older }).list(`${prefix}c/files/`, { withoutLabel: "file" })), [])
   })
 
-  it("have URLs for a page of 0.2.0, which can send them back", async () => {
+  it("have URLs for a tab of 0.2.0, which can send them back", async () => {
     const { chats, upload, ask, request } = open({ context: "page" })
     const file = await upload("1")
     const foreign = { ...file, url: `https://example.com/stream?file=${file.url.split(":")[1]}` }

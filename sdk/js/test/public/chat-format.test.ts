@@ -255,7 +255,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
         await idle()
         // In the first scenario, a new server sees the chat only at its end.
         if (servers.startsWith("oo") && i < 7) continue
-        // The list or the next question finds the first turn of an old server in a chat that a new one has begun.
+        // The list or the next user message finds the first turn of an old server in a chat that a new one has begun.
         if (servers.startsWith("no") && i === 1) await today.list()
         assert.deepEqual(plain((await today.history(id)).messages), plain(page.messages), `step ${i}`)
       }
@@ -264,7 +264,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
   }
 
   for (const server of ["o", "n"] as const) {
-    it(`hides nothing if an old server has loaded the page that asks at "${server}"`, async () => {
+    it(`hides nothing if an old server has loaded the tab that asks at "${server}"`, async () => {
       const { id, agent, old, today, routes, idle } = setUp()
       await agent.open(id, routes.o).sendMessage({ text: "one" }).then(idle)
       await agent
@@ -279,7 +279,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     })
   }
 
-  it("keeps the answer that an old server has regenerated for an earlier question of a new server", async () => {
+  it("keeps the answer that an old server has regenerated for an earlier user message of a new server", async () => {
     const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
     let server: "o" | "n" = "n"
     const page = agent.open(id, (url, init) => routes[server](url, init))
@@ -291,7 +291,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     assert.equal((await today.branches(id)).length, 1)
   })
 
-  it("takes a turn once if it reaches the old stream after the page has brought it", async () => {
+  it("takes a turn once if it reaches the old stream after the tab has brought it", async () => {
     const { id, old, today, idle } = setUp(`${unique()}/`)
     await today.start({ id, messages: ["q1", "a1", "q2"].map(messageOf) }, answer("a2")).then(idle)
     await old.start(question(id, "q1"), () => streamOf({ type: "start", messageId: "a1" }, ...say("a1"))).then(idle)
@@ -299,7 +299,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
     assert.deepEqual(await texts(today, id), ["q1", "a1", "q2", "a2"])
   })
 
-  it("shows an answer once if a page loads before an old server has stored its question", async () => {
+  it("shows an answer once if a tab loads before an old server has stored its user message", async () => {
     const { id, today, idle } = setUp()
     const send: typeof fetch = async (url, init) => {
       const isQuestion = init?.method === "POST" && (url as string).endsWith("/messages") && !page

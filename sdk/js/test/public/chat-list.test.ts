@@ -1,4 +1,4 @@
-// The list of chats on the server and in a page.
+// The list of chats on the server and in a tab.
 import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"
 import { ChatList, type ChatListState, type Chats, type ListedChat } from "../../src/adapters/ai-sdk.ts"

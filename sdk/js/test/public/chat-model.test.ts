@@ -1,5 +1,5 @@
-// Random steps of several pages, some of them old, at servers whose clocks differ by a minute. After each step, a new
-// page must equal the page that has acted, no question may be lost, and no tool may have run twice.
+// Random steps of several tabs, some of them old, at servers whose clocks differ by a minute. After each step, a new
+// tab must equal the tab that has acted, no user message may be lost, and no tool may have run twice.
 //
 // SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
 import assert from "node:assert/strict"
@@ -14,7 +14,7 @@ const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
 const stepsPerChat = 30
 const clockOffset = new AsyncLocalStorage<number>()
 
-// A stop leaves a tool call open in the page, and the history gives it an error.
+// A stop leaves a tool call open in the tab, and the history gives it an error.
 function settled(messages: UIMessage[]) {
   const settle = (part: UIMessage["parts"][number]) => {
     if (!("toolCallId" in part)) return part
@@ -89,7 +89,7 @@ class World {
   }
 }
 
-/** Lets a page act, and returns the text of its new question, if any. */
+/** Lets a tab act, and returns the text of its new user message, if any. */
 async function act(world: World, page: Page, action: string, n: number): Promise<string | undefined> {
   const text = `${action} ${n}`
   const any = (role: string) =>
@@ -130,7 +130,7 @@ async function step(world: World, n: number): Promise<string> {
   const known = new Set(page.messages.map(({ id }) => id))
   let isDone = false
   const acted = act(world, page, action, n).finally(() => (isDone = true))
-  // An old question can be slow too, so each step stops what waits.
+  // An old user message can be slow too, so each step stops what waits.
   const stopper = world.pick(world.servers).chats
   await until("the end of the step", async () => {
     const wasDone = isDone
@@ -144,11 +144,11 @@ async function step(world: World, n: number): Promise<string> {
 
   if (/has changed/.test(`${page.error}`)) assert.deepEqual(after, before)
   else if (fault !== "lost response" || action === "outage") {
-    // An old page can show an approval that another page has answered. Its question must not undo that.
+    // An old tab can show an approval that another tab has answered. Its user message must not undo that.
     const isOpen = (message: UIMessage) => summary([message])[0] === "approval-requested"
     const latest = (message: UIMessage) => (isOpen(message) && world.answered.get(message.id)) || message
     const shown = page.messages.map(latest)
-    // A question hides nothing, so it follows the messages that its page lacks or has removed.
+    // A user message hides nothing, so it follows the messages that its tab lacks or has removed.
     const added = shown.slice(shown.findIndex(({ id }) => !known.has(id)))
     const want = question && action !== "edit" ? [...before, ...added] : shown
     assert.deepEqual(settled(after), settled(want))
@@ -187,7 +187,7 @@ async function runChat(seed: number): Promise<void> {
   }
 }
 
-it("a chat equals its pages after random steps", { timeout: timeout + soakMs }, async (t) => {
+it("a chat equals its tabs after random steps", { timeout: timeout + soakMs }, async (t) => {
   const now = Date.now
   Date.now = () => now() + (clockOffset.getStore() ?? 0)
   t.after(() => (Date.now = now))

@@ -40,7 +40,7 @@ function counted(options: adapter.ChatsOptions = {}) {
 describe("the sequence of a run", { concurrency: true, timeout }, () => {
   for (const history of [true, false]) {
     // A machine that stands still adds heartbeats, so the test has several attempts.
-    it(`takes at most seven requests for a question${history ? "" : " without a history"}`, () =>
+    it(`takes at most seven requests for a user message${history ? "" : " without a history"}`, () =>
       withLimits(range(0, 10), async () => {
         const [id, { chats, count }] = [unique(), counted({ history })]
         for (const text of ["first", "second"]) {
@@ -60,7 +60,7 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     assert.deepEqual(await count(chats.resume(unique())), ["GET log", "GET answers"])
   })
 
-  it("has the question in the log when the model starts", () =>
+  it("has the user message in the log when the model starts", () =>
     withLimits(range(0, 10), async () => {
       const [id, { chats, idle }] = [unique(), openServer()]
       let seen: adapter.HistoryPage | undefined
@@ -128,7 +128,7 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     }
   })
 
-  it("refuses a question in a blocked folder, and starts no model", async () => {
+  it("refuses a user message in a blocked folder, and starts no model", async () => {
     const prefix = `${unique()}/`
     const { chats, errors, idle } = openServer({ prefix, context: "store" })
     await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
@@ -325,7 +325,7 @@ describe("chats at a node with a quota", { timeout }, () => {
   }
 
   for (const storedOnly of [false, true]) {
-    it(`shows a full quota as a failure, also after the next question${storedOnly ? ", with storedOnly" : ""}`, async () => {
+    it(`shows a full quota as a failure, also after the next user message${storedOnly ? ", with storedOnly" : ""}`, async () => {
       const { server, other, gate, response, outcomes, empty } = await fill(storedOnly)
       const resumed = await other.chats.resume("c")
       gate.resolve()

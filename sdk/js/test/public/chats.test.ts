@@ -1,4 +1,4 @@
-// Chats that several pages and servers share.
+// Chats that several tabs and servers share.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
@@ -418,7 +418,7 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
     const got = await until("the end", () =>
       reader.history(id).then((page) => !page.isAnswering && summary(page.messages)),
     )
-    // On a busy machine, the second question can take the first one along.
+    // On a busy machine, the second user message can take the first one along.
     assert.deepEqual(
       got.filter((text) => text !== "re one"),
       ["slow", "re slow", "one", "two", "re two"],

@@ -1,4 +1,4 @@
-// Pages with the class SharedChat, each with its own network and storage.
+// Tabs with the class SharedChat, each with its own network and storage.
 import {
   type Chats,
   type GenerateRun,
@@ -80,12 +80,12 @@ export class Device {
     return this.#storage.size > 0
   }
 
-  /** Waits until the page shows these messages. */
+  /** Waits until the tab shows these messages. */
   shows(...want: string[]): Promise<unknown> {
     return this.#until(want, () => true)
   }
 
-  /** Waits until the page shows these messages, and nothing is going on. */
+  /** Waits until the tab shows these messages, and nothing is going on. */
   rests(...want: string[]): Promise<unknown> {
     return this.#until(want, () => ["ready", "error"].includes(this.state.status) && !this.state.pending.length)
   }

@@ -414,7 +414,7 @@ describe("the examples of the manual", () => {
 
   example("guides/chats.md: Send a message during an answer", async (run) => {
     const [id, steered, { chats, idle }] = [unique(), deferred(), openServer()]
-    // The first step of the model ends when the second question has reached it.
+    // The first step of the model ends when the second user message has reached it.
     const observe = (steering: Steering): Steering => ({
       steer: (...args) => (steering.steer(...args), steered.resolve()),
     })

@@ -1,4 +1,4 @@
-// A page that applies changes as docs/chat-routes.md says, and the steps of sdk/chat-scenarios.json that use the
+// A tab that applies changes as docs/chat-routes.md says, and the steps of sdk/chat-scenarios.json that use the
 // routes.
 import assert from "node:assert/strict"
 import type { UIMessage } from "ai"
@@ -42,7 +42,7 @@ export async function patch(chats: Chats, id: string, body: unknown): Promise<nu
   return (await chats.serve(id, requestOf({}, body))).status
 }
 
-/** Returns what a page shows after a response. */
+/** Returns what a tab shows after a response. */
 export function applied(page: View, view: View | null): View {
   if (view?.keep === undefined) return view ?? page
   const { keep, deleted = [], ...rest } = view
@@ -64,7 +64,7 @@ export function applied(page: View, view: View | null): View {
   return result
 }
 
-/** Pages that have last asked after the first step of a scenario, and after the last two. */
+/** Tabs that have last asked after the first step of a scenario, and after the last two. */
 export class Followers {
   readonly #id: string
   #pages: View[] = []

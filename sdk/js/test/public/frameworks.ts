@@ -45,7 +45,7 @@ process.env.WORKFLOW_FRAMED_STREAM_MAX_RECONNECTS = "2"
 export type Model = (signal: AbortSignal) => AsyncIterable<string>
 
 export interface Application {
-  /** Starts an answer and returns its tokens, as the page that has asked receives them. */
+  /** Starts an answer and returns its tokens, as the tab that has asked receives them. */
   ask(id: string, model: Model): AsyncIterable<string>
   /** Returns the tokens of a running answer from its start. It throws if the framework reports an error. */
   resume(id: string): AsyncIterable<string>
@@ -58,7 +58,7 @@ export interface Settings {
   storedOnly?: boolean
   history?: boolean
   onError?: (error: unknown) => void
-  /** Receives each chunk that the page gets, and each call of a callback of the application. */
+  /** Receives each chunk that the tab gets, and each call of a callback of the application. */
   observe?: (who: "page" | "application", what: unknown) => void
 }
 

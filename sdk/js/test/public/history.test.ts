@@ -47,7 +47,7 @@ function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(late
   const open = (messages?: UIMessage[]) =>
     openPage({ id, messages, transport: new DefaultChatTransport({ fetch: handle }) })
   const page = open()
-  /** Runs a request of the page, and checks that a reload shows the same messages. */
+  /** Runs a request of the tab, and checks that a reload shows the same messages. */
   async function step(generate: GenerateFrom, request: () => Promise<void>) {
     model.generate = generate
     await request()
@@ -59,7 +59,7 @@ function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(late
 
 describe("history", { concurrency: true, timeout }, () => {
   for (const [title, environment] of Object.entries(environments)) {
-    it(`follows questions, regenerations, edits and tool results, ${title}`, async () => {
+    it(`follows user messages, regenerations, edits and tool results, ${title}`, async () => {
       const { id, other, page, step } = setUp(environment)
       assert.deepEqual(await other.history(id), { messages: [], before: undefined, isAnswering: false })
       for (const i of [1, 2, 3]) await step(answer(`a${i}`), () => page.sendMessage({ text: `q${i}` }))
@@ -77,7 +77,7 @@ describe("history", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("has the question during its answer, and a reloaded page gets the answer even if it ends first", async () => {
+  it("has the user message during its answer, and a reloaded tab gets the answer even if it ends first", async () => {
     const { id, other, model, page, open, idle } = setUp()
     const gate = deferred()
     model.generate = () => streamOf<UIMessageChunk>({ type: "start" }, ...say("a"), gate.promise, ...say("b"))
@@ -91,9 +91,9 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(plain(reloaded.messages), plain(page.messages))
   })
 
-  it("gives a page that reloads during a continued answer the whole message", async () => {
+  it("gives a tab that reloads during a continued answer the whole message", async () => {
     const { id, other, model, page, open, step, idle } = setUp()
-    // Without the chunk start, the page and the history must still agree on the ID.
+    // Without the chunk start, the tab and the history must still agree on the ID.
     const first = () => streamOf<UIMessageChunk>({ type: "data-note", data: 1 }, ...say("one"), toolCall)
     await step(first, () => page.sendMessage({ text: "q" }))
     await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
@@ -109,7 +109,7 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(plain(reloaded.messages), plain(page.messages))
   })
 
-  it("stores a tool result that arrives with the next question, and joins deltas", async () => {
+  it("stores a tool result that arrives with the next user message, and joins deltas", async () => {
     const { page, step } = setUp()
     await step(
       () => streamOf<UIMessageChunk>({ type: "start" }, toolCall),
@@ -124,7 +124,7 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(summary(page.messages), ["q1", "output-available", "q2", "aaa"])
   })
 
-  it("keeps the order of questions that wait for the nodes", async () => {
+  it("keeps the order of user messages that wait for the nodes", async () => {
     setTimes(hangingStore)
     // The requests of the first answer are the last to arrive.
     const [early, late] = [gatedFetch(), gatedFetch()]
@@ -134,12 +134,12 @@ describe("history", { concurrency: true, timeout }, () => {
     nodes = early
     early.open()
     for (const i of [2, 3]) await (await chats.answer(question(id, `q${i}`), answer(`a${i}`))).text()
-    setTimeout(late.open, 1000) // Later questions that did not wait would have entered by then.
+    setTimeout(late.open, 1000) // Later user messages that did not wait would have entered by then.
     await idle()
     assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1", "q2", "a2", "q3", "a3"])
   })
 
-  it("lets a stopped question that reaches the nodes late neither stop nor follow the next one", async () => {
+  it("lets a stopped user message that reaches the nodes late neither stop nor follow the next one", async () => {
     setTimes(hangingStore)
     const [nodes, gate] = [gatedFetch(), deferred()]
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
@@ -156,7 +156,7 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(summary((await other.history(id, { branch: branch!.id })).messages), ["q1", "cut"])
   })
 
-  it("ignores a question that reaches the nodes after the next request of its page", async () => {
+  it("ignores a user message that reaches the nodes after the next request of its tab", async () => {
     setTimes(hangingStore)
     const nodes = gatedFetch()
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
@@ -175,7 +175,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   for (const order of ["132", "213", "321"]) {
-    it(`orders three running questions as the log does, if they reach the nodes in the order ${order}`, async () => {
+    it(`orders three running user messages as the log does, if they reach the nodes in the order ${order}`, async () => {
       const [{ id, other }, servers] = [setUp(), range(0, 3).map(() => gatedFetch())]
       const started = servers.map((nodes, i) => {
         const { chats, idle } = setUp(environments.plain, nodes.fetch)
@@ -207,10 +207,10 @@ describe("history", { concurrency: true, timeout }, () => {
   }
 
   for (const server of ["its own", "another"]) {
-    it(`keeps the question that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
+    it(`keeps the user message that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
       setTimes({ ...hangingStore, patienceMs: 5000 })
       const late = gatedFetch()
-      // Another server notices only a question that has its stream.
+      // Another server notices only a user message that has its stream.
       let send = server === "another" ? onlyForLog(late.fetch) : late.fetch
       const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
       await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
@@ -259,7 +259,7 @@ describe("history", { concurrency: true, timeout }, () => {
   })
 
   for (const how of ["at its own server", "at another server", "with a block"]) {
-    it(`deletes a chat whose first question has not reached the log, ${how}`, async () => {
+    it(`deletes a chat whose first user message has not reached the log, ${how}`, async () => {
       setTimes(hangingStore)
       const nodes = gatedFetch()
       const send = how === "at another server" ? onlyForLog(nodes.fetch) : nodes.fetch
@@ -279,7 +279,7 @@ describe("history", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("reports a question that the history of a deleted chat with a fork cannot take", async () => {
+  it("reports a user message that the history of a deleted chat with a fork cannot take", async () => {
     const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
     const chats = createChats(mainstem, { history: true, leaseSeconds: 60, onError: (error) => errors.push(error) })
     await mainstem.create(`chats/${id}/log`)
@@ -314,7 +314,7 @@ describe("history", { concurrency: true, timeout }, () => {
     await idle()
   })
 
-  it("keeps the order when a question stops the answer before it, and stores a repeated request once", async () => {
+  it("keeps the order when a user message stops the answer before it, and stores a repeated request once", async () => {
     const { id, chats, other, idle } = setUp()
     const request = (text: string) => question(id, text)
     const name = await chats.start(request("q1"), (signal) => streamOf<UIMessageChunk>(...say("cut"), aborted(signal)))

@@ -1,4 +1,4 @@
-// The pages with useChat and the list: what they receive, what they keep, and how they work across releases.
+// The tabs with useChat and the list: what they receive, what they keep, and how they work across releases.
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { cpSync, mkdirSync, symlinkSync } from "node:fs"
@@ -218,7 +218,7 @@ describe("idle pages", { timeout }, () => {
       document.hidden = true
       document.dispatchEvent(new Event("visibilitychange"))
       await chats.addMessages(id, [message("later")])
-      await sleep(1500) // A page that still followed would ask within a second.
+      await sleep(1500) // A tab that still followed would ask within a second.
       assert.deepEqual([device.texts.length, page.page.messages.length], [3, 3])
       document.hidden = false
       document.dispatchEvent(new Event("visibilitychange"))
@@ -240,7 +240,7 @@ it("a deletion in the list ends the repetitions of its tab", { timeout }, async 
   )
 })
 
-describe("pages and servers of different releases", { concurrency: true, timeout }, () => {
+describe("tabs and servers of different releases", { concurrency: true, timeout }, () => {
   let release: typeof today
   before(async () => void (release = await importRelease("76d0d314")))
 
@@ -299,7 +299,7 @@ describe("pages and servers of different releases", { concurrency: true, timeout
     assert.deepEqual(agent.questions, ["one", "two"])
   })
 
-  it("lets a page of 0.2.0 show and continue a chat with a stored file", async (t) => {
+  it("lets a tab of 0.2.0 show and continue a chat with a stored file", async (t) => {
     const [id, { chats, idle }] = [unique(), openServer()]
     let prompt = ""
     const routes = handlerOf(chats, (_, messages) => ((prompt = JSON.stringify(messages)), streamOf(...say("nice"))))

@@ -1,4 +1,4 @@
-// Pages with the chat class that useChat uses, and an application for them.
+// Tabs with the chat class that useChat uses, and an application for them.
 import {
   AbstractChat,
   type ChatInit,
@@ -45,7 +45,7 @@ export const message = (id: string, role: UIMessage["role"] = "user", text = id)
 })
 export const question = (id: string, text: string): ChatRequest => ({ id, messages: [message(text)] })
 
-/** `q1` is a question with this ID and text, `a1` an answer, and `q1=new` has the text `new`. */
+/** `q1` is a user message with this ID and text, `a1` an answer, and `q1=new` has the text `new`. */
 export function messageOf(short: string | UIMessage): UIMessage {
   if (typeof short !== "string") return short
   const [id, text] = short.split("=") as [string, string?]
@@ -94,11 +94,11 @@ export function routesOf(chats: Chats, generate: GenerateAnswer): typeof fetch {
   }
 }
 
-/** A model whose tools count their calls. The first word of a question selects what it does. */
+/** A model whose tools count their calls. The first word of a user message selects what it does. */
 export class Agent {
-  /** The IDs of the calls that have run, on the server or in a page. */
+  /** The IDs of the calls that have run, on the server or in a tab. */
   readonly calls: string[] = []
-  /** The texts of the questions in the last prompt. */
+  /** The texts of the user messages in the last prompt. */
   questions: string[] = []
   /** A part of the result of the tool pay. */
   receipt: unknown = new URL("https://example.com/")
@@ -125,7 +125,7 @@ export class Agent {
     })
   }
 
-  /** Opens a page that runs the tool look, and sends its results and approvals. */
+  /** Opens a tab that runs the tool look, and sends its results and approvals. */
   open(id: string, transport: ChatInit<UIMessage>["transport"] | typeof fetch, messages: UIMessage[] = []): Page {
     let hasResult = false
     const page: Page = openPage({
@@ -147,7 +147,7 @@ export class Agent {
     return page
   }
 
-  /** Opens a page that follows its chat. */
+  /** Opens a tab that follows its chat. */
   follow(id: string, fetch: typeof globalThis.fetch) {
     const transport = new SharedChatTransport({ fetch })
     const page = this.open(id, transport)
@@ -183,7 +183,7 @@ export class Agent {
   }
 }
 
-/** Answers the open approval of a page, and waits for the response. */
+/** Answers the open approval of a tab, and waits for the response. */
 export async function approve(page: Page, approved = true): Promise<void> {
   const parts = page.lastMessage!.parts.map((part) =>
     "toolCallId" in part && part.state === "approval-requested"
@@ -227,7 +227,7 @@ export function expire(name: string): Promise<boolean> {
   })
 }
 
-/** Returns nine requests of a page, with a regeneration, an edit, and two calls of tools. */
+/** Returns nine requests of a tab, with a regeneration, an edit, and two calls of tools. */
 export function stepsOfEachKind(page: Page) {
   return [
     () => page.sendMessage({ text: "one" }),

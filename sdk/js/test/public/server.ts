@@ -22,7 +22,7 @@ process.on("message", (answer: Answer) => {
     }
   }
   const mainstem = new Mainstem({ ...options, fetch: slowFetch(answer.latencyMs) })
-  // The page that has asked goes away after the first token.
+  // The tab that has asked goes away after the first token.
   const tokens = frameworks[answer.framework](mainstem, answer).ask(answer.id, model)[Symbol.asyncIterator]()
   void tokens.next().then(() => {
     process.send!(`started ${answer.id}`)

@@ -1,5 +1,5 @@
-// Random actions of three pages with SharedChat, with lost requests, lost responses, reloads and returns to the chat.
-// After each step, the action is stored or shown as failed, all pages equal the store, and no model or tool has run
+// Random actions of three tabs with SharedChat, with lost requests, lost responses, reloads and returns to the chat.
+// After each step, the action is stored or shown as failed, all tabs equal the store, and no model or tool has run
 // twice.
 //
 // SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
@@ -12,7 +12,7 @@ import { Device, handlerOf, loseRequest, loseResponse, once } from "./devices.ts
 import { Agent, openServer, plain, summary } from "./pages.ts"
 import { deferred, range, timeout, unique, until } from "./support.ts"
 
-/** A page has a URL of its application for each file, and the history has a reference. */
+/** A tab has a URL of its application for each file, and the history has a reference. */
 function referToFiles(message: object): unknown {
   return JSON.parse(JSON.stringify(message).replace(/"[^"]*[?&]mainstem-file=([\da-f]{64})"/g, '"mainstem-file:$1"'))
 }
@@ -53,7 +53,7 @@ class World {
     return values[Math.floor((this.#state / 2 ** 32) * values.length)]!
   }
 
-  /** Waits until all pages equal the store, and nothing goes on but an answer that waits for its stop. */
+  /** Waits until all tabs equal the store, and nothing goes on but an answer that waits for its stop. */
   settle(): Promise<HistoryPage> {
     return until("equal pages", async () => {
       const isQuiet = () => this.devices.every(({ state }) => !state.pending.length && !state.isReconnecting)

@@ -358,7 +358,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     await until("the refused claim", () => statuses.includes(409))
     assert.deepEqual([agent.calls, page.state.status], [[], "streaming"])
     gone.close()
-    // The claim expires after 15 seconds, although the new page keeps asking for it.
+    // The claim expires after 15 seconds, although the new tab keeps asking for it.
     await lost.promise
     page = reload(page)
     await page.rests("look", "output-available re done")

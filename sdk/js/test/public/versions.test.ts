@@ -28,7 +28,7 @@ async function load(version: number) {
 // Each bundle is built once, because a second build would empty its file while another test imports it.
 const loaded = new Map<number, ReturnType<typeof load>>()
 
-// A question calls the tool with its name. The text after a result waits for the gate.
+// A user message calls the tool with its name. The text after a result waits for the gate.
 function modelOf(version: number, gate: () => Promise<void>) {
   const tokens = version === 5 ? 1 : { total: 1 }
   const finishReason = version === 5 ? "stop" : { unified: "stop" }
@@ -74,7 +74,7 @@ async function setUp(version: number, context?: "page" | "store") {
 
 describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () => {
   for (const context of ["page", "store"] as const) {
-    it(`version 6 answers a question that passes over an approval, with the context of the ${context}`, async () => {
+    it(`version 6 answers a user message that passes over an approval, with the context of the ${context}`, async () => {
       const { calls, model, open, idle } = await setUp(6, context)
       model.gate.resolve()
       const page = open()
@@ -119,7 +119,7 @@ describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () =>
       assert.deepEqual([await history(), calls], [plain(page.messages), [tool]])
       await until("the follower", () => isDeepStrictEqual(plain(followed), plain(page.messages)))
 
-      // The messages of the resumed page are valid for the model.
+      // The messages of the resumed tab are valid for the model.
       await reloaded.sendMessage({ text: "look" })
       await reloaded.regenerate().then(idle)
       const want = [tool, "output-available ab", "look", "output-available ab"]

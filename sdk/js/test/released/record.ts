@@ -77,7 +77,7 @@ gate.resolve()
 await second.text()
 await Promise.all(work)
 
-// The question of "files" has no text, and its model returns a file. No message refers to the last upload.
+// The user message of "files" has no text, and its model returns a file. No message refers to the last upload.
 const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)
 const attach = (id: string) => chats.addFile(id, new File([bytes], "plän.png", { type: "image/png" }))
 const drawing: UIMessageChunk = { type: "file", mediaType: "text/csv", url: `data:text/csv;base64,${btoa("a,b")}` }

@@ -64,7 +64,7 @@ export async function continueRun(chats: Chats, prefix: string, id: string): Pro
   return JSON.parse(JSON.stringify(got)) as Continuation
 }
 
-/** Returns what a page gets for a chat. It reads the history in pages of two turns. */
+/** Returns what a tab gets for a chat. It reads the history in pages of two turns. */
 export async function show(chats: Chats, id: string, hasHistory: boolean): Promise<Shown> {
   const messages: UIMessage[] = []
   for (let before: string | undefined, isLast = !hasHistory; !isLast; isLast = !before) {
