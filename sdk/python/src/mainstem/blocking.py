@@ -363,6 +363,9 @@ class ModelRun(Protocol):
     def wait_for_call(self, call_id: str) -> None: ...
 
 
+_CHAT_OPTIONS = inspect.signature(_chat_client.Chats).parameters.keys() - {"mainstem"}
+
+
 class Chats:
     """Has the arguments and methods of `mainstem.Chats`, for the views of Django and Flask and for tasks."""
 
@@ -385,8 +388,8 @@ class Chats:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the blocking client. Pass mainstem.blocking.Mainstem(url).")
         self._mainstem = mainstem
-        options = locals().copy()
-        del options["self"], options["mainstem"]
+        # A debugger can add names to the frame.
+        options = {name: value for name, value in locals().items() if name in _CHAT_OPTIONS}
         self._chats = _chat_client.Chats(mainstem._client, **options)
         # A server with threads calls no view in its main thread.
         shutdown.watch()
