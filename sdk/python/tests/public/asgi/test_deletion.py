@@ -129,3 +129,21 @@ async def test_run_whose_writer_has_failed_looks_for_a_deletion(
         gate.set()
     await asked
     assert "log" not in await texts_sent(proxy, 0, "secret")
+
+
+async def test_answer_stays_in_the_history_if_only_its_stream_is_deleted(connect: Connect) -> None:
+    site = Site(connect())
+    await site.ask("q1", saying("one"))
+    asked = site.ask("q2", saying("seen", asyncio.Event()))
+
+    async def running() -> list[str]:
+        return [stream.name async for stream in site.client.list(f"{site.name}/answers/") if not stream.closed]
+
+    async def has_text() -> bool:
+        return "seen" in str([(await site.client.page(name, limit=100)).messages for name in await running()])
+
+    await eventually(has_text)
+    await site.client.delete((await running())[0])
+    await asked
+    await eventually(lambda: not times.has_runs())
+    assert "seen" in str((await site.chats.history(site.name)).messages[-1])

@@ -362,6 +362,9 @@ class Run:
         await self._free_id()
         if self.is_deleted:
             await turn.undo()
+            # Only the stream of the run may be gone. A deleted log gets no end.
+            if events and outcome and turn.is_logged and self.refusal == "deleted":
+                await turn.end(events, outcome, reads_log=True)
         elif events and outcome:
             await self._store_end(events, outcome)
 
