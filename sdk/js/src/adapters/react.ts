@@ -1,5 +1,5 @@
 "use client"
-// A program that uses only the list need not have the package `ai`, so this file and its imports take only types from it.
+// A program that uses only the list need not have the package `ai`, so only `loadReader` may import a value from it.
 // eslint-disable-next-line @typescript-eslint/ban-ts-comment
 /** @ts-ignore A program that uses only `useChatList` need not have the package. */
 import type { UIMessage } from "ai"
