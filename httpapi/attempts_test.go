@@ -126,6 +126,19 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 				s(own, "GET", stream, "", key)
 			}
 		}},
+		"a large upload of one user of a busy backend": {want: "notice 30 attempts to append", step: func(s send, _ int) {
+			s(own, "POST", stream, large, key)
+			for range 40 {
+				s(own, "GET", stream, "", key)
+			}
+		}},
+		"one user of a backend at a quota": {step: func(s send, i int) {
+			s(own, "PUT", fmt.Sprint("/v1/stream/small/a/", i), "", key)
+			s(own, "GET", stream, "", key)
+		}},
+		"a backend that is always at a quota": {want: "advice QUOTA_EXCEEDED", step: func(s send, i int) {
+			s(own, "PUT", fmt.Sprint("/v1/stream/small/a/", i), "", key)
+		}},
 		"a curious user": {step: func(s send, _ int) {
 			s(own, "GET", "/v1/stream/foreign", "", user(0))
 			s(own, "GET", "/v1/stream/users/ann1/s", "", user(1))
@@ -159,7 +172,8 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 						Transport: serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
 					clients = &auth.Authenticator{ForwardAuth: service}
 				}
-				cfg := httpapi.Config{Authenticator: clients, BodyBytesMax: 1024}
+				cfg := httpapi.Config{Authenticator: clients, BodyBytesMax: 1024,
+					Quotas: []httpapi.FolderQuota{{Folders: "small/*/", StreamsMax: 1}}}
 				if !c.anyOrigin {
 					cfg.CORSOrigins = []string{"https://app.example"}
 				}

@@ -28,6 +28,9 @@ const (
 	noiseWeight    = 2 * failureWeight
 	otherUseWeight = 1 // of the success of another operation: a quarter of the attempts must fail
 
+	// rareShare is the number of successes of other verbs for each failure, above which one user of a backend can be the cause.
+	rareShare = 20
+
 	manySources = 3 // see Failure.SeverityOfMany
 	guessesMin  = 4 // A source with this number of repeated claims tries a list.
 	claimsMax   = 8 // streaks of one source
@@ -371,7 +374,7 @@ func (st *streak) silence() time.Duration {
 
 func (st *streak) severity() conditions.Severity {
 	switch {
-	case !st.hasRepeatedTarget:
+	case !st.hasRepeatedTarget, st.otherVerbs > st.failed*rareShare/failureWeight:
 		return conditions.Notice
 	case st.otherVerbs > st.failed && st.majority.Severity == conditions.Warning: // The client may not need this operation.
 		return conditions.Advice

@@ -88,7 +88,9 @@ func reasonOf(k *problem.Kind) reason {
 func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem.Kind, operation vitals.Operation) {
 	why, isForbidden := reasonOf(k), k.Status == http.StatusForbidden
 	why.isMinor = !isForbidden && k != problem.BodyTooLarge
-	why.operation = operation
+	if isOfRequest(k) { // One user of a backend can reach a quota with an operation that nobody else needs just now.
+		why.operation = operation
+	}
 	if p == nil {
 		o.Monitor.CountFailure(o.ofAnonymous(r, why))
 		return
