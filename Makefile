@@ -78,7 +78,7 @@ suite = $(TEST) -C $(1) $(2) $(FLAGS)
 # The folders of make test-e2e.
 E2E := test test/clients test/fsyncs test/manual test/promises test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
-suites = $(MAKE) --no-print-directory --keep-going -j $(words $(1)) $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
+suites = $(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
 	@$(call suite,$(subst @,/,$*),$(SUITE_FLAGS))
 
@@ -91,7 +91,7 @@ STARTED := $(shell date +%s)
 test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (at most five minutes)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
-	@$(MAKE) --no-print-directory --keep-going -j 3 basic-packages basic-commands basic-nodes
+	@$(MAKE) --no-print-directory --keep-going -j basic-packages basic-commands basic-nodes
 	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
 basic-packages:
 	@$(PACKAGE_TEST) -short -timeout 20m $$($(GO) list ./... | grep -v '/cmd/mainstem$$') $(FLAGS)
