@@ -118,6 +118,10 @@ func (p pair) stage(t *testing.T, installed ...string) string {
 	mustRun(t, dir, "ln", "-s", slots, "bin/.slots")
 	for _, path := range installed {
 		mustRun(t, dir, "ln", "-s", harness.Need(t, path), path)
+		// With another lock file, a script of the release would run npm ci, which empties the linked folder of the checkout.
+		if folder, isOfNpm := strings.CutSuffix(path, "node_modules"); isOfNpm {
+			p.replace(t, dir, folder+"package-lock.json")
+		}
 	}
 	p.replace(t, dir, "sdk/python/src")
 	return dir
@@ -153,3 +157,13 @@ func mustRun(t *testing.T, dir, program string, args ...string) string {
 
 // endOf returns the part of a long output that a failure shows.
 func endOf(output string) string { return output[max(0, len(output)-4000):] }
+
+func TestAStagedReleaseInstallsNothingInTheCheckout(t *testing.T) {
+	harness.Require(t)
+	previous := t.TempDir()
+	mustRun(t, previous, "sh", "-ec", `mkdir -p sdk/js sdk/python; cp "$0/sdk/js/setup.sh" sdk/js; echo {} >sdk/js/package-lock.json`,
+		harness.Root(t))
+	dir := pair{previous: version{source: previous}, current: version{source: harness.Root(t), program: "unused"}}.stage(t, "sdk/js/node_modules")
+	// This npm fails.
+	mustRun(t, dir, "sh", "-ec", `printf '#!/bin/sh\nexit 1\n' >bin/npm; chmod +x bin/npm; PATH=$PWD/bin:$PATH sdk/js/setup.sh`)
+}
