@@ -3,6 +3,7 @@ package previous
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -119,8 +120,9 @@ func (p pair) stage(t *testing.T, installed ...string) string {
 	for _, path := range installed {
 		mustRun(t, dir, "ln", "-s", harness.Need(t, path), path)
 		// With another lock file, a script of the release would run npm ci, which empties the linked folder of the checkout.
-		if folder, isOfNpm := strings.CutSuffix(path, "node_modules"); isOfNpm {
-			p.replace(t, dir, folder+"package-lock.json")
+		lock := strings.TrimSuffix(path, "node_modules") + "package-lock.json"
+		if _, err := os.Stat(filepath.Join(p.current.source, lock)); err == nil {
+			p.replace(t, dir, lock)
 		}
 	}
 	p.replace(t, dir, "sdk/python/src")
