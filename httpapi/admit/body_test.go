@@ -30,6 +30,12 @@ type sender struct {
 
 // send returns how long the body has waited. It keeps the memory for the time of a write to the log.
 func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err error) {
+	return s.sendWithLag(ctx, l, 0)
+}
+
+// sendWithLag pauses before each step. Senders with different lags act at different times, so the scheduler does not decide their order.
+func (s sender) sendWithLag(ctx context.Context, l *Limits, lag time.Duration) (waited time.Duration, err error) {
+	time.Sleep(lag)
 	var p Permit
 	defer p.Release()
 	link, stored := new(transfer), int64(0)
@@ -50,6 +56,7 @@ func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err 
 			return 0, err
 		}
 		waited += time.Since(begin)
+		time.Sleep(lag)
 		stored = min(stored+time.Since(begin).Milliseconds()*s.rate/1000, 192*kib)
 		block, stored = max(0, block-stored), max(0, stored-block)
 		for ; block > 0 && ctx.Err() == nil; block -= progressBytes {
@@ -76,7 +83,7 @@ func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan stru
 			own.who = Client{Credential: fmt.Sprint(i % clients)}
 		}
 		running.Go(func() {
-			if _, err := own.send(t.Context(), l); err != nil {
+			if _, err := own.sendWithLag(t.Context(), l, time.Duration(1009*i*i+i+1)); err != nil {
 				t.Errorf("%d of %+v: %v after %v", i, own, err, time.Since(begin))
 			}
 		})
