@@ -62,6 +62,7 @@ class _Greenlets:
         loops: _queue.SimpleQueue[asyncio.AbstractEventLoop | Exception] = _queue.SimpleQueue()
 
         def run() -> None:
+            self._native_id = _thread.get_native_id()
             try:
                 loop = asyncio.new_event_loop()
             except Exception as error:
@@ -85,6 +86,9 @@ class _Greenlets:
         # A finalizer can run in the hub, which cannot wait, or in another thread.
         if self._gevent.get_hub() is self._hub is not self._gevent.getcurrent():
             self._ended.wait()
+            # The thread takes a lock of greenlet as it exits. A child that is forked at that moment would hang.
+            while os.path.exists(f"/proc/self/task/{self._native_id}"):
+                self._gevent.sleep(0.001)
 
     def call(self, function: Callable[[], object]) -> None:
         self._hub.loop.run_callback_threadsafe(self._gevent.spawn_raw, function)
