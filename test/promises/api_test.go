@@ -78,7 +78,7 @@ func loadPackages(t *testing.T, dir string) func(path string) *types.Package {
 		args = append(args, "./"+name)
 	}
 	exports := map[string]string{}
-	for line := range strings.Lines(mustOutput(t, dir, "env", args...)) {
+	for line := range strings.Lines(harness.Output(t, dir, "env", args...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
 	}

@@ -184,10 +184,10 @@ func (r *release) checkHeldData(t *testing.T) {
 	n := c.Nodes[0]
 	aged := r.store(t, n, "aged")
 	r.age(t, aged)
-	mustOutput(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
+	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	recent := r.store(t, n, "recent")
 	want := observe(t, n, aged, recent).forRelease()
-	mustOutput(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
+	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
 	restoreTier := save(t, tier)
 	want.check(t, startWith(c, r.program).Nodes[0])
@@ -200,7 +200,7 @@ func (r *release) checkHeldData(t *testing.T) {
 		restoreTier()
 		c := newCluster()
 		n := c.Nodes[0]
-		mustOutput(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
+		harness.Output(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
 		if restorer == today { // Its restore ends the leases, so the facts differ from those of the backup.
 			want = observe(t, startWith(c, today).Nodes[0], aged, recent).forRelease()
 			n.Stop()

@@ -104,7 +104,7 @@ func (r *release) checkStoredData(t *testing.T, l layout) {
 			t.Fatal("the second backup is not incremental")
 		}
 		r.backUp(t, old, backups, "all.tar")
-		mustOutput(t, backups, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
+		harness.Output(t, backups, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
 	}
 	stopTogether(t, c)
 	restoreTier := save(t, tier)
@@ -132,7 +132,7 @@ func (r *release) checkStoredData(t *testing.T, l layout) {
 
 func (r *release) backUp(t *testing.T, n *harness.Node, dir, location string) (b struct{ Base *struct{} }) {
 	t.Helper()
-	out := mustOutput(t, dir, r.program, "backup", "create", "--json", "--url", n.URL(), location)
+	out := harness.Output(t, dir, r.program, "backup", "create", "--json", "--url", n.URL(), location)
 	if err := json.Unmarshal([]byte(out), &b); err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func save(t *testing.T, dirs ...string) (restore func()) {
 	t.Helper()
 	copies := t.TempDir()
 	for i, dir := range dirs {
-		mustOutput(t, copies, "cp", "-a", dir, fmt.Sprint(i))
+		harness.Output(t, copies, "cp", "-a", dir, fmt.Sprint(i))
 	}
 	return func() {
 		t.Helper()
@@ -165,7 +165,7 @@ func save(t *testing.T, dirs ...string) (restore func()) {
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)
 			}
-			mustOutput(t, copies, "cp", "-a", fmt.Sprint(i), dir)
+			harness.Output(t, copies, "cp", "-a", fmt.Sprint(i), dir)
 		}
 	}
 }
@@ -199,8 +199,8 @@ func (s stored) checkBackup(location string, args []string) {
 	t := s.t
 	n := harness.NewCluster(t, 1, args...).Nodes[0]
 	tier := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return !strings.HasPrefix(arg, "--tier-url") })
-	mustOutput(t, "", harness.Binary(t), append([]string{"backup", "verify", location}, tier...)...)
-	mustOutput(t, "", harness.Binary(t), "backup", "restore", location, "--data-dir", n.Dir, "--node-id", n.ID,
+	harness.Output(t, "", harness.Binary(t), append([]string{"backup", "verify", location}, tier...)...)
+	harness.Output(t, "", harness.Binary(t), "backup", "restore", location, "--data-dir", n.Dir, "--node-id", n.ID,
 		"--peer-addr", n.PeerAddr)
 	n.Start()
 	n.WaitReady()
@@ -213,7 +213,7 @@ func (s stored) checkBackup(location string, args []string) {
 func (s stored) checkExport(file string) {
 	t := s.t
 	n := harness.StartCluster(t, 1, "--ballast-bytes=0", "--raft-segment-bytes=4MiB").Nodes[0]
-	mustOutput(t, "", harness.Binary(t), "import", "--url", n.URL()+"/v1/stream", "--input", file)
+	harness.Output(t, "", harness.Binary(t), "import", "--url", n.URL()+"/v1/stream", "--input", file)
 	c := n.Client()
 	defer c.CloseIdle()
 	for q, facts := range s.want {
@@ -246,7 +246,7 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 			leader, follower = old, upgraded
 		}
 		if now := c.Leader(); now != leader {
-			mustOutput(t, "", harness.Binary(t), "cluster", "--url", now.URL(), "transfer-leader", leader.ID)
+			harness.Output(t, "", harness.Binary(t), "cluster", "--url", now.URL(), "transfer-leader", leader.ID)
 		}
 		l.WaitAcks(appendsPerStep)
 		l.Paused(func() {

@@ -53,10 +53,10 @@ func listExports(t *testing.T, dir string, flags ...string) (names []string) {
 	t.Helper()
 	node, modules := harness.Need(t, "node"), harness.Need(t, "sdk/js/node_modules")
 	sdk := filepath.Dir(modules)
-	script := mustOutput(t, sdk, filepath.Join(modules, ".bin", "esbuild"), "test/exports.ts")
+	script := harness.Output(t, sdk, filepath.Join(modules, ".bin", "esbuild"), "test/exports.ts")
 	// With --eval, the arguments have no name of a script.
 	args := append([]string{"--input-type=module", "--eval", script, "exports.ts", dir}, flags...)
-	for line := range strings.Lines(mustOutput(t, sdk, node, args...)) {
+	for line := range strings.Lines(harness.Output(t, sdk, node, args...)) {
 		names = append(names, "js "+strings.TrimSpace(line))
 	}
 	return names

@@ -53,8 +53,8 @@ func checkNames(t *testing.T, releases []*release) {
 	missing := today.missing(slices.Compact(all))
 	for _, r := range releases {
 		r.checkNothingMissing(t, r.names(t, func(name string) bool { return slices.Contains(missing, name) }), isProgramName)
-		settings := mustOutput(t, today.dir, r.program, "config", "show", "--data-dir", "data")
-		mustOutput(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
+		settings := harness.Output(t, today.dir, r.program, "config", "show", "--data-dir", "data")
+		harness.Output(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
 	}
 	if got := today.missing(inventedNames); !slices.Equal(got, inventedNames) {
 		t.Errorf("of the invented names, only these are missing: %q", got)

@@ -146,15 +146,6 @@ func output(dir, program string, args ...string) (string, error) {
 	return string(out), err
 }
 
-func mustOutput(t *testing.T, dir, program string, args ...string) string {
-	t.Helper()
-	out, err := output(dir, program, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
 // readDoc returns a file of the repository.
 func readDoc(t *testing.T, path string) string {
 	t.Helper()

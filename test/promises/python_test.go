@@ -31,7 +31,7 @@ func (r *release) pythonNames(t *testing.T) []string {
 func listPythonNames(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	python, sdk := harness.Need(t, "sdk/python/.venv/bin/python"), filepath.Join(harness.Root(t), "sdk", "python")
-	for line := range strings.Lines(mustOutput(t, sdk, python, "-B", "tests/names.py", dir)) {
+	for line := range strings.Lines(harness.Output(t, sdk, python, "-B", "tests/names.py", dir)) {
 		names = append(names, "py "+strings.TrimSpace(line))
 	}
 	return names

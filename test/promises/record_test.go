@@ -190,7 +190,7 @@ func (i *inspector) commandsAndFlags(command string, aliases []string) (names []
 	// A process for each flag would take minutes, so the flags that the help lists are first tried together.
 	samples, rows := map[string]string{}, help
 	if slices.Contains(flags, "--help-all") {
-		rows += mustOutput(i.t, i.dir, i.program, append(strings.Fields(command), "--help-all")...)
+		rows += harness.Output(i.t, i.dir, i.program, append(strings.Fields(command), "--help-all")...)
 	}
 	for _, m := range flagRowForm.FindAllStringSubmatch(rows, -1) {
 		for _, flag := range strings.Split(m[1], ", ") {
@@ -244,7 +244,7 @@ func (i *inspector) sample(command, flag string) (string, bool) {
 // complete returns the words that a shell offers after a command and a prefix.
 func (i *inspector) complete(command, prefix string) (words []string) {
 	args := slices.Concat([]string{"__complete"}, strings.Fields(command), []string{prefix})
-	for line := range strings.Lines(mustOutput(i.t, i.dir, i.program, args...)) {
+	for line := range strings.Lines(harness.Output(i.t, i.dir, i.program, args...)) {
 		if word, _, described := strings.Cut(line, "\t"); described {
 			words = append(words, word)
 		}
