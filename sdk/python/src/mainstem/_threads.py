@@ -88,7 +88,7 @@ class _Greenlets:
             self._ended.wait()
             # The thread takes a lock of greenlet as it exits. A child that is forked at that moment would hang.
             while os.path.exists(f"/proc/self/task/{self._native_id}"):
-                self._gevent.sleep(0.001)
+                self._gevent.sleep(_times.THREAD_EXIT_SECONDS)
 
     def call(self, function: Callable[[], object]) -> None:
         self._hub.loop.run_callback_threadsafe(self._gevent.spawn_raw, function)

@@ -24,6 +24,8 @@ READ_RECONNECT_SECONDS = 0.25
 FOLLOW_RECONNECT_SECONDS = 0.5
 # A request that was on its way during an erase has usually arrived after this time.
 IN_FLIGHT_SECONDS = 0.5
+# Under gevent, `close` looks at this interval whether the thread of the event loop has exited.
+THREAD_EXIT_SECONDS = 0.001
 
 # Tokens and webhooks
 
