@@ -10,21 +10,32 @@ import { Rewinder } from "../src/chats/format/rewinder.ts"
 import { plain, say, summary } from "./public/pages.ts"
 
 describe("what an attempt keeps", () => {
-  type Case = { records: unknown[]; approved?: string[]; kept: unknown[]; interrupted: string[]; complete: boolean }
+  type Case = {
+    records: unknown[]
+    approved?: string[]
+    kept: unknown[]
+    interrupted: string[]
+    unstarted?: string[]
+    complete: boolean
+  }
   const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../attempt-cases.json"), "utf8")) as Record<
     string,
     Case
   >
-  for (const [name, { records, approved = [], ...want }] of Object.entries(cases)) {
+  for (const [name, { records, approved = [], unstarted: neverStarted = [], ...want }] of Object.entries(cases)) {
     it(name, () => {
       const progress = new Progress()
       for (const record of records) progress.add(record)
-      const { events, interrupted, isComplete } = progress.kept(
+      const { events, interrupted, unstarted, isComplete } = progress.kept(
         approved.map((toolCallId) => ({ toolCallId, toolName: "t", input: {} })),
       )
       assert.deepEqual(
         { kept: plain(events), interrupted: interrupted.map(({ toolCallId }) => toolCallId), complete: isComplete },
         want,
+      )
+      assert.deepEqual(
+        unstarted.map(({ toolCallId }) => toolCallId),
+        neverStarted,
       )
     })
   }

@@ -27,6 +27,8 @@ def test_shared_case(title: str) -> None:
     progress = progress_of(case["records"])
     kept = progress.finished_steps()
     interrupted = interrupted_ids(kept, case.get("approved", [])) if progress.has_started else []
+    assert [id for id in interrupted if id in progress.held] == case.get("unstarted", [])
+    interrupted = [id for id in interrupted if id not in progress.held]
     assert (kept, interrupted, is_complete(kept)) == (case["kept"], case["interrupted"], case["complete"])
 
 

@@ -32,7 +32,7 @@ export interface Held extends Taken {
 
 type Settings = CreateOptions & LeaseOptions
 
-const nothingKept: Kept = { events: [], interrupted: [], isComplete: false }
+const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], isComplete: false }
 // The folders whose function has got the warning about its tools.
 const warned = new WeakSet<Leases>()
 

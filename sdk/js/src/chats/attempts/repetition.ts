@@ -7,7 +7,8 @@
 // A call whose tool does not start again keeps its error, unless it is denied or waits for the user or the browser.
 import { asSchema, isDeepEqualData, type LanguageModel, type ModelMessage, type ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
-import { type Steps, unknownText } from "./steps.ts"
+import { unknownText } from "../format/results.ts"
+import type { Steps } from "./steps.ts"
 
 type Part = Exclude<ModelMessage["content"], string>[number]
 

@@ -10,10 +10,9 @@ import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import { replay } from "../format/messages.ts"
 import { type Call, endedCallOf, type InterruptedCall, type Kept } from "../format/progress.ts"
-import { nameOf, toolsOf } from "../format/results.ts"
+import { nameOf, toolsOf, unknownText } from "../format/results.ts"
 import type { StepOrder } from "../run/attempt-interface.ts"
 
-export const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
 const savedRecord = { mainstem: "saved" } as unknown as UIMessageChunk
 
 /** Returns the calls of a message that its user has approved, and that have no result. */

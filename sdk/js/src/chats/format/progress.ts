@@ -4,6 +4,7 @@ import { hasEffect } from "../../adapters/effects.ts"
 import { typeOf } from "./fields.ts"
 import { KeptEvents } from "./kept-events.ts"
 import { type AttemptCause, controlOf, Copies, isAttempt } from "./records.ts"
+import { Starts } from "./starts.ts"
 
 /** A call whose server has stopped before its result was stored. It may or may not have taken effect. */
 export interface InterruptedCall {
@@ -17,6 +18,8 @@ export type Call = InterruptedCall & { dynamic?: boolean | undefined; providerEx
 export interface Kept {
   events: UIMessageChunk[]
   interrupted: Call[]
+  /** The calls without a result whose tools have never started. */
+  unstarted: Call[]
   /** The attempt only ends the run, without the model. */
   isComplete: boolean
 }
@@ -28,6 +31,9 @@ export class Progress {
   /** The number of the last attempt. */
   number = 1
   readonly #copies = new Copies()
+  readonly #starts = new Starts()
+  // The calls that the provider runs within a call of the model.
+  readonly #ofProvider = new Set<string | undefined>()
   #finished = new KeptEvents()
   #unfinished: UIMessageChunk[] = []
   #hasEvents = false
@@ -43,11 +49,12 @@ export class Progress {
       this.#hasAdvanced = false
     }
     const [first, ...copy] = this.#copies.add(record)
+    this.#starts.add(first)
     if (isAttempt(first)) {
       this.#finished = new KeptEvents()
       this.#unfinished = []
       for (const event of copy) this.#finished.add(event)
-    } else if (controlOf(first) === "saved") this.#finishStep()
+    } else if (controlOf(first) === "saved" || controlOf(first) === "started") this.#finishStep()
     else if (controlOf(first) === undefined && typeOf(first)) this.#addEvent(first as UIMessageChunk)
   }
 
@@ -64,9 +71,16 @@ export class Progress {
     const whole = new Set(finished.filter(isWholeInput).map(callIdOf))
     const isHalf = (event: UIMessageChunk) => event.type.startsWith("tool-input-") && !whole.has(callIdOf(event))
     const events = [...start, ...finished.filter((event) => !isHalf(event))]
-    if (events.some(({ type }) => endTypes.includes(type))) return { events, interrupted: [], isComplete: true }
+    if (events.some(({ type }) => endTypes.includes(type)))
+      return { events, interrupted: [], unstarted: [], isComplete: true }
     const { running, waits } = callsOf(events, this.#hasEvents ? approved : [])
-    return { events: [...events, ...endsOfOpenText(events)], interrupted: running, isComplete: waits }
+    const isHeld = ({ toolCallId }: Call) => this.#starts.held.has(toolCallId)
+    return {
+      events: [...events, ...endsOfOpenText(events)],
+      interrupted: running.filter((call) => !isHeld(call)),
+      unstarted: running.filter(isHeld),
+      isComplete: waits,
+    }
   }
 
   #addEvent(event: UIMessageChunk): void {
@@ -75,8 +89,24 @@ export class Progress {
     if (this.#unfinished.at(-1)?.type === "finish-step") this.#finishStep()
     if (event.type === "tool-output-available" && event.preliminary) return
     this.#unfinished.push(event)
-    const isToolEvent = hasEffect(event) && event.type !== "steering-message"
-    if (isToolEvent || event.type === "reset-step" || endTypes.includes(event.type)) this.#finishStep()
+    if (this.#showsEffect(event) || event.type === "reset-step" || endTypes.includes(event.type)) this.#finishStep()
+  }
+
+  // Reports whether a tool of the application can have run. Until then, the call of the model can be dropped whole.
+  #showsEffect(event: UIMessageChunk): boolean {
+    if (!hasEffect(event) || event.type === "steering-message") return false
+    const isOfProvider = "providerExecuted" in event && !!event.providerExecuted
+    if (isWholeInput(event)) this.#ofProvider[isOfProvider ? "add" : "delete"](callIdOf(event))
+    const id = event.type === "tool-approval-response" ? this.#askedBy(event.approvalId) : callIdOf(event)
+    if (isOfProvider || this.#ofProvider.has(id)) return false
+    return event.type === "tool-output-available" || id === undefined || !this.#starts.held.has(id)
+  }
+
+  #askedBy(approvalId: string): string | undefined {
+    const request = this.#unfinished.findLast(
+      (event) => event.type === "tool-approval-request" && event.approvalId === approvalId,
+    )
+    return request && callIdOf(request)
   }
 
   #finishStep(): void {

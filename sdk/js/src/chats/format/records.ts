@@ -37,6 +37,8 @@ export interface AttemptRecord {
   cause?: AttemptCause
   /** The number of the following records that are its copy. */
   kept?: number
+  /** The kept calls whose tools have never started. */
+  held?: string[] | undefined
 }
 
 export const format = "ai-sdk"

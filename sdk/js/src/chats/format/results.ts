@@ -6,6 +6,13 @@ import type { ToolResult } from "./entries.ts"
 type Part = UIMessage["parts"][number]
 export type ToolPart = Extract<Part, { toolCallId: string }>
 
+/** The error of a call that a crash or a hand-over has interrupted. */
+export const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
+/** The error of a call without a result in the history. */
+export const interruptedText = "The tool call was interrupted."
+/** The error of a call whose tool has certainly not started. */
+export const unstartedText = "The tool was not started, so the call had no effect."
+
 export function toolsOf(message: UIMessage | undefined): ToolPart[] {
   return message?.parts.filter((part) => "toolCallId" in part) ?? []
 }
@@ -49,6 +56,14 @@ export function withResults<M extends UIMessage>(message: M, results: ToolResult
     return { ...part, ...result, approval } as Part
   })
   return { ...message, parts }
+}
+
+/** Returns a message for a model, which would take an interrupted call for one without an effect, and repeat it. */
+export function withUnknownOutcomes<M extends UIMessage>(message: M): M {
+  const errorText = `${interruptedText} It is unknown whether the call took effect.`
+  const explain = (part: Part) =>
+    "errorText" in part && part.errorText === interruptedText ? ({ ...part, errorText } as Part) : part
+  return { ...message, parts: message.parts.map(explain) }
 }
 
 export function isOpen(state: string): boolean {

@@ -6,6 +6,7 @@ import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
 import type { InterruptedCall } from "../format/progress.ts"
+import { withUnknownOutcomes } from "../format/results.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import type { Attempt } from "./attempt-interface.ts"
@@ -99,7 +100,8 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const onError = (error: unknown) => report(error, options)
   const prompt = async () => {
     const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages
-    return files.inline(omitEmptySteps(denyEarlierApprovals(messages)), files.room(), recording.signal)
+    const repaired = omitEmptySteps(denyEarlierApprovals(messages)).map(withUnknownOutcomes)
+    return files.inline(repaired, files.room(), recording.signal)
   }
   // A discarded steering message can be the only thing to which the model has to respond, so the first step needs it.
   if (attempt?.taken) await steering.load()

@@ -7,7 +7,8 @@ from typing import Any, Literal
 from .fields import Json, present, type_of
 from .formats import chunks_of_events
 from .kept_events import KeptEvents
-from .records import SAVED, Copies, is_attempt, number_of
+from .records import Copies, control_of, is_attempt, number_of
+from .starts import Starts
 
 Cause = Literal["lost", "handover", "retry"]
 
@@ -15,8 +16,7 @@ STARTS = ("start", "RUN_STARTED")
 ENDS = ("finish", "error", "abort", "RUN_FINISHED", "RUN_ERROR")
 CALLS = ("tool-input-available", "TOOL_CALL_END")
 RESULTS = ("tool-output-available", "tool-output-error", "tool-output-denied", "tool-input-error", "TOOL_CALL_RESULT")
-# An attempt keeps all events up to the last of these.
-_MARKS = (*STARTS, *ENDS, *CALLS, *RESULTS, "tool-approval-request", "tool-approval-response", "reset-step")
+_TOOL_EVENTS = (*CALLS, *RESULTS, "tool-approval-request", "tool-approval-response")
 _HALF_INPUTS = ("tool-input-start", "tool-input-delta", "TOOL_CALL_START", "TOOL_CALL_ARGS")
 _TEXT_BOUND = re.compile(r"(text-|reasoning-|(?:TEXT_MESSAGE|REASONING|THINKING)\w*_)(start|end|START|END)")
 
@@ -62,12 +62,20 @@ class Progress:
         self.has_started = False
         """A model has been called. Before that, no approved tool can have run."""
         self._copies = Copies()
+        self._starts = Starts()
+        # The calls that the provider runs within a call of the model.
+        self._of_provider: set[str] = set()
         self._kept = KeptEvents()
-        # The events after the last mark.
+        # The events that an attempt would drop.
         self._rest: list[Json] = []
         self._has_stored_step = False
         # Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
         self._failures = 0, 0
+
+    @property
+    def held(self) -> set[str]:
+        """A kept call without a result has never started if it is one of these. Otherwise its outcome is unknown."""
+        return self._starts.held
 
     def add(self, message: Any) -> None:
         # A server repeats its attempt if it has got no response.
@@ -75,6 +83,8 @@ class Progress:
             self.number, self._failures = number, self._failures_after(message.get("cause"))
             self._has_stored_step = False
         records = self._copies.add(message)
+        if records:
+            self._starts.add(records[0])
         if records and is_attempt(records[0]):
             self._kept, self._rest = KeptEvents(), records[1:]
             self._keep()
@@ -109,19 +119,32 @@ class Progress:
         return lost + (cause == "lost"), 0 if self._has_stored_step else fruitless + 1
 
     def _add_event(self, record: Any) -> None:
-        kind = type_of(record)
-        if record != SAVED and (not kind or "mainstem" in record or record.get("preliminary")):
+        kind, is_saved = type_of(record), control_of(record) in ("saved", "started")
+        if not is_saved and (not kind or "mainstem" in record or record.get("preliminary")):
             return
         self.has_started = True
         # The last finish-step of an answer must not count, or the model would be asked to continue a whole answer.
         follows_step = bool(self._rest) and self._rest[-1]["type"] == "finish-step"
-        if follows_step or record == SAVED:
+        if follows_step or is_saved:
             self._keep()
         if kind:
             self._rest.append(record)
-        if kind in _MARKS:
+        is_step = kind in (*ENDS, "reset-step") or (kind in _TOOL_EVENTS and self._shows_effect(record))
+        if is_step or kind in STARTS:
             self._keep()
-        self._has_stored_step |= follows_step or record == SAVED or (kind in _MARKS and kind not in STARTS)
+        self._has_stored_step |= follows_step or is_saved or is_step
+
+    # Reports whether a tool of the application can have run. Until then, the call of the model can be dropped whole.
+    def _shows_effect(self, event: Json) -> bool:
+        kind, id = event["type"], str(event.get("toolCallId"))
+        if kind in (*CALLS, "tool-input-error"):
+            (self._of_provider.add if event.get("providerExecuted") else self._of_provider.discard)(id)
+        elif kind == "tool-approval-response":
+            requests = (one for one in reversed(self._rest) if one["type"] == "tool-approval-request")
+            id = next((one["toolCallId"] for one in requests if one["approvalId"] == event["approvalId"]), "")
+        if event.get("providerExecuted") or id in self._of_provider:
+            return False
+        return kind in ("tool-output-available", "TOOL_CALL_RESULT") or id not in self.held
 
     def _keep(self) -> None:
         for event in self._rest:
@@ -143,7 +166,7 @@ def is_complete(events: list[Json]) -> bool:
 
 
 def interrupted_ids(events: list[Json], approved: list[str]) -> list[str]:
-    """Returns the calls whose outcome is unknown. `approved` are those of the continued message."""
+    """Returns the calls without a result that wait for no user. `approved` are those of the continued message."""
     return [] if has_end(events) else [*_calls_of(events, approved).running]
 
 

@@ -6,6 +6,10 @@ from typing import Any
 from .fields import Json, pick, present
 
 OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
+# The error of a call without a result in the history.
+INTERRUPTED_TEXT = "The tool call was interrupted."
+# The error of a call whose tool has certainly not started.
+UNSTARTED_TEXT = "The tool was not started, so the call had no effect."
 
 
 def tools_of(message: Json | None) -> list[Json]:
@@ -49,6 +53,13 @@ def with_results(message: Json, results: list[Json]) -> Json:
         return whole
 
     return {**message, "parts": [complete(part) for part in message["parts"]]}
+
+
+def with_unknown_outcomes(message: Json) -> Json:
+    """Returns a message for a model, which would take an interrupted call for one without an effect, and repeat it."""
+    error = {"errorText": f"{INTERRUPTED_TEXT} It is unknown whether the call took effect."}
+    parts = [{**part, **error} if part.get("errorText") == INTERRUPTED_TEXT else part for part in message["parts"]]
+    return {**message, "parts": parts}
 
 
 # A browser or an import can bring any value.
