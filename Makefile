@@ -189,7 +189,7 @@ chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a r
 
 SEEDS ?= 1000
 # Each part is a target, which also runs alone.
-SOAKS := $(addprefix soak-,attack apps chats transport e2e previous recovery memory sim erases race s3)
+SOAKS := $(addprefix soak-,attack apps chats prompts transport e2e previous recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
 	@test/each.sh $(SOAKS)
@@ -197,6 +197,8 @@ soak-attack soak-apps: build npm-packages
 	$(GO) test -count=1 -timeout 40m -v ./test/$(@:soak-%=%) -e2e -soak
 soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
+soak-prompts: build
+	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k same_prompts
 soak-transport: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
 soak-e2e: build npm-packages
