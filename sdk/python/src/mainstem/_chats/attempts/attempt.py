@@ -38,6 +38,8 @@ class ContinuingRun(Run):
         """They are called if this attempt finishes the answer."""
         self.is_between_tools: Callable[[], bool] = lambda: False
         """Reports whether the model has neither a running tool nor its last event. steps.py sets it."""
+        self.has_loop: Callable[[], bool] = lambda: False
+        """Reports whether the model says when its loop asks for another step."""
         self._is_leaving = False
         self._recording = Recording(has_history=serves_sender, collects=serves_sender)
 
@@ -62,8 +64,8 @@ class ContinuingRun(Run):
             await self.until(lambda: not self.is_active, seconds)
         self.leave()
 
-    def leave_if_due(self) -> None:
-        if self._is_leaving and self.is_between_tools():
+    def leave_if_due(self, *, at_step: bool = False) -> None:
+        if self._is_leaving and self.is_between_tools() and (at_step or not self.has_loop()):
             self.leave()
 
     def leave(self) -> None:

@@ -8,8 +8,7 @@ from functools import partial
 from ... import _times
 from ..._connection import impatiently
 from ...errors import MainstemError
-from ..format.fields import Json
-from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, control_of
+from ..format.records import ATTEMPT_LABEL
 from ..format.request import ChatRequest
 from ..routes.answering import Answering
 from ..routes.delivery import Delivery
@@ -30,17 +29,6 @@ class _MovedError(Exception):
 
 class _Delivery(Delivery):
     _run: ContinuingRun
-
-    def add_event(self, record: Json) -> None:
-        if control_of(record):
-            self._run.add(record)
-            self.add_placeholder()
-        else:
-            super().add_event(record)
-
-    def add_placeholder(self) -> None:
-        if self.format == "ai-sdk":
-            self.outbox.add(text_of("ai-sdk", PLACEHOLDER) + b"\n\n", self.count)
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         while chunk := await self.outbox.take():
@@ -80,7 +68,6 @@ class FirstAttempt(StepwiseCall, Answering):
         self.data = plan.data
         self._init_steps([])
         self._delivery.add_placeholder()
-        self._can_resume = "mainstem" in request.body or "seen" in request.body
 
     def _on_stop(self) -> None:
         if self.run.refusal == "unavailable":
@@ -96,5 +83,5 @@ class FirstAttempt(StepwiseCall, Answering):
             # A tab of the JavaScript package resumes a response that lacks [DONE]. `useChat` would take it for whole.
             if self._delivery.format != "ai-sdk":
                 raise BrokenResponseError from None
-            if not self._can_resume:
+            if not self._delivery.can_resume:
                 yield text_of("ai-sdk", _MOVED) + b"\n\n"

@@ -135,6 +135,7 @@ class _AttemptTurn(ContinuingTurn):
         super().__init__(Chat(chat.mainstem, chat.name, options), request, format)
         self.events = [*terms.kept]
         """The answer so far."""
+        self.notes = stored.notes.list if terms.kept else []
         self.lease = terms.lease
         self._interrupted: list[str] = []
         started = (event.get("messageId") for event in terms.kept if event["type"] == "start")

@@ -19,6 +19,8 @@ from .attempt import ContinuingRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
 
+_TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
+
 
 class StepwiseCall(ModelCall):
     """The call of a model in any attempt. A job that starts again needs this order only for approved tools."""
@@ -29,20 +31,30 @@ class StepwiseCall(ModelCall):
         self._has_start = any(event["type"] in STARTS for event in kept)
         self._has_events = bool(kept)
         self._has_end = False
+        # The next attempt would discard the last text.
+        self._has_open_step = False
         # It is None until the run has its turn.
         self._calls: Calls | None = None
         self._is_ordered = False
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
         self.run.is_between_tools = self._is_between_tools
+        self.run.has_loop = lambda: bool(self._memory)
 
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         self.run.clean_ups.append(clean_up)
 
     async def save(self) -> None:
         if self.continues and self.run.is_active:
+            self._has_open_step = False
             self._add(SAVED)
             await self._store()
+
+    async def next_step(self) -> None:
+        if self._has_open_step and self._is_between_tools():
+            await self.save()
+        self.run.leave_if_due(at_step=True)
+        await super().next_step()
 
     async def wait_for_call(self, id: str) -> None:
         if not self.continues:
@@ -99,6 +111,7 @@ class StepwiseCall(ModelCall):
             errors = [self._error_of(other) for other in self._unknown]
             self._unknown = []
         self._has_end |= kind in ENDS
+        self._has_open_step = kind in _TEXTS or (self._has_open_step and not id)
         self._calls.add(event)
         if id:
             self.run.notify()

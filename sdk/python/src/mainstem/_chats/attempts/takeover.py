@@ -19,6 +19,7 @@ from ..._writer import InnerWriter, Lease
 from ...errors import GoneError, InvalidRequestError, MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json
+from ..format.own_messages import Notes
 from ..format.progress import Cause, Progress, is_complete
 from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
 from ..log.placement import RECENT_MESSAGES
@@ -48,6 +49,7 @@ class StoredRun:
         self.job: Json = {}
         """The description in the first message. It is empty if the stream has none."""
         self.progress = Progress()
+        self.notes = Notes()
         self.writer: InnerWriter | None = None
         """The writer of the last call of `append_attempt`."""
         self._offset = "-1"
@@ -66,6 +68,7 @@ class StoredRun:
                         self.job = head["job"] if isinstance(head, dict) and isinstance(head.get("job"), dict) else {}
                     for record in batch.messages:
                         self.progress.add(record)
+                        self.notes.add(record)
                     self._offset, self._length = batch.offset, self._length + len(batch.messages)
         except MainstemError as error:
             if is_removed(error):

@@ -63,6 +63,10 @@ class Encoder:
     def steer(self, message: Mapping[str, Any]) -> list[Json]:
         return [{"type": "steering-message", "id": message["id"], "parts": message["parts"]}]
 
+    def end_response(self) -> list[Json]:
+        """Keeps the text of the next response of a model apart from that of the last one."""
+        return []
+
     def finish(self) -> list[Json]:
         return []
 
@@ -91,6 +95,9 @@ class _Text(Encoder):
 
     def steer(self, message: Mapping[str, Any]) -> list[Json]:
         return [*self._end_text(), *super().steer(message)]
+
+    def end_response(self) -> list[Json]:
+        return self._end_text()
 
     def finish(self) -> list[Json]:
         return [*self._end_text(), {"type": "finish"}]

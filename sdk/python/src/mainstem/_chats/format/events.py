@@ -4,6 +4,7 @@ from typing import Any
 
 from .fields import Json, type_of
 from .kept_events import KeptEvents
+from .own_messages import Notes
 from .records import WILL, Copies, control_of, is_attempt, number_of
 
 
@@ -14,6 +15,7 @@ class Events:
         self.lacks_beginning = False
         """A retention has removed the first messages of the stream."""
         self.attempts = 1
+        self.notes = Notes()
         self._copies = Copies()
         self._kept = KeptEvents()
         self._lacks_end = False
@@ -25,6 +27,7 @@ class Events:
             self._lacks_end = control == "response"
         if is_attempt(record):
             self.attempts = max(self.attempts, number_of(record))
+        self.notes.add(record)
         for one in self._copies.add(record):
             self._kept.add(one)
 

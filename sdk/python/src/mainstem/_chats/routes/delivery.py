@@ -9,7 +9,7 @@ from ..._messages import encode
 from ..._tasks import is_set_within
 from ...errors import MainstemError
 from ..format.fields import Json
-from ..format.records import COMPLETE, Format, response_record
+from ..format.records import COMPLETE, PLACEHOLDER, Format, control_of, response_record
 from ..run import recording
 from ..run.recording import MESSAGE_OVERHEAD
 from ..run.run import Run
@@ -83,6 +83,8 @@ class Delivery:
         self.outbox = Outbox()
         self.start = start
         """The position before the first event."""
+        self.can_resume = "mainstem" in run.turn.request.body or "seen" in run.turn.request.body
+        """The sender is a tab of the JavaScript package, which counts the messages of the stream."""
         self._run = run
         self._turn = run.turn
         self._headers = headers
@@ -94,8 +96,15 @@ class Delivery:
 
     def add_event(self, record: Json) -> None:
         self._run.add(record)
-        if self.format != "raw":
+        if control_of(record):
+            if self.can_resume:
+                self.add_placeholder()
+        elif self.format != "raw":
             self._send_event(sse.text_of(self.format, record))
+
+    def add_placeholder(self) -> None:
+        if self.format == "ai-sdk":
+            self.outbox.add(sse.text_of("ai-sdk", PLACEHOLDER) + b"\n\n", self.count)
 
     async def room(self) -> None:
         """Waits for room in the buffers. The end of the answer ends the wait."""

@@ -8,9 +8,9 @@ waits long for this thread after the run.
 import asyncio
 import inspect
 import threading
-from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
@@ -21,12 +21,13 @@ from ..._connection import impatiently
 from ..._messages import is_one
 from ..._sources import close, pull, values_of
 from ..._tasks import is_set_within
-from ...errors import InvalidRequestError, MainstemError
+from ...errors import ClosedError, InvalidRequestError, MainstemError
 from ...parts import Decision, InterruptedCall, Message, decisions_of
 from ..format.declared import Encoder
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..store.logger import logger
+from .memory import Memory, Step
 from .run import Run
 
 T = TypeVar("T")
@@ -152,6 +153,9 @@ class ModelCall:
         self._loop_of_caller: asyncio.AbstractEventLoop | None = None
         self._has_events = False
         self._argument: ModelRun | None = None
+        # It is present while an adapter of ../../frameworks runs its loop.
+        self._memory: Memory | None = None
+        self._has_had_loop = False
 
     async def drive(self, model: Model) -> None:
         """Calls the model if the log takes the request. It raises the exception of the model."""
@@ -219,6 +223,46 @@ class ModelCall:
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         """Removes what only another attempt would need. A run with attempts does this after the store has its end."""
         await clean_up()
+
+    # ../../frameworks/_loop.py describes the next six methods.
+
+    @contextmanager
+    def following(self, framework: str) -> Iterator[None]:
+        outer, ids = self._memory, [call.id for call in self.interrupted]
+        self._memory = Memory(self.run.turn, framework, self._encoder.format, ids)
+        # A second agent of the same answer lacks the steps of the first one, so its messages would not fit to them.
+        self._memory.is_exact, self._has_had_loop = not self._has_had_loop, True
+        try:
+            yield
+        finally:
+            self._add_all(self._memory.release())
+            self._memory = outer
+
+    def expect(self, value: object) -> None:
+        assert self._memory
+        self._memory.expect(value)
+
+    async def recall(self, messages: list[Json]) -> list[Step]:
+        assert self._memory
+        return await self._memory.history(messages)
+
+    def hold(self) -> None:
+        assert self._memory
+        self._memory.hold()
+
+    async def keep(self, messages: list[Any], call_id: str | None) -> None:
+        assert self._memory
+        record = await self._memory.record(messages, call_id) if self.run.is_active else None
+        events = [*self._memory.release(), *(self._encoder.end_response() if record and call_id is None else ())]
+        self._add_all(events)
+        if record and self.run.is_active:
+            self._add(record)
+        if self._needs_store(events):
+            await self._store()
+
+    async def next_step(self) -> None:
+        if not self.run.is_active:
+            raise ClosedError("This attempt has ended, so it must not call the model.")
 
     async def save(self) -> None:
         pass
@@ -328,7 +372,10 @@ class ModelCall:
 
     async def _pull(self, source: Any) -> None:
         async def take(value: object) -> None:
-            await self._add_and_wait(self._encoder.encode(value))
+            records = self._encoder.encode(value)
+            if self._memory:
+                records = self._memory.take(value, records, can_hold=not self._has_file(records))
+            await self._add_and_wait(records)
             await self._room()
 
         try:

@@ -74,6 +74,8 @@ class Turn:
         """What has created the stream before this request, whose tab has chosen the ID."""
         self.earlier_answer: list[Json] = []
         """The answer that the log has for a repeated request, if its stream had expired."""
+        self.notes: list[Json] = []
+        """The own messages of a framework that the earlier attempts have stored."""
         self._window: Context | None = None
         # The log can have the start, although the try seems to have failed.
         self._has_sent_start = False
@@ -112,6 +114,17 @@ class Turn:
     def has_older(self) -> bool:
         """The history has messages before those of `prompt`."""
         return bool(self._window and self._window.has_older)
+
+    @property
+    def continued(self) -> Json | None:
+        """The message that the run continues, as it was before the run."""
+        messages = self.context or self.request.messages
+        return messages[-1] if messages and messages[-1]["role"] == "assistant" else None
+
+    @property
+    def stored_notes(self) -> dict[str, list[Json]] | None:
+        """The own messages of a framework by the ID of their answer, if the context has come from the store."""
+        return self._window.own if self._window else None
 
     @property
     def prompt(self) -> list[Json]:
@@ -399,7 +412,7 @@ async def add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
         end = {} if log.head is None else await log.get(log.head)
         if end.get("type") != "end" or (await log.find(end["parent"], "run")).get("id") != id:
             return
-        if end["outcome"] == outcome and end["events"] == events.joined():
+        if (end["outcome"], end["events"], end.get("own", [])) == (outcome, events.joined(), events.notes.list):
             return
         log.state["head"] = end["parent"]
     await add_end(log, events, outcome)

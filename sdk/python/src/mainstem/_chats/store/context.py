@@ -13,6 +13,7 @@ from ...errors import GoneError, InvalidRequestError
 from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
+from ..format.own_messages import notes_of
 from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
@@ -29,6 +30,8 @@ class Context:
         """The chat has messages before the window."""
         self.start: int | None = None
         """The first entry of a window from the store that omits messages. The next run begins there too, if it can."""
+        self.own: dict[str, list[Json]] | None = None
+        """For a window from the store, the own messages of a framework by the ID of their answer."""
         self._notes: list[Json] = []
         self._window = window
         # The older messages are on the branch that ends with this entry. They precede the message `_before`, if any.
@@ -42,6 +45,7 @@ class Context:
         nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit)
         kept = _up_to_user_message(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
         context = Context(_messages_of(kept))
+        context.own = {node.id: notes_of(node.steps) for node in kept}
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
             if is_stable:
@@ -79,6 +83,7 @@ class Context:
             nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit)
             # A concurrent call can have loaded them.
             if self._window is window:
+                self.own = self.own and {**{node.id: notes_of(node.steps) for node in nodes}, **self.own}
                 self._window, self.has_older = [*_messages_of(nodes), *window], is_cut
                 self._leaf, self._before = nodes[-1].parent if nodes else None, None
 

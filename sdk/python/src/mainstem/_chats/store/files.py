@@ -28,6 +28,7 @@ from ...errors import PermissionError as DeniedError
 from ..format.fields import Json
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
 from ..format.options import Options
+from ..format.own_messages import notes_of
 from .run_streams import is_blocked
 
 # The label with the media type. The list of chats omits the streams that have it.
@@ -190,10 +191,11 @@ class Files:
     async def inline(self, messages: list[Json], room: Room | None = None) -> list[Json]:
         return with_files(messages, await self.load(messages, {}), room or self.room())
 
-    async def keep(self, entries: Iterable[Json]) -> bool:
+    async def keep(self, entries: list[Json]) -> bool:
         """Gives the files of new entries the lifetime of the history. Returns whether the entries refer to a file."""
         owners = (entry.get("message") or {"parts": entry.get("events", ())} for entry in entries)
-        hashes = {hash for _, hash in files_of(owners)}
+        hashes: set[str | None] = {hash for _, hash in files_of(owners)}
+        hashes.update(hash_of(note["file"]) for note in notes_of(entries) if "file" in note)
         if not hashes:
             return False
         for hash, file in (await self._list())[1].items():

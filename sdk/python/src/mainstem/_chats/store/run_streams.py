@@ -169,7 +169,7 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     # A tab offers the other versions at a message. Without one, the user could not return to them.
     if start.get("isVersion") and not begins_message(kept):
         kept = [{"type": "start", "messageId": message_id}, *kept]
-    end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept}
+    end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept, "own": events.notes.list or None}
     log.extend({**end, "steered": steered or None, "attempts": events.attempts if events.attempts > 1 else None})
     drop_waiting(log, steered)
     if log.run.get("id") == start["id"]:

@@ -1,0 +1,173 @@
+"""Stores and loads the own messages of a framework for one attempt. ../format/own_messages.py has the rules."""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import Any
+
+from ..._connection import impatiently
+from ..._messages import decode, encode
+from ...errors import MainstemError
+from ..format.fields import Json
+from ..format.file_parts import hash_of
+from ..format.own_messages import Digests, Section, digests_of, notes_of, record_of, sections_of
+from ..format.records import Format
+from ..format.results import OPEN_STATES, tools_of
+from ..log.tree import last_nodes
+from ..store.logger import logger
+from .turn import Turn
+
+# Larger messages are a file of the chat, so that no reader of the history has to load them.
+_INLINE_BYTES_MAX = 32 * 1024
+_CONCURRENT_READS = 16
+# The log can have messages that a browser lacks, such as system notes.
+_SPARE_MESSAGES = 16
+
+
+@dataclass(frozen=True)
+class Step:
+    """A piece of the history: a user message, one response of a framework, or parts that have no own messages."""
+
+    message: Json
+    """The browser's form of this piece alone. Its calls have their results, errors and approvals."""
+    own: list[Any] | None = None
+    """What the framework has kept for the response. If it is None, convert `message`."""
+    results: dict[str, list[Any]] = field(default_factory=dict)
+    """With `own`, what the framework has kept for each result. Convert the other results from `message`."""
+    is_of_run: bool = False
+    """An earlier attempt of this run has made the step, so it counts towards the limits of the loop."""
+
+
+class Memory:
+    def __init__(self, turn: Turn, framework: str, format: Format, interrupted_ids: Sequence[str]) -> None:
+        self._turn = turn
+        self._framework = framework
+        calls = [call for message in turn.stored_prompt[-1:] for call in tools_of(message)]
+        open_ids = [call["toolCallId"] for call in calls if call.get("state") in OPEN_STATES]
+        self.is_exact = True
+        """The run has got each value of the adapter, unchanged and at once."""
+        self._digests = Digests(format, [*open_ids, *interrupted_ids])
+        self._index = 0
+        self._expected: list[object] = []
+        self._held: list[Json] | None = None
+
+    def expect(self, value: object) -> None:
+        self.is_exact &= not self._expected
+        self._expected = [value]
+
+    def take(self, value: object, events: list[Json], *, can_hold: bool) -> list[Json]:
+        """Takes a value of the model with its events, and returns the events that go to the run now."""
+        if self._expected and self._expected[0] is value:
+            self._expected = []
+            for event in events:
+                self._digests.add(event)
+        if self._held is None or not can_hold:
+            return [*self.release(), *events]
+        self._held += events
+        return []
+
+    def hold(self) -> None:
+        self._held = self._held or []
+
+    def release(self) -> list[Json]:
+        held, self._held = self._held, None
+        return held or []
+
+    async def history(self, messages: list[Json]) -> list[Step]:
+        """Divides messages of `Turn.prompt` into steps."""
+        turn, notes = self._turn, await self._stored_notes(messages)
+        notes[turn.message_id] = [*notes.get(turn.message_id, ()), *turn.notes]
+        sections: list[Section] = []
+        answers = [message for message in messages if message["role"] == "assistant"]
+        divided: dict[int, list[Section]] = {}
+        for answer_id, group in groupby(answers, lambda piece: _answer_of(piece, notes)):
+            pieces, is_current = [*group], answer_id == turn.message_id
+            own = [note for note in notes.get(answer_id, ()) if note.get("framework") == self._framework]
+            old = [turn.continued] if is_current else pieces
+            found = sections_of(pieces, own, sum(len(digests_of(one)) for one in old))
+            for section in (section for one in found for section in one):
+                section.is_new &= is_current
+            divided.update(zip(map(id, pieces), found, strict=True))
+        for message in messages:
+            sections += divided.get(id(message)) or [Section(message, False)]
+        used = {id(note) for section in sections for note in _notes_in(section)}
+        self._index = max((i + 1 for i, note in enumerate(turn.notes) if id(note) in used), default=0)
+        return await self._steps_of(sections)
+
+    async def record(self, messages: list[Any], call_id: str | None) -> Json | None:
+        """Returns the message with a note for the stream of the run, unless later turns must convert these parts."""
+        digests = self._digests.take() if call_id is None else self._digests.take_result(call_id)
+        chat = self._turn.chat
+        if digests is None or self._expected or not (self.is_exact and chat.options.history):
+            return None
+        data = encode(messages)
+        note: Json = {"framework": self._framework, "parts" if call_id is None else "result": digests}
+        if len(data) <= _INLINE_BYTES_MAX:
+            note["messages"] = decode(data)
+        else:
+            try:
+                note |= {"file": await impatiently(chat.files.add(data, "application/json")), "size": len(data)}
+            except MainstemError as error:
+                logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
+                # Hidden messages can belong to this response.
+                self.is_exact &= call_id is not None
+                return None
+        self._index += 1
+        return record_of({**note, "index": self._index - 1})
+
+    async def _stored_notes(self, messages: list[Json]) -> dict[str, list[Json]]:
+        turn = self._turn
+        has_answer = any(one["role"] == "assistant" and _answer_of(one, {turn.id: []}) != turn.id for one in messages)
+        if not (has_answer and turn.chat.options.history):
+            return {}
+        if turn.stored_notes is not None:
+            return {**turn.stored_notes}
+        try:
+            log = await impatiently(turn.chat.tail())
+            nodes = await impatiently(last_nodes(log, len(messages) + _SPARE_MESSAGES))
+        except MainstemError as error:
+            logger.warning("The model of %s gets the earlier turns as the browser has them. %s", turn.chat.name, error)
+            return {}
+        return {node.id: notes_of(node.steps) for node in reversed(nodes)}
+
+    # The newest files have precedence, as for the files of messages.
+    async def _steps_of(self, sections: list[Section]) -> list[Step]:
+        files, turns = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
+        room = files.room().bytes
+        wanted = set()
+        for note in (note for section in reversed(sections) for note in _notes_in(section) if "file" in note):
+            room -= note["size"]
+            wanted |= {note["file"]} if room >= 0 else set()
+
+        async def read(url: str) -> bytes | None:
+            async with turns:
+                return await impatiently(files.data_of(hash_of(url) or ""))
+
+        loaded = dict(zip(wanted, await asyncio.gather(*map(read, wanted)), strict=True))
+
+        # A framework can change its messages, so each step gets a copy.
+        def messages_of(note: Json) -> Any:
+            data = loaded.get(note["file"]) if "file" in note else encode(note["messages"])
+            return decode(data) if data else None
+
+        steps = []
+        for section in sections:
+            own = [*map(messages_of, section.notes)]
+            if not own or None in own:
+                steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []
+                continue
+            results = {id: one for id, note in section.results.items() if (one := messages_of(note)) is not None}
+            steps.append(Step(section.message, [one for some in own for one in some], results, section.is_new))
+        return steps
+
+
+def _notes_in(section: Section) -> list[Json]:
+    return [*section.notes, *section.results.values()]
+
+
+# Steering divides an answer into pieces. All but the last one have its ID with a suffix.
+def _answer_of(piece: Json, notes: dict[str, list[Json]]) -> str:
+    id: str = piece["id"]
+    whole = id.rpartition("-")[0]
+    return whole if id not in notes and whole in notes else id

@@ -1,0 +1,90 @@
+"""What an adapter tells its run about the loop of its framework, and what it gets back in a later attempt or turn.
+
+    def stream(agent, run):
+        loop = Loop(run, "name-of-framework")
+        return loop.watch(values_of(agent, loop))
+
+    async def values_of(agent, loop):
+        history = [... for step in await loop.history()]    own messages where they exist, converted ones elsewhere
+        for each step:
+            await loop.next_step()                          before each call of the model
+            yield "text"
+            loop.hold()
+            yield ToolCall(...)                             all calls, when the response is whole
+            await loop.keep([response])
+            for each tool that ends:
+                loop.hold()
+                yield ToolResult(...)
+                await loop.keep_result(id, [result])
+
+Call `hold`, `keep` and `keep_result` in the generator, between its values and before the event that ends the answer.
+Messages are JSON values that only the adapter reads. Keep no user messages, because the chat has them.
+"""
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Any, TypeVar
+
+from .. import ModelRun
+from .._chats.run.memory import Step
+
+__all__ = ["Loop", "Step"]
+
+T = TypeVar("T")
+
+
+class Loop:
+    def __init__(self, run: ModelRun, framework: str) -> None:
+        """Only an adapter with the same name of a `framework` gets the messages back."""
+        self._run = run
+        self._call = run._call
+        self._framework = framework
+
+    async def watch(self, values: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
+        """Returns the values of the adapter. Meanwhile, a hand-over waits for `next_step`, or for the end of the grace.
+
+        If the application changes, drops or delays a value, the rest of the attempt keeps no messages.
+        """
+        with self._call.following(self._framework):
+            async with aclosing(values):
+                async for value in values:
+                    self._call.expect(value)
+                    yield value
+
+    async def history(self) -> list[Step]:
+        """Returns `run.messages` as steps, oldest first. Call it before the first `keep`.
+
+        A step has own messages only while its texts and calls are unchanged. Its results are separate, because they
+        can come from a browser, a denial or an interruption. A call of the last step can be open, as in `run.messages`.
+        To repeat interrupted calls, find them in the `message` of the last steps, where they have their error.
+        """
+        messages: list[Any] = self._run.messages
+        return await self._call.for_model(self._call.recall(messages))
+
+    def hold(self) -> None:
+        """Holds the next values back until `keep` or `keep_result`, so that a crash leaves all of them or none.
+
+        Wait for nothing in between.
+        """
+        self._call.hold()
+
+    async def keep(self, messages: list[Any]) -> None:
+        """Stores the messages for all texts, reasoning and calls since the last `keep`. Their results are not included.
+
+        Pass no messages for values that the framework has taken back. Without such values, the messages are hidden
+        from the user, and become a part of the previous step: they follow its response in `Step.own`.
+        """
+        await self._call.for_model(self._call.keep(messages, None))
+
+    async def keep_result(self, call_id: str, messages: list[Any]) -> None:
+        """Stores the messages for the result, error or denial that the adapter has just yielded for a call."""
+        await self._call.for_model(self._call.keep(messages, call_id))
+
+    async def next_step(self) -> None:
+        """Says that the loop has checked its conditions for stopping, and is about to call the model.
+
+        The run must have all values of the earlier steps, so a framework with a task of its own first waits with
+        `Gate.catch_up`. After a hand-over or a stop, it does not return: it raises `CancelledError` or `ClosedError`.
+        While a call has no result, as for a model within a tool, a hand-over goes on waiting.
+        """
+        await self._call.for_model(self._call.next_step())
