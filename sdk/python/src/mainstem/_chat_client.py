@@ -23,8 +23,9 @@ from ._chats.log import metadata, summary
 from ._chats.routes import frameworks, serve
 from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
+from ._chats.routes.errors import reply_to_error
 from ._chats.routes.request import chat_for, is_body, request_of
-from ._chats.routes.responses import Reply, Request, header, text_reply
+from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, check_model
@@ -257,7 +258,7 @@ class Chats:
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
         if request.body and (failure := failure_of_refusal(reservation)):
-            raise ConflictError(failure[1])
+            raise ConflictError(failure.text)
         return reservation.turn.id
 
     @overload
@@ -339,7 +340,7 @@ class Chats:
         try:
             request = request_of(argument, format, chat.options)
         except InvalidRequestError as error:
-            return text_reply(400, str(error))
+            return reply_to_error(error, name)
         if refusal := await refusal_of_files(chat, request):
             return refusal
         chat = chat_for(request, chat)

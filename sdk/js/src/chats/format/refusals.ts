@@ -1,5 +1,35 @@
-// The reasons for which a request gets no model, and their texts for the user.
+// The reasons for which a request is refused or gets no model, and their texts for the user.
 import { incompleteText } from "../../adapters/texts.ts"
+
+export const reasonHeader = "Mainstem-Reason"
+
+/** The status of each reason. Some differ in Python, because released programs rely on them. */
+export const statuses = {
+  INVALID_REQUEST: 400,
+  ID_TOO_LONG: 400,
+  NO_ROUTE: 404,
+  CHAT_NOT_FOUND: 404,
+  FILE_NOT_FOUND: 404,
+  WRONG_METHOD: 405,
+  BODY_INCOMPLETE: 408,
+  CONFLICT: 409,
+  CHAT_CHANGED: 409,
+  RESULT_NOT_ALLOWED: 409,
+  FOLDER_BLOCKED: 409,
+  BODY_TOO_LARGE: 413,
+  FILE_TOO_LARGE: 413,
+  NO_ROOM_FOR_FILE: 413,
+  NOT_JSON: 415,
+  QUOTA_EXCEEDED: 507,
+  MESSAGE_TOO_LARGE: 507,
+  CHAT_FULL: 507,
+  STORE_FULL: 507,
+  DISK_FULL: 507,
+  CHAT_DAMAGED: 503,
+  UNAVAILABLE: 503,
+}
+
+export type Reason = keyof typeof statuses
 
 /**
  * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was

@@ -4,12 +4,13 @@ import { guarded } from "../../adapters/shared.ts"
 import { blockedText } from "../../adapters/texts.ts"
 import { filesOf } from "../format/file-parts.ts"
 import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from "../format/options.ts"
-import { errorTextOf } from "../format/refusals.ts"
+import { errorTextOf, type Reason, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
 import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
 import type { Run } from "../run/run.ts"
+import { refuse } from "./errors.ts"
 import { forAsker } from "./joining.ts"
 import { optionsFor, requestOf } from "./request.ts"
 import { cutAt, responseOf, responseOfRun, withAnswerId } from "./responses.ts"
@@ -26,6 +27,12 @@ interface StartOptions {
   data?: unknown
   storedOnly?: boolean
   respondsEarly?: boolean
+}
+
+const reasons: Partial<Record<Refusal, Reason>> = {
+  stale: "CHAT_CHANGED",
+  unpermitted: "RESULT_NOT_ALLOWED",
+  blocked: "FOLDER_BLOCKED",
 }
 
 /** Checks a request, and returns its run when the log has it or has refused it. */
@@ -60,7 +67,7 @@ export function conflictOf({ refusal }: Run): string | undefined {
 /** Returns the response for the tab that has sent the request. */
 export function responseToSender({ mainstem, options }: ChatScope, run: Run): Response {
   const conflict = conflictOf(run)
-  if (conflict) return new Response(conflict, { status: 409 })
+  if (conflict) return refuse(reasons[run.refusal!] ?? "CONFLICT", conflict)
   const { attempt, request } = run
   const continues = (attempt && request.messages.at(-1)?.role === "assistant") || undefined
   async function* records(signal: AbortSignal) {

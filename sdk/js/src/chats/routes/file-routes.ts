@@ -1,12 +1,12 @@
 // The responses that store and serve the files of a chat.
 import type { UIMessage } from "ai"
 import { lacksRoom, report } from "../../adapters/shared.ts"
-import { blockedText } from "../../adapters/texts.ts"
 import { isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
 import type { Chat } from "../store/chat.ts"
 import { binaryType, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
+import { refuse, responseOfError, wrongMethod } from "./errors.ts"
 
 /** Gets an upload before it is stored, and can return the response that refuses it. */
 export type CheckFile = (file: Blob) => Response | undefined | void | Promise<Response | undefined | void>
@@ -25,9 +25,7 @@ export function asksForFile({ url }: Request): boolean {
 
 export async function serveFile(chat: Chat, request: Request, check?: CheckFile): Promise<Response> {
   if (request.method === "PUT") return upload(chat, request, check)
-  if (request.method !== "GET" && request.method !== "HEAD") {
-    return new Response(null, { status: 405, headers: { Allow: "GET, HEAD, PUT" } })
-  }
+  if (request.method !== "GET" && request.method !== "HEAD") return wrongMethod("GET, HEAD, PUT")
   const { url, signal } = request
   const hash = new URL(url).searchParams.get(fileParameter)!
   const mediaType = /^[\da-f]{64}$/.test(hash) ? await chat.files.typeOf(hash) : undefined
@@ -37,7 +35,7 @@ export async function serveFile(chat: Chat, request: Request, check?: CheckFile)
   if (headers && request.method === "HEAD") return new Response(null, { headers })
   const range = headers ? await rangeOf(request.headers.get("Range"), chat.files, hash) : undefined
   const bytes = headers && (await chat.files.bytesOf(hash, signal, range))
-  if (!headers || !bytes) return new Response("The chat has no such file.", { status: 404, headers: noStore })
+  if (!headers || !bytes) return refuse("FILE_NOT_FOUND", "The chat has no such file.")
   if (!range) return new Response(bytes, { headers })
   const contentRange = `bytes ${range.start}-${range.end - 1}/${range.size}`
   return new Response(bytes, { status: 206, headers: { ...headers, "Content-Range": contentRange } })
@@ -65,22 +63,20 @@ export function streamUrlOf(request: Request): string {
 }
 
 async function upload({ files, options }: Chat, request: Request, check?: CheckFile): Promise<Response> {
-  const refuse = (status: number, text: string) => new Response(text, { status, headers: noStore })
   try {
     const file = await bodyOf(request, files)
-    if (!file) return refuse(408, "The file is incomplete. Send it again.")
+    if (!file) return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
     const refusal = await check?.(file)
     if (refusal) return refusal
     const url = await files.add(new Uint8Array(await file.arrayBuffer()), file.type, uploadSeconds)
     return Response.json({ url }, { headers: noStore })
   } catch (error) {
-    if (isBlocked(error)) return refuse(409, blockedText)
     if (!(error instanceof MainstemError)) throw error
-    if (error.reason === "FILE_TOO_LARGE") return refuse(413, error.message)
+    if (isBlocked(error) || error.reason === "FILE_TOO_LARGE") return responseOfError(error)
     if (!lacksRoom(error)) throw error
     report(error, options)
     const remedy = error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."
-    return refuse(413, `The store has no room for the file. ${remedy}`)
+    return refuse("NO_ROOM_FOR_FILE", `The store has no room for the file. ${remedy}`)
   }
 }
 

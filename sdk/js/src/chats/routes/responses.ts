@@ -1,7 +1,7 @@
-// The forms of a response: the events of a run as SSE, the name of its stream, a view as JSON, and a mistake.
+// The forms of a response: the events of a run as SSE, the name of its stream, and a view as JSON.
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { readForUser } from "../../adapters/shared.ts"
-import { InvalidRequestError } from "../../errors.ts"
+import { MainstemError, NotFoundError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
 import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
 import { times } from "../../times.ts"
@@ -9,6 +9,7 @@ import { showFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { movedChunk } from "../format/records.ts"
 import { answerHeader } from "../format/request.ts"
+import { failureOf } from "./errors.ts"
 import { forAsker, joinRun, withOutcome } from "./joining.ts"
 
 const directType = "application/vnd.mainstem.answer+json"
@@ -89,12 +90,6 @@ export function responseOfView(view: object | undefined): Response {
   return view ? Response.json(view, { headers }) : new Response(null, { status: 204, headers })
 }
 
-/** A handler for `catch` that responds to a wrong request of a tab. It throws the errors of the store. */
-export function responseOfMistake(error: unknown): Response {
-  if (!(error instanceof InvalidRequestError) || error.status) throw error
-  return new Response(error.message, { status: 400, headers: { "Cache-Control": "no-store" } })
-}
-
 export function withAnswerId(response: Response, id: string | null): Response {
   if (id) response.headers.set(answerHeader, id)
   return response
@@ -102,17 +97,19 @@ export function withAnswerId(response: Response, id: string | null): Response {
 
 /**
  * Returns the SSE response of the AI SDK. Its `createUIMessageStreamResponse` would pass each chunk through three more
- * streams, and has no keep-alive in its earlier versions.
+ * streams, and has no keep-alive in its earlier versions. `useChat` would reject an error event with a reason, so only
+ * a response with `hasReasons` has one.
  */
 export function responseOf(
   read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>,
   options: ChatsOptions,
+  { hasReasons = false } = {},
 ): Response {
   const intervalMs = (options.keepAliveSeconds ?? times.silenceMs / 1000) * 1000
   // A timer with another interval would fire each millisecond.
   const keepsAlive = intervalMs > 0 && intervalMs < 2 ** 31
   const cancelled = new AbortController()
-  const events = eventsOf(() => read(cancelled.signal), options)
+  const events = eventsOf(() => read(cancelled.signal), options, hasReasons)
   let first: Promise<IteratorResult<string, void>> | undefined = events.next() // The read begins at once.
   const encoder = new TextEncoder()
   let timer: ReturnType<typeof setInterval> | undefined
@@ -141,11 +138,19 @@ export function responseOf(
 async function* eventsOf(
   read: () => AsyncIterable<UIMessageChunk>,
   options: ChatsOptions,
+  hasReasons: boolean,
 ): AsyncGenerator<string, void> {
   try {
     for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
   } catch (error) {
-    yield JSON.stringify({ type: "error", errorText: (error as Error).message })
+    yield JSON.stringify({ type: "error", errorText: (error as Error).message, ...(hasReasons && reasonOf(error)) })
   }
   yield "[DONE]"
+}
+
+// The error of `forUser` has no status, but its cause has.
+function reasonOf(error: unknown): { reason: string } | undefined {
+  const { cause } = error as Error
+  if (cause instanceof NotFoundError) return { reason: "ANSWER_NOT_FOUND" }
+  return cause instanceof MainstemError ? { reason: failureOf(cause)[0] } : undefined
 }

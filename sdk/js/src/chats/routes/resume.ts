@@ -47,7 +47,7 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
       yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
     }
   }
-  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
+  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options, { hasReasons: true })
 }
 
 /** Returns the page of the history before a cursor. */

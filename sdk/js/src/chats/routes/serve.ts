@@ -1,8 +1,8 @@
 // Routes each request of a browser: `handle` by its path, and `serveChat` and `serveList` by its method and query.
 // docs/chat-routes.md describes them.
 import type { UIMessage } from "ai"
-import { forUser, guarded, lacksRoom } from "../../adapters/shared.ts"
-import { ConflictError, InvalidRequestError, MainstemError } from "../../errors.ts"
+import { guarded } from "../../adapters/shared.ts"
+import { ConflictError, InvalidRequestError } from "../../errors.ts"
 import { textWithin } from "../../streams.ts"
 import { isFields } from "../format/fields.ts"
 import { needHistory, type Overlap } from "../format/options.ts"
@@ -12,9 +12,10 @@ import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
 import { describe, openBranch } from "../store/history.ts"
 import { type Answerer, responseToSender, startRun } from "./answering.ts"
+import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
 import { asksForFile, serveFile } from "./file-routes.ts"
 import { optionsFor, requestOf } from "./request.ts"
-import { responseOfMistake, responseOfView } from "./responses.ts"
+import { responseOfView } from "./responses.ts"
 import { responseOfChanges, responseOfEvents, responseOfOlder } from "./resume.ts"
 import type { ChatScope } from "./scope.ts"
 
@@ -70,7 +71,7 @@ export async function handle<M extends UIMessage>(
   const path = new URL(url).pathname.replace(/\/$/, "")
   const base = api?.replace(/\/$/, "")
   const [, parent = path, segment] = (path !== base && /^(.*)\/([^/]+)\/stream$/.exec(path)) || []
-  if (base !== undefined && parent !== base) return refusal(404, `The chats at ${api} have no such route.`)
+  if (base !== undefined && parent !== base) return refuse("NO_ROUTE", `The chats at ${api} have no such route.`)
   if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) return wrongMethod("GET, POST, PATCH, DELETE")
   try {
     if (segment && asksForFile(request)) {
@@ -139,7 +140,10 @@ async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer
   const { check, overlap: chosen } = options
   const body = parse(text) as ChatBody<M>
   if (!isFields(body) || typeof body.id !== "string" || !body.id) {
-    return refusal(400, "The body is invalid. Send a JSON object with the id of the chat and its messages.")
+    return refuse(
+      "INVALID_REQUEST",
+      "The body is invalid. Send a JSON object with the id of the chat and its messages.",
+    )
   }
   requestOf(body, optionsFor(body, scope.options)) // `check` gets only valid requests.
   const refused = await check?.(body)
@@ -163,7 +167,7 @@ async function patchChat(chat: Chat, request: Request): Promise<Response> {
     else await chat.change((log) => openBranch(chat, log, typeof body.branch === "string" ? body.branch : ""))
   } catch (error) {
     if (!(error instanceof ConflictError) || error.status) throw error
-    return new Response(error.message, { status: 409 })
+    return refuse("CONFLICT", error.message)
   }
   return responseOfView(undefined)
 }
@@ -179,7 +183,7 @@ async function patchListed(chat: Chat, request: Request): Promise<Response> {
 }
 
 function responseOfPatch(exists: boolean): Response {
-  return exists ? responseOfView(undefined) : new Response(missingText, { status: 404 })
+  return exists ? responseOfView(undefined) : refuse("CHAT_NOT_FOUND", missingText)
 }
 
 // A body that is too large or no JSON object has no fields.
@@ -192,32 +196,16 @@ async function readBody({ method, headers, body }: Request, bytesMax: number): P
   // A web page of another site can post a form or a text with the cookies of the user, but no JSON.
   const isJson = /^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")
   if (method === "POST" && headers.has("Origin") && !isJson) {
-    return refusal(415, "The body is no JSON. Send it with the Content-Type application/json.")
+    return refuse("NOT_JSON", "The body is no JSON. Send it with the Content-Type application/json.")
   }
-  const tooLarge = () => refusal(413, `The request has more than ${bytesMax} bytes. Send less text or smaller files.`)
+  const tooLarge = () =>
+    refuse("BODY_TOO_LARGE", `The request has more than ${bytesMax} bytes. Send less text or smaller files.`)
   if (Number(headers.get("Content-Length")) > bytesMax) return tooLarge()
   try {
     return (await textWithin(body, bytesMax)) ?? tooLarge()
   } catch {
-    return refusal(408, "The body of the request is incomplete. Send it again.")
+    return refuse("BODY_INCOMPLETE", "The body of the request is incomplete. Send it again.")
   }
-}
-
-// The statuses of the nodes concern the key and the requests of the application, so the tab does not get them.
-function responseOfError(error: unknown): Response {
-  if (!(error instanceof MainstemError)) throw error
-  if (lacksRoom(error)) return refusal(507, "There is no room to store this. Delete chats that you no longer need.")
-  if (error instanceof InvalidRequestError && (!error.status || error.status === 414))
-    return refusal(400, error.message)
-  return refusal(error instanceof ConflictError ? 409 : 503, forUser(error).message)
-}
-
-function refusal(status: number, text: string): Response {
-  return new Response(text, { status, headers: { "Cache-Control": "no-store" } })
-}
-
-function wrongMethod(allowed: string): Response {
-  return new Response(null, { status: 405, headers: { Allow: allowed } })
 }
 
 function idOf(segment: string): string {

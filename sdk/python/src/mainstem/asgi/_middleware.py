@@ -27,6 +27,7 @@ from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answer_ids import has_event, split_id
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
+from .._chats.routes.errors import reply_to_error
 from .._chats.routes.responses import Reply, Request, header, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.run.local_runs import LocalRuns
@@ -277,7 +278,7 @@ async def _with_errors(work: Awaitable[None], request: Request, send: Send) -> N
     try:
         await work
     except MainstemError as error:
-        await send_reply(send, serve.reply_to_failure(error, request))
+        await send_reply(send, reply_to_error(error, request.path))
 
 
 # The body of a reconnection has been read before.

@@ -8,6 +8,7 @@ from ... import _times
 from ...errors import InvalidRequestError, MainstemError, UnavailableError, WrongUrlError
 from ..format.records import is_run_id
 from ..routes import shutdown
+from ..routes.errors import UNAVAILABLE, refuse
 from ..routes.replay import Replay
 from ..routes.responses import KeepAlive, Reply, text_reply
 from ..routes.sse import EventId, closing_event, with_id
@@ -22,23 +23,23 @@ _HEADERS = [(b"content-type", b"text/event-stream"), (b"x-accel-buffering", b"no
 
 async def response(chat: Chat, id: str, last_event_id: str | None) -> Reply:
     if not is_run_id(id):
-        return text_reply(404, _MISSING)
+        return refuse("ANSWER_NOT_FOUND", _MISSING)
     last = EventId.parse(last_event_id or "")
     if last_event_id and not (last and last.run == id):
-        return text_reply(400, "Last-Event-ID is not from this answer. Send the ID of one of its events.")
+        return refuse("INVALID_REQUEST", "Last-Event-ID is not from this answer. Send the ID of one of its events.")
     if last and last.number is None:
         return text_reply(204)  # EventSource then stops reconnecting.
     after, replay = last or EventId(_ANSWER_ID, id, 0), None
     try:
         replay = await Replay(chat.mainstem, chat.runs.name_of(id), after).open()
         if not replay:
-            return text_reply(404, _MISSING)
+            return refuse("ANSWER_NOT_FOUND", _MISSING)
     except InvalidRequestError:
         raise
     except MainstemError as error:
         logger.error("A client cannot read the answer %s. %s", chat.runs.name_of(id), error)
         if not isinstance(error, UnavailableError | WrongUrlError):
-            return text_reply(503, "The answer is not available at the moment. Try again.")
+            return refuse(*UNAVAILABLE)
     return Reply(200, [*_HEADERS], _events_of(chat, after, replay), KeepAlive(after.line()), "break")
 
 

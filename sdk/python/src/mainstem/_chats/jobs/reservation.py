@@ -10,7 +10,8 @@ from ..attempts.start import Plan, StartingTurn
 from ..format.records import FAILURE
 from ..format.request import ChatRequest
 from ..routes import answering
-from ..routes.responses import Reply, text_reply
+from ..routes.errors import refuse
+from ..routes.responses import Reply
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream
@@ -64,7 +65,7 @@ class Reservation(ContinuingRun):
         if refusal := await answering.reply_to_refusal(self):
             return refusal
         if self.refusal == "deleted":
-            return text_reply(409, "The chat has been deleted.")
+            return refuse("CONFLICT", "The chat has been deleted.")
         if turn.format == "ai-sdk":
             return await answering.reply_from_stream(turn)
         reply = await response(turn.chat, turn.id, None)

@@ -8,7 +8,7 @@ from typing import Any
 
 from ... import _times
 from ..._connection import impatiently
-from ...errors import InvalidRequestError, MainstemError
+from ...errors import MainstemError
 from ..format.declared import DeclaredFormat, encoder_of
 from ..format.fields import type_of
 from ..format.file_parts import files_of
@@ -19,12 +19,11 @@ from ..run.model_call import ModelCall
 from ..run.run import Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
-from ..store.logger import logger
 from . import ag_ui, resume, sse
 from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
+from .errors import Failure, failure_of, refuse, reply_to_error
 from .responses import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
-from .serve import failure_of
 from .sse import EventId, Interruption
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
@@ -38,10 +37,7 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
         if files_of(user_messages):
             await impatiently(chat.files.check(user_messages))
     except MainstemError as error:
-        if isinstance(error, InvalidRequestError) and not error.status:
-            return text_reply(400, str(error))
-        logger.error("The files of a user message for %s cannot be found. %s", chat.name, error)
-        return text_reply(*failure_of(error))
+        return reply_to_error(error, chat.name)
     return None
 
 
@@ -92,7 +88,7 @@ class Answering(ModelCall):
         interruption: Interruption | None = interruption_of(run)
         # The request has waited, so the status has left.
         if run.state is State.REFUSED and (failure := failure_of_refusal(run)):
-            event = _REFUSED_RESUME if _misses_interrupts(run) else error_event(delivery.format, failure[1]) + b"\n\n"
+            event = _REFUSED_RESUME if _misses_interrupts(run) else error_event(delivery.format, failure.text) + b"\n\n"
             delivery.outbox.add(event, 0)
             interruption = None
         delivery.end(None if run.refusal == "late" and not delivery.count else interruption)
@@ -125,10 +121,12 @@ def interruption_of(run: Run) -> Interruption:
     return "stale" if run.refusal == "stale" else "incomplete" if run.is_silent else "stopped"
 
 
-def failure_of_refusal(run: Run) -> tuple[int, str] | None:
-    """Returns the status and the text for a refusal that the user has to see."""
-    if run.refusal in ("stale", "unpermitted"):
-        return 409, STALE_TEXT if run.refusal == "stale" else UNPERMITTED_TEXT
+def failure_of_refusal(run: Run) -> Failure | None:
+    """Returns the reason and the text for a refusal that the user has to see."""
+    if run.refusal == "stale":
+        return Failure("CHAT_CHANGED", STALE_TEXT)
+    if run.refusal == "unpermitted":
+        return Failure("RESULT_NOT_ALLOWED", UNPERMITTED_TEXT)
     return failure_of(run.cause) if run.refusal in ("blocked", "unavailable") else None
 
 
@@ -142,7 +140,7 @@ async def reply_to_refusal(run: Run) -> Reply | None:
         # The tab repeats the request, which must find its ID free.
         await asyncio.wait([run.task], timeout=_times.FREE_ID_SECONDS)
     failure = failure_of_refusal(run)
-    return text_reply(*failure) if failure else None
+    return refuse(*failure) if failure else None
 
 
 async def reply_from_stream(turn: Turn) -> Reply:
@@ -162,7 +160,7 @@ async def reply_from_stream(turn: Turn) -> Reply:
     try:
         reply = await impatiently(resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))
     except MainstemError as error:
-        return text_reply(*failure_of(error))
+        return refuse(*failure_of(error))
     reply.headers.append((b"mainstem-answer", turn.id.encode()))
     return replace(reply, at_hand_over="break")
 

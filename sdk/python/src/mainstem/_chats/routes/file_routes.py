@@ -12,7 +12,8 @@ from ..store.chat import Chat
 from ..store.files import BINARY_TYPE
 from ..store.logger import logger
 from ..store.run_streams import lacks_room
-from .responses import Headers, Reply, Request, header, json_reply, text_reply
+from .errors import refuse, wrong_method
+from .responses import Headers, Reply, Request, header, json_reply
 
 # A browser shows these types without running anything of their content.
 _SHOWN_TYPE = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|video)/[\w.-]+|text/plain")
@@ -27,11 +28,11 @@ async def serve_file(chat: Chat, request: Request) -> Reply:
     if request.method == "PUT":
         return await _upload(chat, request)
     if request.method not in ("GET", "HEAD"):
-        return text_reply(405, "A file lacks this method. Use GET or PUT.", [(b"allow", b"GET, HEAD, PUT")])
+        return wrong_method("GET, HEAD, PUT")
     hash = request.query[FILE_PARAMETER]
     media_type = await chat.files.type_of(hash) if re.fullmatch("[0-9a-f]{64}", hash) else None
     if not media_type:
-        return text_reply(404, _MISSING)
+        return refuse("FILE_NOT_FOUND", _MISSING)
     headers = _headers_of(hash, media_type)
     if hash in header(request.headers, b"if-none-match"):
         return Reply(304, headers)
@@ -42,7 +43,7 @@ async def serve_file(chat: Chat, request: Request) -> Reply:
     span = _range_of(wanted, size)
     data = await chat.files.data_of(hash, span)
     if data is None:
-        return text_reply(404, _MISSING)
+        return refuse("FILE_NOT_FOUND", _MISSING)
     if span:
         headers.append((b"content-range", b"bytes %d-%d/%d" % (span[0], span[-1], size)))
     return Reply(206 if span else 200, [*headers, (b"content-length", b"%d" % len(data))], data)
@@ -76,11 +77,11 @@ def _stream_url_of(request: Request) -> str:
 async def _upload(chat: Chat, request: Request) -> Reply:
     data = await request.read(chat.options.max_file_bytes)
     if data is None:
-        return text_reply(413, chat.files.too_large)
+        return refuse("FILE_TOO_LARGE", chat.files.too_large)
     # A WSGI server returns the bytes that have arrived, also if the connection has ended early.
     declared = header(request.headers, b"content-length")
     if re.fullmatch("[0-9]{1,15}", declared) and len(data) < int(declared):
-        return text_reply(408, "The file is incomplete. Send it again.")
+        return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
     try:
         return json_reply(
             {"url": await chat.files.add(data, header(request.headers, b"content-type"), _times.UPLOAD_SECONDS)}
@@ -91,7 +92,7 @@ async def _upload(chat: Chat, request: Request) -> Reply:
         logger.error("A client cannot store a file at %s. %s", request.path, error)
         is_full = error.reason == "QUOTA_EXCEEDED"
         remedy = _QUOTA_REMEDY.format(_times.UPLOAD_SECONDS // 60) if is_full else "Choose a smaller one."
-        return text_reply(413, f"The store has no room for the file. {remedy}")
+        return refuse("NO_ROOM_FOR_FILE", f"The store has no room for the file. {remedy}")
 
 
 def _headers_of(hash: str, media_type: str) -> Headers:

@@ -24,13 +24,13 @@ from ..store.run_streams import is_removed, stated_outcome
 from . import shutdown, sse
 from .answer_ids import Place
 from .compat import released
+from .errors import UNAVAILABLE, refuse
 from .file_routes import with_file_urls
 from .joining import chunks_of_message
 from .replay import Replay, View
 from .responses import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, Request, json_reply, text_reply
 from .sse import EventId
 
-UNAVAILABLE = "The answer is not available at the moment. Try again."
 _MISSING = "The answer has expired or was not stored. Ask again."
 # A user message, the start and the end of its run, and two states.
 _LAST_TURN_ENTRIES = 5
@@ -48,11 +48,11 @@ async def resume(
     try:
         replay = await (_continue(place, last, view) if last else _find(place, replay_ended, view))
     except BrokenResponseError:
-        return text_reply(503, UNAVAILABLE)
+        return refuse(*UNAVAILABLE)
     if last and not replay:
-        return text_reply(404, _MISSING)
+        return refuse("ANSWER_NOT_FOUND", _MISSING)
     if replay and not replay.has_begun and replay.end == "incomplete":
-        return text_reply(404, "The answer has failed before it began. Ask again.")
+        return refuse("ANSWER_NOT_FOUND", "The answer has failed before it began. Ask again.")
     if not replay or replay.is_empty or not replay.has_begun:
         return text_reply(204)
     headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
@@ -65,7 +65,7 @@ async def reconnect(place: Place, request: Json) -> Reply:
     try:
         replay = await _find(place, replay_ended=True)
     except BrokenResponseError:
-        return text_reply(503, UNAVAILABLE)
+        return refuse(*UNAVAILABLE)
     if not replay or replay.format != "ag-ui":
         ids = {"threadId": request["threadId"], "runId": request["runId"]}
         texts = (sse.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
@@ -96,7 +96,7 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
     deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
         if time.monotonic() >= deadline:
-            return text_reply(404, _MISSING)
+            return refuse("ANSWER_NOT_FOUND", _MISSING)
         await asyncio.sleep(_times.MISSING_RUN_SECONDS)
     if first and ATTEMPT_LABEL in info.labels:
         first = await _safe_start(place, name, first)

@@ -17,7 +17,7 @@ from ..format.fields import Json, present
 from ..format.file_parts import FILE_PARAMETER
 from ..format.options import Options
 from ..format.views import ChatEntry, ChatList
-from ..log import DamagedError, summary
+from ..log import summary
 from ..log.log import Log
 from ..log.metadata import set_metadata
 from ..run.local_runs import LocalRuns
@@ -25,14 +25,13 @@ from ..store.chat import Chat
 from ..store.claims import claim
 from ..store.history import open_branch
 from ..store.listing import Lister
-from ..store.logger import logger
-from ..store.run_streams import is_blocked, lacks_room
 from . import resume
 from .ag_ui import is_ag_ui
 from .answer_ids import Place, has_event, id_in_events
 from .compat import released
+from .errors import refuse, reply_to_error, wrong_method
 from .file_routes import serve_file, with_file_url
-from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
+from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply
 from .sse import EventId
 
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
@@ -55,7 +54,7 @@ async def serve(
     try:
         reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
     except MainstemError as error:
-        reply = reply_to_failure(error, request)
+        reply = reply_to_error(error, request.path)
     is_event_source = request.method == "GET" and header(request.headers, b"accept") == "text/event-stream"
     return _broken_events() if reply.status == 503 and is_event_source else reply
 
@@ -66,7 +65,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
         if request.method == "GET":
             return await resume.poll(_list(mainstem, options, folder, request), request)
         if request.method not in ("PATCH", "DELETE"):
-            return _wrong_method("GET, PATCH, DELETE")
+            return wrong_method("GET, PATCH, DELETE")
         if "id" not in request.query:
             raise InvalidRequestError("The request names no chat. Add the parameter id.")
         chat = Chat(mainstem, folder + path("{}", request.query["id"]), options)
@@ -75,7 +74,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
         await runs.delete(chat)
         return Reply(204)
     except MainstemError as error:
-        return reply_to_failure(error, request)
+        return reply_to_error(error, request.path)
 
 
 def asks_for_page(chat: Chat, request: Request) -> bool:
@@ -86,30 +85,6 @@ def stopped_header(has_reached: bool) -> Headers:
     return [(b"answer-stopped", b"true" if has_reached else b"false")]
 
 
-def reply_to_failure(error: MainstemError, request: Request) -> Reply:
-    if isinstance(error, InvalidRequestError) and not error.status:
-        return text_reply(400, str(error))
-    if error.status != 414:
-        logger.error("A client cannot read or change the chat at %s. %s", request.path, error)
-    return text_reply(*failure_of(error))
-
-
-def failure_of(cause: object) -> tuple[int, str]:
-    """Returns the status and the text. They show nothing of the store, so the log needs the cause itself."""
-    if isinstance(cause, DamagedError):
-        return 500, "The chat is damaged. Delete it."
-    if is_blocked(cause):
-        return 409, "These chats have been deleted, and new ones are blocked for a while."
-    if isinstance(cause, MainstemError) and cause.status:
-        if cause.status == 414:
-            return 414, "The path is too long for the name of an answer. Use shorter IDs."
-        if cause.reason == "QUOTA_EXCEEDED":
-            return 413, "The quota for chats is full. Delete a chat."
-        if lacks_room(cause):
-            return cause.status, "The store has no room for this change. Tell its operator."
-    return 503, resume.UNAVAILABLE
-
-
 async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: bool) -> Reply:
     chat = place.chat
     query = request.query if chat.options.history else {}
@@ -118,7 +93,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     last_text = header(request.headers, b"last-event-id")
     last = EventId.parse(last_text)
     if last_text and not (last and has_event(place.answer_id, last)):
-        return text_reply(400, FOREIGN_EVENT)
+        return refuse("INVALID_REQUEST", FOREIGN_EVENT)
     if request.method == "DELETE":
         id = query.get("answer") or place.run or None
         has_reached = await runs.stop(chat, id, _times.LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
@@ -126,7 +101,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if request.method == "PATCH" and chat.options.history:
         return await _patch_chat(chat, request, runs)
     if request.method not in ("GET", "POST"):
-        return _wrong_method("GET, POST, PATCH, DELETE")
+        return wrong_method("GET, POST, PATCH, DELETE")
 
     if not last:
         await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
@@ -217,7 +192,7 @@ async def _patch_chat(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
     except ConflictError as error:
         if error.status:
             raise
-        return text_reply(409, str(error))
+        return refuse("CONFLICT", str(error))
     return Reply(204)
 
 
@@ -238,7 +213,7 @@ async def _patch(chat: Chat, runs: LocalRuns, edit: Callable[[Log], Awaitable[No
     try:
         await chat.change(edit)
     except NotFoundError:
-        return text_reply(404, "The chat does not exist.")
+        return refuse("CHAT_NOT_FOUND", "The chat does not exist.")
     return Reply(204)
 
 
@@ -246,7 +221,3 @@ async def _patch(chat: Chat, runs: LocalRuns, edit: Callable[[Log], Awaitable[No
 async def _fields_of(request: Request) -> Json:
     body = await request.json(_PATCH_BYTES_MAX)
     return body if isinstance(body, dict) else {}
-
-
-def _wrong_method(allowed: str) -> Reply:
-    return text_reply(405, f"The route lacks this method. Use one of {allowed}.", [(b"allow", allowed.encode())])

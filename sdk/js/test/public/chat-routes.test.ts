@@ -1,0 +1,91 @@
+// The handler responds as sdk/chat-routes.json specifies. sdk/chat-routes.md explains this file.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import type { UIMessage, UIMessageChunk } from "ai"
+import routes from "../../../chat-routes.json" with { type: "json" }
+import { type ChatsOptions, createChats } from "../../src/adapters/ai-sdk.ts"
+import { setTimes } from "../times.ts"
+import { connect } from "./cluster.ts"
+import { question } from "./pages.ts"
+import { aborted, streamOf, timeout, unique } from "./support.ts"
+
+interface Store {
+  messages?: boolean
+  isAnswering?: boolean
+  log?: unknown[]
+  isBlocked?: boolean
+  fails?: { status: number; reason?: string; reads?: boolean }
+}
+
+interface Case {
+  store: string
+  request: string
+  headers?: Record<string, string>
+  body?: unknown
+  text?: string
+  ask?: object
+  reason?: string
+  status?: number | { javascript?: number }
+  says?: string
+  responds?: Record<string, string>
+  only?: string
+}
+
+const { reasons, stores, cases } = routes as unknown as {
+  reasons: Record<string, { javascript: number | null }>
+  stores: Record<string, Store>
+  cases: Record<string, Case>
+}
+const mainstem = connect()
+const api = "http://app.test/api/chat"
+const finish = () => streamOf<UIMessageChunk>({ type: "finish" })
+const expand = (text: string) => text.replace(/<(\d+) (.)>/g, (_, count: string, one: string) => one.repeat(+count))
+
+function failing({ status, reason, reads }: NonNullable<Store["fails"]>): typeof fetch {
+  return async (url, init) => (reads || init?.method ? Response.json({ reason }, { status }) : fetch(url, init))
+}
+
+/** Returns chats in a state, and the function that ends their work. */
+async function prepare(store: Store) {
+  const work: Promise<unknown>[] = []
+  const prefix = `${unique()}/`
+  const options: ChatsOptions = { prefix, history: true, context: "store", pageTools: [], maxFileBytes: 1000 }
+  Object.assign(options, { onError() {}, waitUntil: work.push.bind(work) })
+  const chats = createChats(mainstem, options)
+  if (store.messages) await chats.addMessages("c", routes.messages as UIMessage[])
+  if (store.log) await mainstem.appendAll(`${prefix}c/log`, store.log, { create: true })
+  if (store.isBlocked) await mainstem.deletePrefix(prefix, { blockSeconds: 3600 })
+  if (store.isAnswering) await chats.start(question("c", "q"), (signal) => streamOf(aborted(signal)))
+  const client = store.fails ? connect({ fetch: failing(store.fails), retrySeconds: 0 }) : mainstem
+  async function end() {
+    if (store.isAnswering) await chats.stop("c")
+    await Promise.all(work)
+  }
+  return { chats: createChats(client, options), end }
+}
+
+function requestOf({ request, headers, body, text, ask }: Case): Request {
+  const [method, url] = expand(request).replace("API", api).split(" ")
+  const fields = ask && Object.entries({ ...routes.ask, ...ask }).filter(([, value]) => value !== null)
+  const content = text ?? (JSON.stringify(fields ? Object.fromEntries(fields) : body) as string | undefined)
+  const init = { method, headers: { "Content-Type": "application/json", ...headers } }
+  return new Request(url!, { ...init, body: content && expand(content) })
+}
+
+describe("the specification of the routes", { concurrency: 8, timeout }, () => {
+  for (const [name, one] of Object.entries(cases).filter(([, { only }]) => only !== "python")) {
+    it(name, async () => {
+      setTimes({ expectedMs: 50 })
+      const { chats, end } = await prepare(stores[one.store]!)
+      const response = await chats.handle(requestOf(one), finish, { api: "/api/chat", maxBodyBytes: 256 * 1024 })
+      const text = await response.text()
+      await end()
+      const reason = response.headers.get("Mainstem-Reason") ?? /"type":"error".*"reason":"(\w+)"/.exec(text)?.[1]
+      const status = typeof one.status === "number" ? one.status : one.status?.javascript
+      assert.deepEqual([response.status, reason], [status ?? reasons[one.reason!]!.javascript, one.reason], text)
+      assert.ok(text.includes(one.says ?? ""), text)
+      for (const [header, value] of Object.entries(one.responds ?? {}))
+        assert.equal(response.headers.get(header), value)
+    })
+  }
+})

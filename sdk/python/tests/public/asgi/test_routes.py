@@ -1,0 +1,188 @@
+"""Each framework responds as sdk/chat-routes.json specifies. sdk/chat-routes.md explains this file."""
+
+import asyncio
+import json
+import re
+import threading
+import uuid
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack
+from typing import Any
+
+import aiohttp
+import django
+import flask
+import pytest
+from aiohttp import web
+from django import urls
+from django.conf import settings
+from django.core.handlers.wsgi import WSGIHandler
+from django.test import override_settings
+from fastapi import FastAPI, Request
+from werkzeug.serving import make_server
+from workers import Worker
+from yarl import URL
+
+from mainstem import Chats, Mainstem, blocking, path
+
+import times
+from cluster import ROOT, Cluster
+from support import Proxy
+
+ROUTES = json.loads((ROOT / "sdk" / "chat-routes.json").read_text())
+CASES = {name: case for name, case in ROUTES["cases"].items() if case.get("only") != "javascript"}
+METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"]
+OPTIONS: dict[str, Any] = {"page_tools": [], "max_file_bytes": 1000, "lease_seconds": 3600}
+urlpatterns: list[Any] = []
+
+
+def model(_: object) -> Iterator[str]:
+    yield "a"
+
+
+async def async_model(_: object) -> AsyncIterator[str]:
+    yield "a"
+
+
+class Backend:
+    """The routes of the guides. The first segment of the path is the user, who can have a store that fails."""
+
+    def __init__(self, client: Mainstem, session: aiohttp.ClientSession, proxy: Proxy) -> None:
+        self.client, self.session, self.proxy = client, session, proxy
+        self.url = ""
+        self.chats: dict[bool, Any] = {}
+        self.failures: dict[str, dict[str, Any]] = {}
+        proxy.handle = self.fail
+
+    async def fail(self, request: web.BaseRequest) -> web.StreamResponse:
+        seen = request.raw_path.encode() + (await request.read() if request.method != "GET" else b"")
+        failure = next(one for user, one in self.failures.items() if user.encode() in seen)
+        if request.method == "GET" and not failure.get("reads"):
+            return await self.proxy.forward(request)
+        return web.json_response({"reason": failure.get("reason")}, status=failure["status"])
+
+    def route(self, user: str, request: Any, id: str | None, body: Any) -> Any:
+        chats, folder = self.chats[user in self.failures], f"{user}/"
+        if id is not None:
+            return chats.serve(folder + path("{}", id), request)
+        if request.method != "POST":
+            return chats.serve_list(folder, request)
+        name = folder + path("{}", json.loads(body)["id"])
+        return chats.answer(name, body, async_model if isinstance(chats, Chats) else model)
+
+    async def prepare(self, store: dict[str, Any]) -> str:
+        """Returns a new user whose chats have this state."""
+        user, chats = uuid.uuid4().hex, Chats(self.client, deadline_seconds=3600)
+        if store.get("messages"):
+            await chats.add_messages(f"{user}/c", ROUTES["messages"])
+        if "log" in store:
+            await self.client.append_all(f"{user}/c/log", store["log"], create=True)
+        if store.get("isBlocked"):
+            await self.client.delete_prefix(f"{user}/", block_seconds=3600)
+        if store.get("isAnswering"):
+            await chats.reserve(f"{user}/c", "q")
+        if "fails" in store:
+            self.failures[user] = store["fails"]
+        return user
+
+    async def send(self, user: str, case: dict[str, Any]) -> tuple[aiohttp.ClientResponse, str]:
+        method, url = expand(case["request"]).replace("API", f"{self.url}/{user}").split(" ")
+        body = case.get("body")
+        if "ask" in case:
+            body = {key: value for key, value in (ROUTES["ask"] | case["ask"]).items() if value is not None}
+        text = case.get("text", "" if body is None else json.dumps(body))
+        headers = {"Content-Type": "application/json", **case.get("headers", {})}
+        sending = self.session.request(method, URL(url, encoded=True), data=expand(text).encode(), headers=headers)
+        async with sending as response:
+            return response, (await response.read()).decode(errors="replace")
+
+
+def expand(text: str) -> str:
+    return re.sub(r"<(\d+) (.)>", lambda match: match[2] * int(match[1]), text)
+
+
+def fastapi_app(backend: Backend) -> FastAPI:
+    app = FastAPI()
+
+    @app.api_route("/{user}", methods=METHODS)
+    @app.api_route("/{user}/{id}/stream", methods=METHODS)
+    async def route(user: str, request: Request) -> Any:
+        body = await request.body() if request.method == "POST" else None
+        return await backend.route(user, request, request.path_params.get("id"), body)
+
+    return app
+
+
+def flask_app(backend: Backend) -> flask.Flask:
+    app = flask.Flask(__name__)
+
+    @app.route("/<user>", methods=METHODS)
+    @app.route("/<user>/<id>/stream", methods=METHODS)
+    def route(user: str, id: str | None = None) -> Any:
+        return backend.route(user, flask.request, id, flask.request.method == "POST" and flask.request.get_data())
+
+    return app
+
+
+def django_app(backend: Backend, stack: AsyncExitStack) -> WSGIHandler:
+    def route(request: Any, user: str, id: str | None = None) -> Any:
+        return backend.route(user, request, id, request.method == "POST" and request.body)
+
+    if not settings.configured:
+        settings.configure(LOGGING_CONFIG=None)
+        django.setup()
+    urlpatterns[:] = [urls.path("<user>", route), urls.path("<user>/<id>/stream", route)]
+    stack.enter_context(override_settings(ROOT_URLCONF=__name__, MIDDLEWARE=[], ALLOWED_HOSTS=["127.0.0.1"]))
+    return WSGIHandler()
+
+
+@pytest.fixture(params=["fastapi", "django", "flask"])
+async def backend(
+    request: pytest.FixtureRequest, cluster: Cluster, client: Mainstem, end_of_runs: Any
+) -> AsyncIterator[Backend]:
+    async with AsyncExitStack() as stack:
+        proxy = await stack.enter_async_context(Proxy(cluster.urls[0]))
+        session = await stack.enter_async_context(aiohttp.ClientSession(timeout=aiohttp.ClientTimeout()))
+        backend = Backend(client, session, proxy)
+        for fails, url, seconds in (False, cluster.urls, 120), (True, proxy.url, 0):
+            options: dict[str, Any] = {"token": cluster.api_key, "retry_seconds": seconds}
+            if request.param == "fastapi":
+                backend.chats[fails] = Chats(await stack.enter_async_context(Mainstem(url, **options)), **OPTIONS)
+            else:
+                other = blocking.Mainstem(url, **options)
+                stack.push_async_callback(asyncio.to_thread, other.close)
+                backend.chats[fails] = blocking.Chats(other, **OPTIONS)
+        if request.param == "fastapi":
+            worker = Worker(fastapi_app(backend))
+            stack.push_async_callback(end_of_runs)
+            stack.push_async_callback(lambda: worker.task)
+            stack.callback(setattr, worker, "should_exit", True)
+            backend.url = worker.url
+        else:
+            app = flask_app(backend) if request.param == "flask" else django_app(backend, stack)
+            server = make_server("127.0.0.1", 0, app, threaded=True)
+            server.daemon_threads = False
+            thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+            thread.start()
+            for end in thread.join, server.shutdown:
+                stack.push_async_callback(asyncio.to_thread, end)
+            backend.url = f"http://127.0.0.1:{server.port}"
+        yield backend
+
+
+async def test_cases(backend: Backend) -> None:
+    times.change(known_run=0.05)
+    wrong, limit = {}, asyncio.Semaphore(8)
+
+    async def check(name: str, case: dict[str, Any]) -> None:
+        async with limit:
+            response, text = await backend.send(await backend.prepare(ROUTES["stores"][case["store"]]), case)
+        status = case["status"] if isinstance(case.get("status"), int) else case.get("status", {}).get("python")
+        status = status or ROUTES["reasons"][case["reason"]]["python"]
+        headers = {"Mainstem-Reason": case.get("reason"), **case.get("responds", {})}
+        got = {header: response.headers.get(header) for header in headers}
+        if (response.status, got) != (status, headers) or case.get("says", "") not in text:
+            wrong[name] = f"{response.status} {got} {text[:200]}"
+
+    await asyncio.gather(*(check(name, case) for name, case in CASES.items()))
+    assert not wrong, json.dumps(wrong, indent=1)
