@@ -399,11 +399,11 @@ func TestEraseRemovesTheLabelsThatAnEarlierReleaseHasLeft(t *testing.T) {
 	}
 	dir, marks := unpackOldDirectory(t), map[string]string{"7d1f0c9a52e6b384": "label"}
 	synctest.Test(t, func(t *testing.T) {
+		if len(marksOnDisk(t, dir, marks)) == 0 { // The start repeats the last purge, and can remove them.
+			t.Fatal("the search finds no label in the old directory")
+		}
 		n := openWith(t, node.Config{Dir: datadir.Dir(dir)})
 		time.Sleep(5 * time.Second) // for the feature level
-		if len(marksOnDisk(t, dir, marks)) == 0 {
-			t.Fatal("the search finds no label before the erase")
-		}
 		erase(t, n, "nobody/")
 		if found := marksOnDisk(t, dir, marks); len(found) > 0 {
 			t.Errorf("got %v after the erase", found)

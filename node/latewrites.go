@@ -50,6 +50,14 @@ func (n *Node) overlooksLateWrites(m cluster.Member) bool {
 	return m.NodeID != n.cfg.ID && m.Level < lateRoundsFeatureLevel && !m.HoldsLevel && !n.Cluster.Supports(lateRoundsFeatureLevel)
 }
 
+// assumeLateWrites makes the node repeat the last purge if a version that notes no late writes can have used its data.
+func (s *Storage) assumeLateWrites() error {
+	if s.Engine.Globals().Level >= lateRoundsFeatureLevel {
+		return nil
+	}
+	return s.Engine.Reclaimer().RepeatPurge()
+}
+
 // CleanIndex implements cluster.Local.
 func (n local) CleanIndex() uint64 {
 	applied := n.Engine.Globals().Applied // A commit stores its notes first.
@@ -61,7 +69,7 @@ func (n local) CleanIndex() uint64 {
 
 // cleanIndexOf returns the index up to which a member has no late write on its disk.
 func (n *Node) cleanIndexOf(m cluster.Member, purges []stream.PurgeState) uint64 {
-	// A snapshot of 0.3.0 replaces the notes of a member. The member then repeats the last purge.
+	// A member lacks notes after a snapshot of 0.3.0, and after its upgrade. It then repeats the last purge.
 	if n.overlooksLateWrites(m) || m.Purged == 0 && len(purges) > 0 {
 		return m.Purged
 	}

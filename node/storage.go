@@ -98,6 +98,9 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 			return s, fmt.Errorf("prepare the first start after a restore or a recovery: %w", err)
 		}
 	}
+	if err := s.assumeLateWrites(); err != nil {
+		return s, err
+	}
 	s.recordVersion(datadir.Version{Name: cfg.Cluster.Version, Level: stream.FeatureLevel})
 	s.monitorSpace()
 	return s, nil

@@ -2,8 +2,10 @@ package storage
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 
+	"mainstem/internal/durable"
 	"mainstem/stream"
 )
 
@@ -55,6 +57,23 @@ func (r Reclaimer) LateWrites() LateWrites {
 	in.erases.mu.Lock()
 	defer in.erases.mu.Unlock()
 	return maps.Clone(in.erases.late.writes)
+}
+
+// RepeatPurge sets Backlog.Purged to 0, also for the next process. It needs no free space.
+func (r Reclaimer) RepeatPurge() error {
+	in, err := r.engine.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	f := &in.erases
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.purged.Swap(0) == 0 {
+		return nil
+	}
+	err = errors.Join(f.fs.Remove(f.fs.PathJoin(f.dir, purgedFile)), durable.SyncDir(f.fs, f.dir))
+	return wrapError("repeat the last purge", in.dir, err)
 }
 
 // ForgetLateWrites removes the notes up to an index, after these writes have left all members.

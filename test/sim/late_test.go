@@ -202,6 +202,36 @@ func TestALateWriteCausesAPurgeForOlderMembers(t *testing.T) {
 	})
 }
 
+func TestAnUpgradedMemberRemovesTheLateWritesThatItHasNotNoted(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.MaxLevel = stream.BlocksFeatureLevel }})
+		id := eraseUser(t, c, "&block=3600")
+		leader := c.WaitLeader()
+		upgraded := c.Others(leader.ID)[0]
+		view, err := c.Node(upgraded).View() // It holds up the round.
+		if err != nil {
+			t.Fatal(err)
+		}
+		proposeLate(t, leader)
+		time.Sleep(2 * time.Second)
+		c.Node(upgraded).Cluster.RequestSnapshot() // The next start does not apply the write again.
+		time.Sleep(2 * time.Second)
+		c.isolate(upgraded)
+		view.Close()
+		c.Stop(upgraded)
+		notes, _ := filepath.Glob(filepath.Join(c.DataDir(upgraded).Database(), "*", "PURGE"))
+		if len(notes) != 1 || os.Truncate(notes[0], 0) != nil || filesWithLateMark(string(c.DataDir(upgraded))) == nil {
+			t.Fatalf("the member has the notes %v, and the bytes are in %v", notes, filesWithLateMark(dir))
+		}
+		c.Net.Heal()
+		c.Start(upgraded)
+		waitForErase(t, leader, id)
+		if paths := filesWithLateMark(dir); paths != nil {
+			t.Errorf("the erase is complete, and the bytes are in %v", paths)
+		}
+	})
+}
+
 func TestLateWritesCauseFewRoundsAndSpareEarlierErases(t *testing.T) {
 	inBubble(t, func(t *testing.T, dir string) {
 		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
