@@ -1,4 +1,3 @@
-import json
 import os
 import re
 import uuid
@@ -8,12 +7,11 @@ from pathlib import Path
 from celery import Celery, Task
 from django import urls
 from django.conf import settings
-from django.core.exceptions import BadRequest
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.views.decorators.csrf import ensure_csrf_cookie
 
-from mainstem import InvalidRequestError, parts, path
+from mainstem import parts, path
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
@@ -52,21 +50,17 @@ def ask_or_list(request: HttpRequest) -> HttpResponseBase:
     folder = folder_of(request)
     if request.method != "POST":
         return chats.serve_list(folder, request)
-    try:
-        body = json.loads(request.body)
-        name = folder + path("{}", body["id"])
-    except (ValueError, LookupError, TypeError, InvalidRequestError) as error:
-        raise BadRequest("Post JSON with the id of a chat.") from error
-    return chats.answer(name, body, job=write_answer.delay)
+    return chats.answer(folder, request, job=write_answer.delay)
 
 
 def chat(request: HttpRequest, id: str) -> HttpResponseBase:
-    return chats.serve(folder_of(request) + path("{}", id), request)
+    return chats.serve(folder_of(request), request)
 
 
 urlpatterns = [
     urls.path("api/chat", ask_or_list),
-    urls.path("api/chat/<id>/stream", chat),
+    # The ID of a chat can have any characters, also slashes and line breaks.
+    urls.re_path(r"^api/chat/(?P<id>[\s\S]+)/stream\Z", chat),
 ]
 
 

@@ -8,7 +8,7 @@ from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException, Request, Response
 from fastapi.responses import FileResponse
-from pydantic import BaseModel, Field
+from starlette.convertors import PathConvertor, register_url_convertor
 
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
@@ -27,9 +27,12 @@ def current_user(request: Request) -> str:
 User = Annotated[str, Depends(current_user)]
 
 
-class ChatRequest(BaseModel, extra="allow"):
-    # The ID of the chat. Mainstem checks the other fields.
-    id: str = Field(min_length=1)
+class AnyText(PathConvertor):
+    # The ID of a chat can have any characters, also slashes and line breaks.
+    regex = "(?s:.+)"
+
+
+register_url_convertor("text", AnyText())
 
 
 async def model(run: ModelRun) -> AsyncIterator[str]:
@@ -41,17 +44,17 @@ async def model(run: ModelRun) -> AsyncIterator[str]:
 
 
 @app.post("/api/chat")
-async def ask(body: ChatRequest, user: User) -> Response:
-    return await chats.answer(path("users/{}/chats/{}", user, body.id), body, model)
+async def ask(request: Request, user: User) -> Response:
+    return await chats.answer(path("users/{}/chats/", user), request, model)
 
 
-@app.get("/api/chat/{id}/stream")
-@app.post("/api/chat/{id}/stream")
-@app.put("/api/chat/{id}/stream")
-@app.patch("/api/chat/{id}/stream")
-@app.delete("/api/chat/{id}/stream")
+@app.get("/api/chat/{id:text}/stream")
+@app.post("/api/chat/{id:text}/stream")
+@app.put("/api/chat/{id:text}/stream")
+@app.patch("/api/chat/{id:text}/stream")
+@app.delete("/api/chat/{id:text}/stream")
 async def chat(id: str, request: Request, user: User) -> Response:
-    return await chats.serve(path("users/{}/chats/{}", user, id), request)
+    return await chats.serve(path("users/{}/chats/", user), request)
 
 
 @app.get("/api/chat")

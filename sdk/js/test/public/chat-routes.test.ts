@@ -88,4 +88,20 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
         assert.equal(response.headers.get(header), value)
     })
   }
+
+  it("gives each ID its own chat", async () => {
+    const { chats, end } = await prepare({})
+    const send = (request: string, more?: Partial<Case>) =>
+      chats.handle(requestOf({ store: "", request, ...more }), finish)
+    for (const id of routes.ids) {
+      const url = `API/${encodeURIComponent(id)}/stream`
+      const uploaded = (await (await send(`PUT ${url}?mainstem-file`, { text: id })).json()) as object
+      const parts = [{ type: "file", mediaType: "text/plain", ...uploaded }]
+      await (await send("POST API", { ask: { id, messages: [{ id: "q", role: "user", parts }] } })).text()
+      const page = (await (await send(`GET ${url}?after=`)).json()) as { messages: [{ parts: [{ url: string }] }] }
+      assert.equal(await (await send(`GET ${new URL(page.messages[0].parts[0].url, api).href}`)).text(), id)
+    }
+    await end()
+    assert.deepEqual((await chats.list()).chats.map(({ id }) => id).sort(), routes.ids.toSorted())
+  })
 })

@@ -456,6 +456,9 @@ describe("the examples of the manual", () => {
   example("guides/ai.md: Resume and stop an answer", async (run) => {
     const [id, model] = [unique(), languageModel(pausing())]
     const [routes, url] = [fetchOf(await run({ model })), `/api/chat/${id}/stream`]
+    for (const body of ["", "null", '{"messages":[]}', '{"id":"c"}', '{"id":"..","messages":[]}', "[".repeat(9999)]) {
+      assert.equal((await routes("/api/chat", { method: "POST", body })).status, 400, body)
+    }
     const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(question(id, "Hi")) })
     let resumed = new Response()
     await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)

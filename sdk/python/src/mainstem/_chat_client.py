@@ -14,7 +14,7 @@ from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
 from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap, check_deadline
-from ._chats.format.request import ChatRequest, message_of
+from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
@@ -24,7 +24,8 @@ from ._chats.routes import frameworks, serve
 from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
-from ._chats.routes.request import chat_for, is_body, request_of
+from ._chats.routes.naming import id_in_path, is_folder, name_in
+from ._chats.routes.request import chat_and_question, chat_for, is_body, request_of
 from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
@@ -48,7 +49,7 @@ SendJob = Callable[[str, str], object]
 class Chats:
     """Answers user messages in routes and jobs, serves the requests of tabs, and reads and changes histories.
 
-    `chat` is always the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`. The name decides who can
+    `chat` is the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`. The name decides who can
     read and stop an answer, so build it from the user of the request.
 
     Args:
@@ -110,7 +111,9 @@ class Chats:
         and a failure of the store become its status. The answer goes on if the tab leaves.
 
         Args:
-            question: The body that a tab has posted, as a dict, a pydantic model or bytes. Or a text, or a message.
+            chat: The name of the chat. Or a folder that ends with a slash, to which the `id` in the body is added.
+            question: The request of the framework, or its body as a dict, a pydantic model or bytes. Or a text, or a
+                message.
             model: A generator function, async or not, that gets a `ModelRun`. It is called only if the request needs
                 an answer of its own. With `Runs` in its place, another server continues the answer if this one stops.
             job: In place of `model`: a function such as `task.delay`, which gets `chat` and the ID of the answer. Its
@@ -122,7 +125,7 @@ class Chats:
         """
         framework = frameworks.calling_framework()
         await frameworks.prepare(framework)
-        call = await self._ask(chat, question, model, job, format, overlap, data)
+        call = await self._ask(chat, frameworks.question_of(question), model, job, format, overlap, data)
         if isinstance(call, Answering):
             assert model
             driving = call.drive_alone(model._model if isinstance(model, Runs) else model)
@@ -131,14 +134,15 @@ class Chats:
         if isinstance(call, Reservation):
             assert job
             # A server can cancel a route whose client has left. The answer must still get its job.
-            await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, chat))))
+            await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, call.name_for(chat)))))
             call = await impatiently(call.reply())
         return frameworks.response_for(framework, response_of(call))
 
     async def serve(self, chat: str, request: object) -> Any:
         """Responds to each method at `API/ID/stream`: the history, the running answer, the stop and the files.
 
-        `request` is that of FastAPI, Starlette or Django, and the result is their response.
+        `request` is that of FastAPI, Starlette or Django, and the result is their response. If `chat` is a folder
+        that ends with a slash, the parameter `id` of the route is added to it.
         """
         return await self._respond(request, lambda plain: self._serve(chat, plain))
 
@@ -336,9 +340,15 @@ class Chats:
         format = own_format or ("text" if format is None else format)
         check_format(format)
         data = checked_data(data)
+        try:
+            name, argument = await chat_and_question(name, argument)
+        except InvalidRequestError as error:
+            return reply_to_error(error, name)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
         try:
             request = request_of(argument, format, chat.options)
+            if job or runs:
+                check_other_fields(request.body)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
         if refusal := await refusal_of_files(chat, request):
@@ -368,11 +378,17 @@ class Chats:
         return frameworks.response_for(framework, response_of(reply))
 
     async def _serve(self, chat: str, request: Request) -> Reply:
+        if is_folder(chat):
+            id = id_in_path(request)
+            try:
+                chat = name_in(chat, id)
+            except InvalidRequestError as error:
+                return reply_to_error(error, chat)
         return await impatiently(serve.serve(self._chat(chat), request, self._runs))
 
     async def _serve_list(self, prefix: str, request: Request) -> Reply:
         # Without the slash, a DELETE would reach the folder of another user.
-        if not (isinstance(prefix, str) and prefix.endswith("/")):
+        if not is_folder(prefix):
             raise InvalidRequestError('prefix is no folder. End it with a slash, as in "chats/".')
         return await impatiently(serve.serve_list(self._mainstem, self._options, prefix, request, self._runs))
 

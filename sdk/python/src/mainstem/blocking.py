@@ -411,14 +411,14 @@ class Chats:
         """
         framework, thread = frameworks.calling_framework(), self._mainstem._thread
         source = model._runs if isinstance(model, Runs) else model
-        call = thread.run(self._chats._ask(chat, question, source, job, format, overlap, data))
+        call = thread.run(self._chats._ask(chat, frameworks.question_of(question), source, job, format, overlap, data))
         if isinstance(call, Answering):
             function = source._model if isinstance(source, runner.Runs) else source
             self._start(call, function, thread, frameworks.model_context(framework))
         elif isinstance(call, Reservation) and call.needs_job:
             assert job
             try:
-                job(chat, call.turn.id)
+                job(call.name_for(chat), call.turn.id)
             except Exception:
                 thread.run(impatiently(call.give_up()))
                 raise

@@ -27,7 +27,7 @@ class Call:
         body: object = None,
         **scope: Any,
     ) -> None:
-        method, target = line.split()
+        method, target = line.split(" ")
         path, _, query = target.partition("?")
         headers = {**(headers or {}), **({} if body is None else {"content-type": "application/json"})}
         scope.setdefault("query_string", query.encode())

@@ -75,7 +75,13 @@ async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -
     routes = [f"{method.upper()} {one.format(id='c')}" for one in paths if one != "/" for method in paths[one]]
     assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 9
     bodies = {}, {"id": ""}, {"id": "c"}
-    assert [(await server.call("POST /api/chat", body)).status for body in bodies] == [422, 422, 400]
+    assert [(await server.call("POST /api/chat", body)).status for body in bodies] == [400] * 3
+
+
+async def test_routes_of_the_guide_take_each_id(client: Mainstem) -> None:
+    server, id = Server(client), "a/b\nc"
+    await server.chats.add_messages(path("users/{}/chats/{}", server.user, id), ["Hi"])
+    assert summary(json.loads((await server.call(f"GET /api/chat/{id}/stream?after=")).body)["messages"]) == ["Hi"]
 
 
 @pytest.mark.parametrize("target", ["/api/chat/c/stream", "/api/chat"])

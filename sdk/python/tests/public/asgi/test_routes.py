@@ -8,6 +8,7 @@ import uuid
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack
 from typing import Any
+from urllib.parse import quote
 
 import aiohttp
 import django
@@ -19,6 +20,9 @@ from django.conf import settings
 from django.core.handlers.wsgi import WSGIHandler
 from django.test import override_settings
 from fastapi import FastAPI, Request
+from pydantic import BaseModel
+from starlette.convertors import PathConvertor, register_url_convertor
+from werkzeug.routing import BaseConverter
 from werkzeug.serving import make_server
 from workers import Worker
 from yarl import URL
@@ -52,6 +56,8 @@ class Backend:
         self.url = ""
         self.chats: dict[bool, Any] = {}
         self.failures: dict[str, dict[str, Any]] = {}
+        self.jobs: list[str] = []
+        self.loop = asyncio.get_running_loop()
         proxy.handle = self.fail
 
     async def fail(self, request: web.BaseRequest) -> web.StreamResponse:
@@ -61,14 +67,19 @@ class Backend:
             return await self.proxy.forward(request)
         return web.json_response({"reason": failure.get("reason")}, status=failure["status"])
 
-    def route(self, user: str, request: Any, id: str | None, body: Any) -> Any:
+    def route(self, user: str, request: Any, id: str | None) -> Any:
         chats, folder = self.chats[user in self.failures], f"{user}/"
         if id is not None:
-            return chats.serve(folder + path("{}", id), request)
+            return chats.serve(folder, request)
         if request.method != "POST":
             return chats.serve_list(folder, request)
-        name = folder + path("{}", json.loads(body)["id"])
-        return chats.answer(name, body, async_model if isinstance(chats, Chats) else model)
+        if "job" in request.headers:
+            return chats.answer(folder, request, job=self.send_job)
+        return chats.answer(folder, request, async_model if isinstance(chats, Chats) else model)
+
+    def send_job(self, name: str, answer_id: str) -> None:
+        self.jobs.append(name)
+        asyncio.run_coroutine_threadsafe(Chats(self.client).write(name, answer_id, async_model), self.loop).result()
 
     async def prepare(self, store: dict[str, Any]) -> str:
         """Returns a new user whose chats have this state."""
@@ -103,35 +114,37 @@ def expand(text: str) -> str:
 
 def fastapi_app(backend: Backend) -> FastAPI:
     app = FastAPI()
+    register_url_convertor("any", type("AnyText", (PathConvertor,), {"regex": "(?s:.+)"})())
 
     @app.api_route("/{user}", methods=METHODS)
-    @app.api_route("/{user}/{id}/stream", methods=METHODS)
+    @app.api_route("/{user}/{id:any}/stream", methods=METHODS)
     async def route(user: str, request: Request) -> Any:
-        body = await request.body() if request.method == "POST" else None
-        return await backend.route(user, request, request.path_params.get("id"), body)
+        return await backend.route(user, request, request.path_params.get("id"))
 
     return app
 
 
 def flask_app(backend: Backend) -> flask.Flask:
     app = flask.Flask(__name__)
+    converter = type("AnyText", (BaseConverter,), {"regex": "(?s:.+)", "part_isolating": False})
+    app.url_map.converters["any_text"] = converter
 
     @app.route("/<user>", methods=METHODS)
-    @app.route("/<user>/<id>/stream", methods=METHODS)
+    @app.route("/<user>/<any_text:id>/stream", methods=METHODS)
     def route(user: str, id: str | None = None) -> Any:
-        return backend.route(user, flask.request, id, flask.request.method == "POST" and flask.request.get_data())
+        return backend.route(user, flask.request, id)
 
     return app
 
 
 def django_app(backend: Backend, stack: AsyncExitStack) -> WSGIHandler:
     def route(request: Any, user: str, id: str | None = None) -> Any:
-        return backend.route(user, request, id, request.method == "POST" and request.body)
+        return backend.route(user, request, id)
 
     if not settings.configured:
         settings.configure(LOGGING_CONFIG=None)
         django.setup()
-    urlpatterns[:] = [urls.path("<user>", route), urls.path("<user>/<id>/stream", route)]
+    urlpatterns[:] = [urls.path("<user>", route), urls.re_path(r"^(?P<user>\w+)/(?P<id>[\s\S]+)/stream\Z", route)]
     stack.enter_context(override_settings(ROOT_URLCONF=__name__, MIDDLEWARE=[], ALLOWED_HOSTS=["127.0.0.1"]))
     return WSGIHandler()
 
@@ -186,3 +199,45 @@ async def test_cases(backend: Backend) -> None:
 
     await asyncio.gather(*(check(name, case) for name, case in CASES.items()))
     assert not wrong, json.dumps(wrong, indent=1)
+
+
+async def test_each_id_has_its_own_chat(backend: Backend) -> None:
+    user = await backend.prepare({})
+
+    async def check(id: str) -> None:
+        url = f"API/{quote(id, safe='')}/stream"
+        _, uploaded = await backend.send(user, {"request": f"PUT {url}?mainstem-file", "text": id})
+        part = {"type": "file", "mediaType": "text/plain", **json.loads(uploaded)}
+        ask = {"id": id, "messages": [{"id": "q", "role": "user", "parts": [part]}]}
+        await backend.send(user, {"request": "POST API", "ask": ask})
+        assert (await backend.send(user, {"request": f"GET {url}"}))[0].status == 200, id
+        _, page = await backend.send(user, {"request": f"GET {url}?after="})
+        shown = json.loads(page)["messages"][0]["parts"][0]["url"]
+        # A browser would resolve the segments of an ID whose slashes are not escaped.
+        assert shown.startswith(url.replace("API", f"/{user}"))
+        assert (await backend.send(user, {"request": f"GET {backend.url}{shown}"}))[1] == id
+
+    await asyncio.gather(*map(check, ROUTES["ids"]))
+    _, listed = await backend.send(user, {"request": "GET API"})
+    assert sorted(chat["id"] for chat in json.loads(listed)["chats"]) == sorted(ROUTES["ids"])
+
+
+@pytest.mark.parametrize("backend", ["django"], indirect=True)
+async def test_job_gets_the_name_of_the_chat_and_no_body_that_it_cannot_store(backend: Backend) -> None:
+    user, job = await backend.prepare({}), {"request": "POST API", "headers": {"job": "1"}}
+    start = json.dumps(ROUTES["ask"] | {"mainstem": None})[:-1]
+    for field in "seen", "trigger", "messageId", "own":
+        for value in "<700 [><700 ]>", "[1e999]":
+            response, text = await backend.send(user, {**job, "text": f'{start}, "{field}": {value}}}'})
+            assert response.status == 400, (field, value, text)
+    assert (await backend.send(user, {**job, "ask": {"id": "a/b"}}))[0].status == 200
+    assert backend.jobs == [path("{}/{}", user, "a/b")]
+
+
+@pytest.mark.parametrize("backend", ["fastapi"], indirect=True)
+async def test_deep_body_in_a_model_of_pydantic_is_refused(backend: Backend) -> None:
+    class Body(BaseModel, extra="allow"):
+        id: str
+
+    body = Body.model_validate(ROUTES["ask"] | {"mainstem": None, "own": json.loads("[" * 400 + "]" * 400)})
+    assert (await backend.chats[False].answer("folder/c", body, async_model)).status_code == 400

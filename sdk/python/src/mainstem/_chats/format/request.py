@@ -5,6 +5,7 @@ import uuid
 from dataclasses import dataclass, field
 from typing import Literal
 
+from ..._messages import encode
 from ...errors import InvalidRequestError
 from .fields import Json, type_of
 from .file_parts import refer_to_files
@@ -131,6 +132,14 @@ def message_of(value: object) -> Json:
                 raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
             return refer_to_files({**message, "id": id})
     raise InvalidRequestError("A message is invalid. Give it the role user or assistant, and parts or content.")
+
+
+def check_other_fields(body: Json) -> None:
+    """Raises an InvalidRequestError unless a later attempt can get the fields beside the messages from the store."""
+    fields = {name: value for name, value in body.items() if name not in ("messages", "message")}
+    if _is_too_deep(fields):
+        raise InvalidRequestError(f"The body is nested too deeply. Give it at most {_DEPTH_MAX} levels of JSON.")
+    encode(fields)
 
 
 def _is_too_deep(message: Json) -> bool:

@@ -11,6 +11,7 @@ from ..format.records import FAILURE
 from ..format.request import ChatRequest
 from ..routes import answering
 from ..routes.errors import refuse
+from ..routes.naming import is_folder
 from ..routes.responses import Reply
 from ..store.chat import Chat
 from ..store.logger import logger
@@ -56,6 +57,10 @@ class Reservation(ContinuingRun):
                 if info and info.next_index == _UNSENT_MESSAGES:
                     await turn.take_back()
             await chat.save_end()
+
+    def name_for(self, given: str) -> str:
+        """Returns the name of the chat for the job: as the application has passed it, unless that was a folder."""
+        return self.turn.chat.name if is_folder(given) else given
 
     async def reply(self) -> Reply:
         """Returns the response to the request."""

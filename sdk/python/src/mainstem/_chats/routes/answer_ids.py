@@ -26,7 +26,8 @@ class Place:
 def id_in_events(chat: Chat) -> str:
     """Returns the ID of a chat for the IDs of its events. That is the last segment of its name, if it can be."""
     segment = chat.name.rpartition("/")[2]
-    return segment if re.fullmatch(ANSWER_ID, segment) else "chat"
+    # An ID that looks like that of a run would select this run.
+    return segment if re.fullmatch(ANSWER_ID, segment) and not _WITH_RUN.fullmatch(segment) else "chat"
 
 
 def split_id(answer_id: str) -> tuple[str, str]:

@@ -71,16 +71,22 @@ def _stream_url_of(request: Request) -> str:
     query = urlencode({name: value for name, value in request.query.items() if name not in own})
     # Behind a proxy, the host can be an inner one. Only a web page of another origin needs it, and sends Origin.
     host = header(request.headers, b"host") if header(request.headers, b"origin") else ""
-    return (host and f"//{host}") + quote(request.path) + (query and f"?{query}")
+    return (host and f"//{host}") + _encoded_path(request) + (query and f"?{query}")
+
+
+# The server has decoded the path, so the slashes of an ID look like all others.
+def _encoded_path(request: Request) -> str:
+    end = f"/{request.id}/stream"
+    if request.id is None or not request.path.endswith(end):
+        return quote(request.path)
+    return f"{quote(request.path.removesuffix(end))}/{quote(str(request.id), safe='')}/stream"
 
 
 async def _upload(chat: Chat, request: Request) -> Reply:
     data = await request.read(chat.options.max_file_bytes)
     if data is None:
         return refuse("FILE_TOO_LARGE", chat.files.too_large)
-    # A WSGI server returns the bytes that have arrived, also if the connection has ended early.
-    declared = header(request.headers, b"content-length")
-    if re.fullmatch("[0-9]{1,15}", declared) and len(data) < int(declared):
+    if request.is_incomplete(data):
         return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
     try:
         return json_reply(

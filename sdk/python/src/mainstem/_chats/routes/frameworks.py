@@ -35,15 +35,15 @@ class BlockingResponse(Protocol):
 
 
 def framework_of(request: object) -> Framework:
-    if _is_instance(request, "starlette.requests", "Request"):
-        return "starlette"
-    # The request of Django REST framework wraps that of Django.
-    if _is_instance(getattr(request, "_request", request), "django.http", "HttpRequest"):
-        return "django"
-    if _is_instance(request, "werkzeug.wrappers", "Request"):
-        return "flask"
+    if (framework := _framework_of(request)) != "none":
+        return framework
     kind = type(request).__name__
     raise InvalidRequestError(f"request has the type {kind}. Pass the request of FastAPI, Starlette, Django or Flask.")
+
+
+def question_of(argument: object) -> object:
+    """Turns the argument `question` into a `Request` if it is that of a framework, as `request_of` does."""
+    return argument if _framework_of(argument) == "none" else request_of(argument)
 
 
 def calling_framework() -> Framework:
@@ -68,17 +68,20 @@ def request_of(request: Any) -> Request:
     if framework == "starlette":
         path, query, headers = request.scope["path"], request.scope.get("query_string", b""), request.scope["headers"]
         read = _in_loop_of_server(functools.partial(_read_starlette, request))
+        parameters = request.path_params
     elif framework == "django":
         request = getattr(request, "_request", request)
         path, query, headers = request.path, request.META.get("QUERY_STRING", "").encode(), _raw(request.headers)
         read = functools.partial(_read_file, request.read)
+        parameters = request.resolver_match and request.resolver_match.kwargs
     else:
         path, query, headers = request.path, request.query_string, _raw(request.headers)
         # After `request.json`, only the cache has the body.
         cached = getattr(request, "_cached_data", None)
         read = functools.partial(_read_file, (request.stream if cached is None else io.BytesIO(cached)).read)
+        parameters = getattr(request, "view_args", None)
     fields = dict(parse_qsl(query.decode("latin-1"), keep_blank_values=True))
-    return Request(request.method, path, fields, list(headers), read)
+    return Request(request.method, path, fields, list(headers), read, (parameters or {}).get("id"))
 
 
 def response_for(framework: Framework, response: AnswerResponse | BlockingResponse) -> Any:
@@ -146,6 +149,15 @@ def model_context(framework: Framework) -> AbstractContextManager[None]:
         close_databases(framework)
 
     return context()
+
+
+def _framework_of(request: object) -> Framework:
+    if _is_instance(request, "starlette.requests", "Request"):
+        return "starlette"
+    # The request of Django REST framework wraps that of Django.
+    if _is_instance(getattr(request, "_request", request), "django.http", "HttpRequest"):
+        return "django"
+    return "flask" if _is_instance(request, "werkzeug.wrappers", "Request") else "none"
 
 
 def _is_instance(value: object, module: str, name: str) -> bool:

@@ -15,8 +15,21 @@ from ..format.request import ChatRequest, message_of
 from ..log.browser_input import check_user_message
 from ..store.chat import Chat
 from . import ag_ui
+from .naming import id_in_body, is_folder, name_in
+from .responses import Request, header
 
 BODY_BYTES_MAX = 32 * 1024 * 1024
+
+
+async def chat_and_question(name: str, argument: object) -> tuple[str, object]:
+    """Takes the arguments of `Chats.answer`. It reads a request, and adds the ID in a body to a folder.
+
+    It raises an InvalidRequestError whose text suits the tab.
+    """
+    posted = await _read_body(argument) if isinstance(argument, Request) else argument
+    value = _plain(posted)
+    is_posted = isinstance(posted, bytes) or is_body(value)
+    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value
 
 
 def request_of(argument: object, format: DeclaredFormat | None, options: Options) -> ChatRequest:
@@ -85,6 +98,23 @@ def last_message_in(body: Json) -> object:
     return messages[-1] if isinstance(messages, list) and messages else None
 
 
+async def _read_body(request: Request) -> bytes:
+    # A web page of another site can post a form or a text with the cookies of the user, but no JSON.
+    is_json = re.match(r"(?i)application/([\w.-]+\+)?json\b", header(request.headers, b"content-type"))
+    if header(request.headers, b"origin") and not is_json:
+        text = "The body is no JSON. Send it with the Content-Type application/json."
+        raise InvalidRequestError(text, reason="NOT_JSON")
+    declared = header(request.headers, b"content-length")
+    is_too_large = re.fullmatch("[0-9]{1,15}", declared) and int(declared) > BODY_BYTES_MAX
+    body = None if is_too_large else await request.read(BODY_BYTES_MAX)
+    if body is None:
+        text = f"The request has more than {BODY_BYTES_MAX} bytes. Send less text or smaller files."
+        raise InvalidRequestError(text, reason="BODY_TOO_LARGE")
+    if request.is_incomplete(body):
+        raise InvalidRequestError("The body of the request is incomplete. Send it again.", reason="BODY_INCOMPLETE")
+    return body
+
+
 def _has_context(request: ChatRequest) -> bool:
     return request.format == "ai-sdk" and request.has_all_messages
 
@@ -104,7 +134,10 @@ def _take_own_fields(request: ChatRequest, body: Json) -> None:
 
 def _plain(argument: Any) -> Any:
     if hasattr(argument, "model_dump") and not isinstance(argument, type):
-        return argument.model_dump(mode="json", by_alias=True, exclude_none=True)
+        try:
+            return argument.model_dump(mode="json", by_alias=True, exclude_none=True)
+        except ValueError as cause:
+            raise InvalidRequestError("The body is nested too deeply, or is no JSON. Send a simpler one.") from cause
     if not isinstance(argument, bytes):
         return argument
     try:

@@ -1,6 +1,7 @@
 """Requests and responses without a framework."""
 
 import json
+import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, MutableMapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -59,6 +60,13 @@ class Request:
     headers: Headers
     read: Callable[[int], Awaitable[bytes | None]]
     """Returns the body, or None if it has more than this number of bytes. A route calls it at most once."""
+    id: object = None
+    """The parameter `id` of the route, in which the framework has found the ID of the chat."""
+
+    def is_incomplete(self, body: bytes) -> bool:
+        """A WSGI server returns the bytes that have arrived, also if the connection has ended early."""
+        declared = header(self.headers, b"content-length")
+        return bool(re.fullmatch("[0-9]{1,15}", declared)) and len(body) < int(declared)
 
     async def json(self, bytes_max: int) -> Any:
         """Returns None if the body is too large or is no JSON."""

@@ -11,7 +11,6 @@ from functools import partial
 from ... import _times
 from ..._client import Mainstem
 from ..._messages import encode
-from ..._names import path
 from ...errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
 from ..format.fields import Json, present
 from ..format.file_parts import FILE_PARAMETER
@@ -31,6 +30,7 @@ from .answer_ids import Place, has_event, id_in_events
 from .compat import released
 from .errors import refuse, reply_to_error, wrong_method
 from .file_routes import serve_file, with_file_url
+from .naming import name_in
 from .responses import BrokenResponseError, Headers, Reply, Request, header, json_reply
 from .sse import EventId
 
@@ -68,7 +68,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
             return wrong_method("GET, PATCH, DELETE")
         if "id" not in request.query:
             raise InvalidRequestError("The request names no chat. Add the parameter id.")
-        chat = Chat(mainstem, folder + path("{}", request.query["id"]), options)
+        chat = Chat(mainstem, name_in(folder, request.query["id"]), options)
         if request.method == "PATCH":
             return await _patch_listed(chat, request, runs)
         await runs.delete(chat)
