@@ -1,10 +1,27 @@
 // Checks that the references have each option of the package.
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { it } from "node:test"
 import ts from "typescript"
 import { read, references, root, sources } from "./public/examples.ts"
 import { compileExamples } from "./public/manual.ts"
+
+it("the reference names the tested versions of each framework", () => {
+  type Manifest = Record<"peerDependencies" | "devDependencies", Record<string, string>>
+  const manifest = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8")) as Manifest
+  const page = readFileSync(new URL("../../../docs/javascript.md", import.meta.url), "utf8")
+  const table = page.split("| framework | tested versions |")[1]!.split("\n\n")[0]!
+  const stated = new Map([...table.matchAll(/^\| `(.+)` \| (.+) \|$/gm)].map((row) => [row[1]!, row[2]!]))
+  // An older version has another name, and a value such as npm:ai@5.0.1.
+  const pins = Object.entries(manifest.devDependencies).map(([name, pin]) =>
+    pin.startsWith("npm:") ? pin.slice(4) : `${name}@${pin}`,
+  )
+  for (const name of new Set([...Object.keys(manifest.peerDependencies), ...stated.keys()])) {
+    const tested = pins.filter((pin) => pin.startsWith(`${name}@`)).map((pin) => /@(\d+\.\d+)/.exec(pin)![1])
+    assert.equal(stated.get(name), tested.sort().join(", "), name)
+  }
+})
 
 it("the references agree with the types of the package", async (t) => {
   const takers = optionsOf(compileExamples().program)

@@ -1,6 +1,7 @@
 """Installs the package outside the checkout."""
 
 import importlib
+import importlib.metadata
 import os
 import pkgutil
 import re
@@ -10,6 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 from test_manual import PROGRAM, localized, run
 
 import mainstem
@@ -66,6 +68,20 @@ def test_needs_no_framework(tmp_path: Path) -> None:
     run(sys.executable, "-c", f"{program}, mainstem.sessions", cwd=tmp_path)
     (line,) = re.findall(r"^dependencies = .*", (PACKAGE / "pyproject.toml").read_text(), re.MULTILINE)
     assert re.findall(r'"([\w-]+)', line) == ["aiohttp", "cryptography", "yarl"]
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="the frameworks have older versions for Python 3.10")
+def test_manual_and_extras_name_the_tested_versions() -> None:
+    table = (ROOT / "docs" / "python.md").read_text().partition("| framework | tested version | extra |")[2]
+    rows = re.findall(r"^\| `(.+)` \| ([\d.]+) \| ?`?([\w-]*)`? \|$", table.partition("\n\n")[0], re.MULTILINE)
+    assert {extra for *_, extra in rows} - {""} == {*importlib.metadata.metadata("mainstem").get_all("Provides-Extra")}
+    requirements = [*map(Requirement, importlib.metadata.requires("mainstem"))]
+    for name, version, extra in rows:
+        installed = importlib.metadata.version(name)
+        assert installed.startswith(f"{version}."), name
+        own = [one for one in requirements if one.name == name and one.marker.evaluate({"extra": extra})]
+        assert all(installed in one.specifier for one in own), name
+        assert not extra or any(f">={version}" in str(one.specifier) for one in own), name
 
 
 def test_each_module_can_be_imported() -> None:
