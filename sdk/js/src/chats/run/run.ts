@@ -83,7 +83,7 @@ export class Run implements LocalRun {
 
   constructor(chat: Chat, turn: Turn, options: RunOptions) {
     const { storedOnly, attempt } = options
-    const earlier = runsOf(chat)
+    const earlier = [...runsOf(chat)]
     this.chat = chat
     this.turn = turn
     this.id = this.turn.id
@@ -101,7 +101,8 @@ export class Run implements LocalRun {
       flushesEffects: !!attempt,
       isUnattended: !!attempt?.taken,
       leavesAfter: attempt && ((error) => attempt.leaveAfter(error)),
-      open: () => this.#open(earlier),
+      // A list that stayed here would keep each earlier run of a busy chat in memory, with its context.
+      open: () => this.#open(earlier.splice(0)),
       stopMessage: abortChunk,
       labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
       isInterruption: ({ type }) => type === "abort" || type === "error",
