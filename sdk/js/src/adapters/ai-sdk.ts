@@ -306,7 +306,7 @@ function listMethods(scope: ChatScope) {
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {
-  const { page } = await readPage(chat, options)
+  const { page } = await readPage(chat, options, chat.options.maxContextBytes ?? Infinity)
   // A resumed response has the earlier part of a continued answer. The model of this answer needs it here.
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()

@@ -49,7 +49,14 @@ function failing({ status, reason, reads }: NonNullable<Store["fails"]>): typeof
 async function prepare(store: Store) {
   const work: Promise<unknown>[] = []
   const prefix = `${unique()}/`
-  const options: ChatsOptions = { prefix, history: true, context: "store", pageTools: [], maxFileBytes: 1000 }
+  const options: ChatsOptions = {
+    prefix,
+    history: true,
+    context: "store",
+    pageTools: [],
+    maxFileBytes: 1000,
+    maxContextBytes: 200_000,
+  }
   Object.assign(options, { onError() {}, waitUntil: work.push.bind(work) })
   const chats = createChats(mainstem, options)
   if (store.messages) await chats.addMessages("c", routes.messages as UIMessage[])

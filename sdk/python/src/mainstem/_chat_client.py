@@ -13,7 +13,7 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
-from ._chats.format.options import FILE_BYTES_MAX, Options, Overlap, check_deadline
+from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
 from ._chats.jobs import event_source
@@ -56,10 +56,16 @@ class Chats:
         context: With "page", a model gets the messages of the request, if the browser sends them all. A browser can
             then invent a history. Default: they come from the store.
         context_turns: The largest number of user messages, each with its answer, that a model gets from the store.
+        max_context_bytes: The most bytes of messages that a model gets from the store, and that a page of the history
+            has. Both have at least one turn. A larger user message is refused. Default: no limit for a model, and
+            32 MiB for the page of a tab.
         page_tools: The names of all tools that run in the browser. A browser can supply only their results. Default:
             the tools that a finished answer could have run, and has left without a result.
         silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
         poll_seconds: For how long the request of a tab waits for a change, at most 25.
+        max_live_reads: The most live reads that the waiting tabs of one folder of chats hold in this process. Further
+            chats are checked each second. Default: 32, or no limit as long as the client has served only one folder.
+        max_body_bytes: The size of the largest JSON body that the package reads from a request.
         max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
         max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
@@ -75,11 +81,14 @@ class Chats:
         *,
         context: Literal["page", "store"] = "store",
         context_turns: int = 50,
+        max_context_bytes: int | None = None,
         page_tools: Sequence[str] | None = None,
+        max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
+        max_live_reads: int | None = None,
         lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
@@ -154,7 +163,8 @@ class Chats:
         self, chat: str, *, before: str | None = None, limit: int = 25, branch: str | None = None
     ) -> History:
         """Returns the last `limit` user messages with their answers, or those before an earlier page or of a branch."""
-        page, _ = await impatiently(history.read_page(self._chat(chat), before or branch, limit))
+        size = self._options.max_context_bytes
+        page, _ = await impatiently(history.read_page(self._chat(chat), before or branch, limit, size=size))
         # A resumed response has the earlier part of a continued answer.
         if page.answer_id and page.messages and page.messages[-1]["role"] == "assistant":
             page.messages.pop()
@@ -341,7 +351,7 @@ class Chats:
         check_format(format)
         data = checked_data(data)
         try:
-            name, argument = await chat_and_question(name, argument)
+            name, argument = await chat_and_question(name, argument, self._options.max_body_bytes)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))

@@ -79,6 +79,8 @@ CONFLICT_SECONDS = 0.01
 PARTIAL_SECONDS = 1.0
 # A missing log has no live read, so a poll looks for it at this interval.
 MISSING_LOG_SECONDS = 1.0
+# A poll whose prefix has no live read left looks for a change at this interval.
+CHECK_SECONDS = 1.0
 # A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
 RESCUE_SECONDS = 2.0
 # A user message waits this long for each earlier one, whose server can have died. It then answers them together.

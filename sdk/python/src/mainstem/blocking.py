@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol
 from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runner
 from ._chats.format.declared import DeclaredFormat
-from ._chats.format.options import FILE_BYTES_MAX, Overlap
+from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Overlap
 from ._chats.format.views import ChatList
 from ._chats.jobs import event_source
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
@@ -375,11 +375,14 @@ class Chats:
         *,
         context: Literal["page", "store"] = "store",
         context_turns: int = 50,
+        max_context_bytes: int | None = None,
         page_tools: Sequence[str] | None = None,
+        max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
+        max_live_reads: int | None = None,
         lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,

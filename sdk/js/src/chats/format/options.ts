@@ -29,6 +29,11 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    */
   contextTurns?: number
   /**
+   * The most bytes of messages that a model gets from the store, and that a page of the history has. Both have at least
+   * one turn. A larger user message is refused. Default: no limit for a model, and 32 MiB for the page of a tab.
+   */
+  maxContextBytes?: number | undefined
+  /**
    * The names of all tools that run in the browser. With `context: "store"`, a browser can supply only their results.
    * Default: the tools that a finished answer could have run, and has left without a result.
    */
@@ -49,6 +54,11 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    * maximum: 25.
    */
   pollSeconds?: number
+  /**
+   * The most live reads that the waiting tabs of the prefix hold in this process. Further chats are checked each second.
+   * Default: 32, or no limit as long as the client has served only one prefix.
+   */
+  maxLiveReads?: number | undefined
 }
 
 /** The default of `silenceSeconds` with `handle`. It is longer than the timeouts of common providers and tools. */
@@ -68,7 +78,7 @@ export function checkOptions(options: ChatsOptions): void {
   } = options
   if (!(silenceSeconds >= 0))
     throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
-  checkFileOptions(options)
+  checkLimits(options)
   if (!areTexts(pageTools))
     throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
@@ -93,8 +103,10 @@ export function needHistory({ history }: ChatsOptions): void {
   if (!history) throw new InvalidRequestError("The chats have no history. Set the option history.")
 }
 
-function checkFileOptions(options: FileOptions): void {
-  for (const name of ["maxFileBytes", "maxContextFileBytes"] as const) {
+function checkLimits(options: ChatsOptions): void {
+  if (!((options.maxLiveReads ?? 1) >= 1))
+    throw new InvalidRequestError("The option maxLiveReads is invalid. Pass a number of at least 1.")
+  for (const name of ["maxFileBytes", "maxContextFileBytes", "maxContextBytes"] as const) {
     if (!((options[name] ?? 1) >= 1))
       throw new InvalidRequestError(`The option ${name} is invalid. Pass a number of bytes.`)
   }

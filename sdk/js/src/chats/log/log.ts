@@ -14,6 +14,8 @@ import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
 import type { Step } from "../format/entries.ts"
+import { sizeOf } from "../format/sizes.ts"
+import { EntryCache } from "./cache.ts"
 
 /** The whole metadata of a message. `at` is the length of the log before its last change. */
 export interface MetadataRow {
@@ -92,7 +94,9 @@ export class Log {
   isPartial: boolean
   readonly #mainstem: Mainstem
   readonly #name: string
+  // The entries of the first read, and the added ones.
   readonly #entries = new Map<number, StoredEntry>()
+  readonly #cache = new EntryCache<StoredEntry>()
   #storedLength: number
   #storedState: string
   #write = crypto.randomUUID()
@@ -108,7 +112,8 @@ export class Log {
     if (page?.messages.length && page.index === undefined) throw needsUpgrade()
     this.#storedLength = (page?.index ?? 0) + (page?.messages.length ?? 0)
     this.#length = this.#storedLength
-    if (page) this.#keep(page)
+    page?.messages.forEach((entry, i) => this.#entries.set(page.index! + i, entry))
+    this.#lastRead = page && { index: page.index ?? 0, before: page.before }
     const last = page?.messages.at(-1)
     if (last !== undefined && (last?.type !== "state" || !isWhole(last))) throw this.#damaged(this.#length - 1)
     this.isPartial = !!last?.partial
@@ -144,7 +149,9 @@ export class Log {
     for (const piece of [...entry.pieces].reverse()) texts.push(((await this.#get(piece)) as { text: string }).text)
     const whole = parse(texts.reverse().join(""))
     if (!whole || !isWhole(whole)) throw this.#damaged(number)
-    this.#entries.set(number, whole)
+    for (const piece of entry.pieces) this.#cache.delete(piece)
+    this.#cache.trim()
+    this.#cache.set(number, whole, sizeOf(whole))
     return whole
   }
 
@@ -263,7 +270,7 @@ export class Log {
   }
 
   async #get(number: number): Promise<StoredEntry> {
-    while (!this.#entries.has(number)) {
+    while (!this.#has(number)) {
       if (!(number >= 0 && number < this.#storedLength)) throw this.#damaged(number)
       const distance = (this.#lastRead?.index ?? 0) - number
       const continues = distance > 0 && distance <= appendEntriesMax + jumpEntries
@@ -274,7 +281,7 @@ export class Log {
       if (page && page.messages.length && page.index! + page.messages.length > number) this.#keep(page)
       else await this.#readAppendOf(number)
     }
-    const entry = this.#entries.get(number)!
+    const entry = this.#cache.get(number) ?? this.#entries.get(number)!
     if (!isWhole(entry)) throw this.#damaged(number)
     return entry
   }
@@ -286,11 +293,18 @@ export class Log {
       this.#keep({ ...batch, before: undefined })
       if (batch.index! + batch.messages.length > number) break
     }
-    if (!this.#entries.has(number)) throw this.#damaged(number)
+    if (!this.#has(number)) throw this.#damaged(number)
+  }
+
+  #has(number: number): boolean {
+    return this.#entries.has(number) || this.#cache.has(number)
   }
 
   #keep({ messages, index = 0, before }: Page<StoredEntry>): void {
-    messages.forEach((entry, i) => this.#entries.has(index + i) || this.#entries.set(index + i, entry))
+    this.#cache.trim()
+    for (const [i, entry] of messages.entries()) {
+      if (!this.#has(index + i)) this.#cache.set(index + i, entry, sizeOf(entry))
+    }
     this.#lastRead = { index, before }
   }
 

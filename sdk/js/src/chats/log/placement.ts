@@ -9,7 +9,7 @@ import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
 import { resultsOf, toolsOf } from "../format/results.ts"
 import { permittedResults } from "./browser-input.ts"
 import type { Log } from "./log.ts"
-import { deletedIds, isSame, lastNodes, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
+import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
 
 /**
  * "placed" needs an answer. "late" is a request whose user message is stored and answered. "stale" would hide messages
@@ -23,7 +23,14 @@ interface Match {
   /** Its position in the request, or -1. */
   index: number
   /** The messages of the current branch that follow it, newest first. */
-  later: Node[]
+  later: Later[]
+}
+
+/** A message without its content, because a search can pass through the whole chat. */
+interface Later extends Pick<Node, "id" | "role" | "steered"> {
+  isShown: boolean
+  /** It was stored whole, and not by a run. */
+  isMessage: boolean
 }
 
 // A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
@@ -38,7 +45,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   const { node, index } = match
   if (match.later.some(({ steered }) => steered.includes(last.id)) || node?.steered.includes(last.id)) return "late"
   const deleted = await deletedIds(log)
-  const hidden = node ? match.later.filter((later) => !deleted.has(later.id) && isShown(later)) : []
+  const hidden = node ? match.later.filter((later) => !deleted.has(later.id) && later.isShown) : []
   const hasSeenAll = !hidden.length || seen?.includes(hidden[0]!.id)
   const isStored = index === messages.length - 1
 
@@ -61,32 +68,36 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
 
 /** Returns the start and the end of a run that has answered the last message of a request, in any branch. */
 export async function findRun(log: Log, { messages }: ChatRequest, id: string): Promise<Step[] | undefined> {
-  const recent = await lastNodes(log, recentMessages)
-  const own = recent.find((node) => node.id === messages.at(-1)?.id)
-  const fork = own?.parent ?? -1
-  if (own) {
+  const runIn = ({ steps }: Node) => {
+    const index = steps.findIndex((step) => step.type === "run" && step.id === id)
+    return index >= 0 ? steps.slice(index, index + 2) : undefined
+  }
+  let fork: number | undefined
+  let count = 0
+  for await (const node of nodesFrom(log, log.state.head)) {
+    if (runIn(node)) return runIn(node)
+    if (node.id === messages.at(-1)?.id) fork ??= node.parent ?? -1
+    if (++count >= recentMessages) break
+  }
+  if (fork !== undefined) {
     for await (const leaf of otherLeaves(log, fork)) {
       for await (const node of nodesFrom(log, leaf)) {
         if (node.last <= fork) break
-        recent.push(node)
+        if (runIn(node)) return runIn(node)
       }
     }
-  }
-  for (const { steps } of recent) {
-    const index = steps.findIndex((step) => step.type === "run" && step.id === id)
-    if (index >= 0) return steps.slice(index, index + 2)
   }
   return log.state.run?.id === id ? [] : undefined
 }
 
-function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {
+function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Later[], hasSeenAll?: boolean): Placement {
   const message = request.messages.at(-1)!
   const isEdit = !isSame(node, message)
   const revised = node.steps.some((step) => step.type === "message" && step.revised) || undefined
   // An edit or a regeneration has overtaken the request that first sent the user message.
   if (revised && isNewUserMessage(request)) return "late"
   // A later request of the tab has brought the user message and its answer first.
-  if (!isEdit && isNewUserMessage(request) && hidden.some(({ steps }) => steps[0]!.type === "message")) return "late"
+  if (!isEdit && isNewUserMessage(request) && hidden.some(({ isMessage }) => isMessage)) return "late"
   // Without an ID, regenerate means the last answer that the tab has.
   const meansLast = !isEdit && !request.messageId
   const isRepetition = !isEdit && isNewUserMessage(request)
@@ -109,7 +120,9 @@ async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
     match.index = indexOf(node)
     if (match.index >= 0) match.node = node
     if (match.node) break
-    if (match.later.push(node) >= recentMessages && messages.length === 1 && isNewUserMessage(request)) break
+    const { id, role, steered, steps } = node
+    match.later.push({ id, role, steered, isShown: isShown(node), isMessage: steps[0]!.type === "message" })
+    if (match.later.length >= recentMessages && messages.length === 1 && isNewUserMessage(request)) break
   }
   if (match.index >= messages.length - (isNewUserMessage(request) ? 2 : 1)) return match
 

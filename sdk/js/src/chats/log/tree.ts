@@ -2,6 +2,7 @@
 import type { UIMessage } from "ai"
 import { ConflictError, GoneError, ignore } from "../../errors.ts"
 import type { Outcome, Step } from "../format/entries.ts"
+import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "./log.ts"
 
 /** The consecutive entries of a branch that make one message. */
@@ -146,6 +147,13 @@ export async function messagesOf(log: Log, waiting?: { entry: number }[]): Promi
 export function dropWaiting({ state }: Log, ids: string[]): void {
   const rest = state.waiting?.filter(({ id }) => !ids.includes(id))
   state.waiting = rest?.length ? rest : undefined
+}
+
+/** Throws if the waiting messages would exceed a size with a further one. Each page of a tab has all of them. */
+export async function checkRoomToWait(log: Log, message: UIMessage, bytesMax: number): Promise<void> {
+  const others = (await messagesOf(log, log.state.waiting)).filter(({ id }) => id !== message.id)
+  if (others.length && sizeOf([...others, message]) > bytesMax)
+    throw new ConflictError(`The messages that wait for an answer would exceed ${bytesMax} bytes. Try again later.`)
 }
 
 /** Adds a message that follows the running answer. */

@@ -6,6 +6,7 @@ import { filesOf } from "../format/file-parts.ts"
 import { checkOptions, handleSilenceSeconds, needHistory, type Overlap } from "../format/options.ts"
 import { errorTextOf, type Reason, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
+import { checkMessageSize } from "../format/sizes.ts"
 import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
 import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
@@ -52,6 +53,7 @@ export async function startRun(
   const request = requestOf(body, own)
   const chat = scope.chat(request.id, own)
   const last = request.messages.at(-1)
+  if (last && options.history) checkMessageSize(last, options)
   if (last?.role === "user" && filesOf(last).length) await guarded(options, () => chat.files.check([last]))()
   const create = (attempt?: Attempt) => createRun(chat, request, { overlap, storedOnly, respondsEarly, attempt, data })
   const run = attempts ? attempts.begin(data, create) : create()

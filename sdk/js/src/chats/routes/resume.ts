@@ -4,12 +4,14 @@ import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { StreamMetadata } from "../../reader.ts"
 import { controlOf, isAttempt, type Job } from "../format/records.ts"
+import { pageBytesOf } from "../format/sizes.ts"
 import type { HistoryPage } from "../format/views.ts"
 import { settleRuns } from "../run/local-runs.ts"
 import { offsetOf, readChanges } from "../store/changes.ts"
 import type { Chat } from "../store/chat.ts"
 import { continuedBy, readPage } from "../store/history.ts"
 import { waitMsOf } from "../store/listing.ts"
+import { Polls } from "../store/polls.ts"
 import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
 import { chunksOf, withOutcome } from "./joining.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -52,17 +54,35 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
 
 /** Returns the page of the history before a cursor. */
 export async function responseOfOlder(chat: Chat, before: string, request: Request): Promise<Response> {
-  return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
+  return responseOfView(withFileUrls((await readPage(chat, { before }, pageBytesOf(chat.options))).page, request))
 }
 
 /** Waits for a change since a position, and returns the change or the last page. */
 export async function responseOfChanges(chat: Chat, after: string, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams
   const waitMs = waitMsOf(query, chat.options)
-  if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, request.signal)
-  if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after, waitMs > 0))
-  const { page, offset: position = "none" } = await readPage(chat, {})
-  return responseOfView(position === after ? undefined : ({ ...withFileUrls(page, request), position } satisfies View))
+  const wantsChanges = query.get("changes") === "1"
+  const bytes = pageBytesOf(chat.options)
+  async function read(): Promise<Pick<View, "messages" | "position"> | undefined> {
+    if (wantsChanges) return readChanges(chat, after, waitMs > 0)
+    const { page, offset: position = "none" } = await readPage(chat, {}, bytes)
+    return position === after ? undefined : { ...page, position }
+  }
+  const waits = after && waitMs
+  if (waits) await waitForChange(chat, offsetOf(after), waitMs, request.signal)
+  // A request that does not wait must see each earlier change, so it cannot join a read that has begun.
+  const key = JSON.stringify(["read", chat.logName, after, wantsChanges, bytes])
+  const view = await (waits ? Polls.of(chat.mainstem).share(key, request.signal, read) : read())
+  return responseOfView(view && withFileUrls(view, request))
+}
+
+async function waitForChange(chat: Chat, offset: string | undefined, ms: number, signal: AbortSignal): Promise<void> {
+  const { mainstem, prefix, logName, options } = chat
+  const follow = (signal: AbortSignal) => chat.waitForChange(offset, ms, signal).then(() => true)
+  const check = async (signal: AbortSignal) =>
+    (await mainstem.info(logName, { signal }))?.offset !== offset || undefined
+  const key = JSON.stringify(["wait", logName, offset])
+  await Polls.of(mainstem).wait({ prefix, key, follow, check }, options, ms, signal)
 }
 
 async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {

@@ -7,6 +7,7 @@ import { textWithin } from "../../streams.ts"
 import { isFields } from "../format/fields.ts"
 import { needHistory, type Overlap } from "../format/options.ts"
 import type { ChatBody } from "../format/request.ts"
+import { checkContainers, checkMessageSize } from "../format/sizes.ts"
 import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
@@ -81,6 +82,7 @@ export async function handle<M extends UIMessage>(
     if (method === "POST" || method === "PATCH") {
       const body = await readBody(request, maxBodyBytes)
       if (body instanceof Response) return body
+      checkContainers(body, maxBodyBytes)
       if (method === "POST" && !segment) return await ask(scope, body, answerer, options)
       request = new Request(url, { method, headers, body, signal })
     }
@@ -145,7 +147,8 @@ async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer
       "The body is invalid. Send a JSON object with the id of the chat and its messages.",
     )
   }
-  requestOf(body, optionsFor(body, scope.options)) // `check` gets only valid requests.
+  // `check` gets only valid requests.
+  checkMessageSize(requestOf(body, optionsFor(body, scope.options)).messages.at(-1)!, scope.options)
   const refused = await check?.(body)
   if (refused != null) return refused
   const overlap = typeof chosen === "function" ? chosen(body) : chosen

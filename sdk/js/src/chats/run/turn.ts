@@ -1,5 +1,5 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
-import type { UIMessageChunk } from "ai"
+import type { UIMessage, UIMessageChunk } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { answerTimes } from "../../times.ts"
@@ -13,13 +13,14 @@ import type { Kept } from "../format/progress.ts"
 import { abortChunk, format, type Job, will } from "../format/records.ts"
 import type { Refusal } from "../format/refusals.ts"
 import { type ChatRequest, hasApproval, isNewUserMessage } from "../format/request.ts"
+import { pageBytesOf } from "../format/sizes.ts"
 import type { Log } from "../log/log.ts"
 import { findRun, place } from "../log/placement.ts"
 import {
   addWaiting,
+  checkRoomToWait,
   dropWaiting,
   isSame,
-  lastNodes,
   type Node,
   nodesFrom,
   takeWaiting,
@@ -164,6 +165,7 @@ export class Turn {
       if (await findRun(log, this.request, this.id)) return "repeated"
       const isIdle = await this.chat.runs.end(log)
       if (isNewUserMessage(this.request) && (!isIdle || log.state.waiting)) {
+        await checkRoomToWait(log, this.request.messages.at(-1)!, pageBytesOf(this.chat.options))
         return void (await addMessages(this.chat, log, this.request.messages.slice(-1)))
       }
       const placement = isIdle ? await place(log, this.request, this.chat.options) : "stale"
@@ -260,8 +262,7 @@ export class Turn {
     if (!message || log.offset === undefined) return "lost"
     // An approval waits without an entry.
     if (this.#hasWaited || hasApproval(this.request) || waiting?.some(({ id }) => id === message.id)) return undefined
-    const recent = await lastNodes(log, recentMessages)
-    return recent.some((node) => isSame(node, message) || node.steered.includes(message.id)) ? "late" : "lost"
+    return (await hasRecent(log, message)) ? "late" : "lost"
   }
 
   async #addMessages(log: Log): Promise<Entrance> {
@@ -293,8 +294,8 @@ export class Turn {
       // The run has taken the user message as a part of its answer, or a later request has taken it along.
       if (this.#hasWaited) return "late"
       if (isIdle && !log.state.waiting?.some(({ asks }) => asks)) return undefined
-      const recent = await lastNodes(log, recentMessages)
-      if (recent.some((node) => isSame(node, message) || node.steered.includes(message.id))) return undefined
+      if (await hasRecent(log, message)) return undefined
+      await checkRoomToWait(log, message, pageBytesOf(this.chat.options))
       addWaiting(log, message, asks)
       if (this.#attempt) log.state.waiting!.at(-1)!.run = this.id
     }
@@ -329,6 +330,16 @@ function chunksOfRun([start, end]: Step[]): UIMessageChunk[] {
   const chunks = chunksOfEvents(end.events, start.format)
   if (end.outcome === "finished" || chunks.some(({ type }) => type === "abort" || type === "error")) return chunks
   return [...chunks, end.outcome === "stopped" ? abortChunk : will]
+}
+
+// Reports whether a user message is among the last messages, or has become a part of one.
+async function hasRecent(log: Log, message: UIMessage): Promise<boolean> {
+  let count = 0
+  for await (const node of nodesFrom(log, log.state.head)) {
+    if (isSame(node, message) || node.steered.includes(message.id)) return true
+    if (++count >= recentMessages) break
+  }
+  return false
 }
 
 async function findNode(log: Log, id: string): Promise<Node | undefined> {

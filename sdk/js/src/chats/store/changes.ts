@@ -2,13 +2,14 @@
 // entry of the log, and the server compares the branch of that state with the current one.
 import type { UIMessage } from "ai"
 import { settleTools } from "../format/messages.ts"
+import { pageBytesOf } from "../format/sizes.ts"
 import type { HistoryPage, Versions } from "../format/views.ts"
 import type { Log, State } from "../log/log.ts"
 import { metadataRows } from "../log/metadata.ts"
 import { deletedIds, nodesFrom } from "../log/tree.ts"
 import { versionsOf } from "../log/versions.ts"
 import type { Chat } from "./chat.ts"
-import { lastPage, lastTurns, pageEntries, pageTurns, type Shown, withEnd } from "./history.ts"
+import { lastPage, lastTurns, pageEntries, type PageLimits, pageTurns, type Shown, withEnd } from "./history.ts"
 
 /** The difference from an earlier position. docs/chat-routes.md says how a tab applies it. */
 export interface Changes extends Omit<HistoryPage, "before" | "outcomes" | "versions"> {
@@ -47,12 +48,16 @@ export async function readChanges(chat: Chat, after: string, expectsChange: bool
       const position = stored ? `${stored.mark}~${isAnswering ? "r" : "i"}~${log.offset}` : (log.offset ?? "none")
       if (position === after) return undefined
       const seen = stored && (await seenAt(log, after))
-      const turns = await lastTurns(chat, log, log.state.head, pageTurns, seen && keeper(log, seen, isAnswering))
+      const turns = await lastTurns(chat, log, log.state.head, limitsOf(chat), seen && keeper(log, seen, isAnswering))
       if (!seen || !turns.kept) return { ...(await lastPage(log, turns, isAnswering)), position, changes: true }
       return { ...(await changesOf(chat, log, seen, turns.shown, turns.kept, isAnswering)), position, changes: true }
     },
     { entries },
   )
+}
+
+function limitsOf({ options }: Chat): PageLimits {
+  return { turns: pageTurns, bytes: pageBytesOf(options) }
 }
 
 async function markOf(log: Log, number: number): Promise<{ mark: string; state: State } | undefined> {
@@ -108,7 +113,7 @@ async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], 
   const deleted = known ? [...(await deletedIds(log))].filter((id) => !known.has(id)).sort() : []
 
   // Both changes can give a kept message other versions.
-  const shown = hasBranched || hasDeleted ? (await lastTurns(chat, log, log.state.head, pageTurns)).shown : fresh
+  const shown = hasBranched || hasDeleted ? (await lastTurns(chat, log, log.state.head, limitsOf(chat))).shown : fresh
   const versions = (
     await versionsOf(
       log,

@@ -30,6 +30,7 @@ interface LoadOptions {
 export class Chat {
   readonly mainstem: Mainstem
   readonly options: ChatsOptions
+  readonly prefix: string
   readonly id: string
   /** The prefix and the escaped ID. */
   readonly name: string
@@ -42,6 +43,7 @@ export class Chat {
     if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
     this.mainstem = mainstem
     this.options = options
+    this.prefix = prefix
     this.id = id
     this.folder = prefix + path`${id}/`
     this.name = this.folder.slice(0, -1)
@@ -51,10 +53,7 @@ export class Chat {
 
   /** Returns the same chat with further options. */
   with(options: ChatsOptions): Chat {
-    return new Chat(this.mainstem, this.name.slice(0, -path`${this.id}`.length), this.id, {
-      ...this.options,
-      ...options,
-    })
+    return new Chat(this.mainstem, this.prefix, this.id, { ...this.options, ...options })
   }
 
   /** The TTL of the log, unless it is left to the rules. */

@@ -5,10 +5,11 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
+import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "../log/log.ts"
 import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
 import type { Chat } from "./chat.ts"
-import { messagesPerTurnMax } from "./history.ts"
+import { messagesPerTurnMax, Room, wholeTurnsIn } from "./history.ts"
 
 const defaultTurns = 50
 // The search for the first user message ends after this number of entries.
@@ -37,9 +38,10 @@ export class Context {
    */
   static async ofStore(chat: Chat, log: Log): Promise<Context> {
     const limit = Math.ceil(chat.options.contextTurns ?? defaultTurns)
-    const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit)
+    const bytes = chat.options.maxContextBytes ?? Infinity
+    const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit, bytes)
     const isStable = chat.options.context === "store"
-    const kept = !isStable ? upToUserMessage(nodes, limit) : isCut ? stablePart(nodes, limit) : nodes
+    const kept = !isStable ? upToUserMessage(nodes, limit) : isCut ? stablePart(nodes, limit, bytes) : nodes
     const context = new Context(chat, await messagesOfNodes(chat, kept))
     if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
@@ -70,13 +72,14 @@ export class Context {
     return settleEarlierTools([...this.#notes, ...this.#window])
   }
 
-  /** Extends the window by this number of user messages, each with its answer. */
+  /** Extends the window by this number of user messages, each with its answer, within `maxContextBytes`. */
   async loadOlder(limit = defaultTurns): Promise<void> {
     if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
     if (!this.hasOlder) return
     const window = this.#window
+    const bytes = this.#chat.options.maxContextBytes
     await this.#chat.read(async (log) => {
-      const { nodes, isCut } = await lastTurns(this.#olderNodes(log), Math.ceil(limit))
+      const { nodes, isCut } = await lastTurns(this.#olderNodes(log), Math.ceil(limit), bytes)
       const older = await messagesOfNodes(this.#chat, nodes)
       if (this.#window !== window) return // A concurrent call has loaded them.
       this.#window = [...older, ...window]
@@ -136,25 +139,42 @@ async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<N
 }
 
 // Takes nodes, newest first, up to the user message number `limit`. If no user message precedes it, it takes the rest
-// too.
-async function lastTurns(source: AsyncIterable<Node>, limit: number): Promise<{ nodes: Node[]; isCut: boolean }> {
+// too. It ends earlier with the last turn that fits into `bytes`.
+async function lastTurns(
+  source: AsyncIterable<Node>,
+  limit: number,
+  bytes = Infinity,
+): Promise<{ nodes: Node[]; isCut: boolean }> {
   const nodes: Node[] = []
+  const room = new Room(bytes)
   let turns = 0
   for await (const node of source) {
     if (node.role === "user") turns++
     if (turns > limit || nodes.length >= limit * messagesPerTurnMax)
       return { nodes: upToUserMessage(nodes, limit), isCut: true }
+    if (!room.takes(node)) return { nodes: nodes.slice(0, wholeTurnsIn(nodes)), isCut: true }
     nodes.push(node)
   }
   return { nodes, isCut: false }
 }
 
-// Keeps the start of the last window if this leaves between two thirds of the limit and the limit.
-function stablePart(nodes: Node[], limit: number): Node[] {
-  const fewest = limit - Math.ceil(limit / 3) + 1
+// Keeps the start of the last window if this leaves between two thirds of a limit and the limit.
+function stablePart(nodes: Node[], limit: number, bytes: number): Node[] {
+  const fewest = Math.min(limit - Math.ceil(limit / 3) + 1, turnsToReach(nodes, (bytes * 2) / 3))
   const starts = nodes.flatMap(({ steps }) => steps.flatMap((step) => (step.type === "run" ? (step.window ?? []) : [])))
   const kept = nodes.slice(0, nodes.findIndex(({ first }) => first === starts[0]) + 1)
   return kept.filter(({ role }) => role === "user").length >= fewest ? kept : upToUserMessage(nodes, fewest)
+}
+
+// Returns the number of the last turns that together have a size. It is infinite if all of them have less.
+function turnsToReach(nodes: Node[], bytes: number): number {
+  let turns = 0
+  for (const { role, steps } of bytes === Infinity ? [] : nodes) {
+    bytes -= sizeOf(steps)
+    if (role === "user") turns++
+    if (role === "user" && bytes <= 0) return turns
+  }
+  return Infinity
 }
 
 function upToUserMessage(nodes: Node[], count: number): Node[] {

@@ -3,6 +3,7 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { build, settleEarlierTools, settleTools } from "../format/messages.ts"
+import { sizeOf } from "../format/sizes.ts"
 import type { HistoryPage } from "../format/views.ts"
 import type { Log } from "../log/log.ts"
 import { checkMetadata, metadataRows, setMetadata } from "../log/metadata.ts"
@@ -61,6 +62,41 @@ const entriesPerTurn = 5
 /** A chat without user messages has pages and a window too. */
 export const messagesPerTurnMax = 10
 
+/** The most turns and bytes of a page. */
+export interface PageLimits {
+  turns: number
+  bytes: number
+}
+
+/**
+ * Counts the bytes of messages, newest first. It takes the first turn whatever its size is, so each chat has a page and
+ * a window.
+ */
+export class Room {
+  #bytesLeft: number
+  #count = 0
+  #hasTurn = false
+
+  constructor(bytes: number) {
+    this.#bytesLeft = bytes
+  }
+
+  /** Reports whether the next message fits. */
+  takes({ role, steps }: Node): boolean {
+    if (this.#bytesLeft === Infinity) return true
+    this.#bytesLeft -= sizeOf(steps)
+    const fits = this.#bytesLeft >= 0 || (!this.#hasTurn && this.#count < messagesPerTurnMax)
+    this.#count++
+    this.#hasTurn ||= role === "user"
+    return fits
+  }
+}
+
+/** Returns how many messages, newest first, make whole turns. Without a user message, these are all. */
+export function wholeTurnsIn(nodes: Node[]): number {
+  return nodes.map(({ role }) => role).lastIndexOf("user") + 1 || nodes.length
+}
+
 /** Returns the number of entries that the first read for a page takes. */
 export function pageEntries(limit: number): number {
   // The default page takes one request. More would be wasted after an edit of an early user message, and in an imported
@@ -71,7 +107,11 @@ export function pageEntries(limit: number): number {
 /**
  * Returns a page of the history, and the offset of the log. It includes the message that a running answer continues.
  */
-export async function readPage(chat: Chat, options: PageOptions): Promise<{ page: HistoryPage; offset?: string }> {
+export async function readPage(
+  chat: Chat,
+  options: PageOptions,
+  bytes: number,
+): Promise<{ page: HistoryPage; offset?: string }> {
   const { before, branch, limit = pageTurns } = options
   if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
   const entries = before || branch ? 1 : pageEntries(limit)
@@ -81,28 +121,29 @@ export async function readPage(chat: Chat, options: PageOptions): Promise<{ page
         const leaf = before?.includes("~")
           ? await oldCursorOf(chat.mainstem, chat.folder, log, before)
           : await entryOf(log, await branchOf(log, (before || branch)!)).catch(ignore(GoneError))
-        const turns = await lastTurns(chat, log, leaf, limit)
+        const turns = await lastTurns(chat, log, leaf, { turns: limit, bytes })
         const page = await withDetails(log, turns, pageWith(turns))
         return { page: { ...page, messages: page.messages.map(settleTools) } }
       }
       const isAnswering = !(await chat.runs.end(log))
-      const turns = await lastTurns(chat, log, log.state.head, limit)
+      const turns = await lastTurns(chat, log, log.state.head, { turns: limit, bytes })
       return { page: await lastPage(log, turns, isAnswering), offset: log.offset }
     },
     { entries },
   )
 }
 
-/** Builds the messages of at most `limit` turns. It ends before the first message for which `isKept` is true. */
+/** Builds the messages of one page. It ends before the first message for which `isKept` is true. */
 export async function lastTurns(
   chat: Chat,
   log: Log,
   leaf: number | undefined,
-  limit: number,
+  { turns: limit, bytes }: PageLimits,
   isKept?: (shown: Shown) => Promise<boolean>,
 ): Promise<Turns> {
   const deleted = await deletedIds(log)
   const shown: Shown[] = []
+  const room = new Room(bytes)
   let turns = 0
   let outcome: Node["outcome"]
   for await (const node of nodesFrom(log, leaf)) {
@@ -116,6 +157,10 @@ export async function lastTurns(
     const one = { node, message, outcome: outcome === "finished" ? undefined : outcome }
     outcome = undefined
     if (await isKept?.(one)) return { shown, before: undefined, kept: one }
+    if (!room.takes(node)) {
+      shown.length = wholeTurnsIn(shown.map(({ node }) => node))
+      return { shown, before: shown.at(-1)!.node.parent }
+    }
     shown.push(one)
     if (node.role === "user") turns++
     if (turns >= limit || shown.length >= limit * messagesPerTurnMax) return { shown, before: node.parent }
@@ -191,7 +236,7 @@ export async function listBranches(chat: Chat, log: Log, limit: number): Promise
   let oldest = Infinity
   const branches: Branch[] = []
   for await (const leaf of otherLeaves(log)) {
-    const own: Node[] = []
+    let first: Node | undefined
     let after: string | undefined
     for await (const node of nodesFrom(log, leaf)) {
       while (oldest > node.first) {
@@ -201,9 +246,8 @@ export async function listBranches(chat: Chat, log: Log, limit: number): Promise
       if (deleted.has(node.id)) continue
       if (firsts.has(node.first)) after = node.id
       if (after !== undefined) break
-      own.push(node)
+      first = node
     }
-    const first = own.at(-1)
     const message = first && (await build(first.id, first.steps, (error) => report(error, chat.options)))
     if (message && branches.push({ id: `${leaf}`, after, message }) >= limit) break
   }
@@ -221,8 +265,12 @@ export async function openBranch(chat: Chat, log: Log, branch: string): Promise<
 /** Adds the messages that are not among the last ones, so a repeated call adds nothing. */
 export async function addMessages(chat: Chat, log: Log, messages: UIMessage[]): Promise<void> {
   const isIdle = (await chat.runs.end(log)) && !log.state.waiting
-  const recent = [...(await lastNodes(log, messages.length + entriesPerTurn)), ...(log.state.waiting ?? [])]
-  const known = new Set(recent.map(({ id }) => id))
+  const known = new Set(log.state.waiting?.map(({ id }) => id))
+  let count = 0
+  for await (const { id } of nodesFrom(log, log.state.head)) {
+    known.add(id)
+    if (++count >= messages.length + entriesPerTurn) break
+  }
   for (const message of messages.filter(({ id }) => !known.has(id) && known.add(id))) {
     if (isIdle) log.extend({ type: "message", message })
     else addWaiting(log, message)

@@ -4,7 +4,6 @@ import { report } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
-import { childOf, sleep } from "../../streams.ts"
 import { type ChatsOptions, pollSecondsMax } from "../format/options.ts"
 import type { ChatListPage, ListedChat } from "../format/views.ts"
 import { isDamage } from "../log/log.ts"
@@ -13,6 +12,7 @@ import { Chat } from "./chat.ts"
 import { isImported } from "./compat/old-format.ts"
 import { timeOfOldChat } from "./compat/old-times.ts"
 import { fileLabel } from "./files.ts"
+import { Polls } from "./polls.ts"
 
 export interface ListChatsOptions {
   before?: string | null | undefined
@@ -62,9 +62,10 @@ export class Listing {
     this.#before = time && id ? { time, id } : undefined
   }
 
-  async read(): Promise<ChatListPage> {
+  async read(signal?: AbortSignal): Promise<ChatListPage> {
     const streams = []
-    for await (const entry of this.#mainstem.list(this.#prefix, { withoutLabel: fileLabel })) streams.push(entry)
+    const options = { withoutLabel: fileLabel, signal }
+    for await (const entry of this.#mainstem.list(this.#prefix, options)) streams.push(entry)
     return this.#pageOf(streams)
   }
 
@@ -78,19 +79,18 @@ export class Listing {
       return query.get("changes") === "1" ? changesOf(page, position, marks) : { ...page, position }
     }
     if (!after || !waitMs) return viewOf(await this.read())
-    const end = childOf(signal)
-    void sleep(waitMs, end.signal).then(() => end.abort())
-    try {
-      for await (const { streams } of this.#mainstem.follow(this.#prefix, {
-        withoutLabel: fileLabel,
-        signal: end.signal,
-      })) {
-        const view = await viewOf(await this.#pageOf(streams))
-        if (view) return view
+    const prefix = this.#prefix
+    const ifChanged = async (page: ChatListPage) => ((await hashOf(page)) === after ? undefined : page)
+    const follow = async (signal: AbortSignal) => {
+      for await (const { streams } of this.#mainstem.follow(prefix, { withoutLabel: fileLabel, signal })) {
+        const page = await ifChanged(await this.#pageOf(streams))
+        if (page) return page
       }
-    } finally {
-      end.abort()
     }
+    const check = async (signal: AbortSignal) => ifChanged(await this.read(signal))
+    const key = JSON.stringify(["list", prefix, after, this.#limit, this.#before])
+    const page = await Polls.of(this.#mainstem).wait({ prefix, key, follow, check }, this.#options, waitMs, signal)
+    return page && viewOf(page)
   }
 
   async #pageOf(streams: StreamEntry[]): Promise<ChatListPage> {

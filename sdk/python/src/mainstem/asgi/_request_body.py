@@ -9,10 +9,11 @@ from typing import Any
 
 from .._chats.format.fields import Json
 from .._chats.format.file_parts import files_of
+from .._chats.format.options import BODY_BYTES_MAX
 from .._chats.format.prompts import has_steering
 from .._chats.format.request import ChatRequest, message_of
 from .._chats.routes import ag_ui
-from .._chats.routes.request import BODY_BYTES_MAX, format_of_body, last_message_in, request_in
+from .._chats.routes.request import format_of_body, last_message_in, request_in
 from .._chats.routes.responses import header
 from .._chats.routes.sse import ANSWER_ID
 from .._chats.run.turn import Turn

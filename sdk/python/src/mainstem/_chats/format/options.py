@@ -10,7 +10,9 @@ from ...errors import InvalidRequestError
 
 Overlap = Literal["replace", "wait", "steer"]
 
+BODY_BYTES_MAX = 32 * 2**20
 FILE_BYTES_MAX = 10 * 2**20
+_OPTIONAL = ("history_ttl_seconds", "max_live_reads", "max_context_file_bytes", "max_context_bytes")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +29,9 @@ class Options:
     poll_seconds: float
     max_file_bytes: int
     max_context_file_bytes: int | None
+    max_body_bytes: int = BODY_BYTES_MAX
+    max_context_bytes: int | None = None
+    max_live_reads: int | None = None
     history: bool = True
     overlap: Overlap = "replace"
     # Only for ../routes/compat: version 0.1.0 stored an answer under the name of its chat.
@@ -44,15 +49,15 @@ class Options:
         if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= _times.POLL_SECONDS_MAX:
             remedy = f"Pass a number above 0, and at most {_times.POLL_SECONDS_MAX}."
             raise InvalidRequestError(f"poll_seconds is {self.poll_seconds!r}. {remedy}")
-        for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns":
+        for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns", "max_live_reads":
             value = getattr(self, option)
-            if (type(value) is not int or value < 1) and (option, value) != ("history_ttl_seconds", None):
+            if (type(value) is not int or value < 1) and not (value is None and option in _OPTIONAL):
                 raise InvalidRequestError(f"{option} is {value!r}. Pass an int that is at least 1.")
         if type(self.silence_seconds) not in (int, float) or not 0 <= self.silence_seconds < math.inf:
             raise InvalidRequestError(f"silence_seconds is {self.silence_seconds!r}. Pass a number, or 0 for no limit.")
-        for option in "max_file_bytes", "max_context_file_bytes":
+        for option in "max_body_bytes", "max_file_bytes", "max_context_file_bytes", "max_context_bytes":
             value = getattr(self, option)
-            if (type(value) is not int or value < 1) and (option, value) != ("max_context_file_bytes", None):
+            if (type(value) is not int or value < 1) and not (value is None and option in _OPTIONAL):
                 raise InvalidRequestError(f"{option} is {value!r}. Pass a number of bytes.")
         for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
             value = getattr(self, option)

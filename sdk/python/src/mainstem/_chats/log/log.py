@@ -13,7 +13,9 @@ from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 from ..format.fields import Json, present
+from ..format.sizes import size_of
 from . import DamagedError
+from .cache import EntryCache
 
 TITLE_BYTES_MAX = 256
 # A position of the nodes rounds down to the start of an append. With this limit, a reader can name a later append.
@@ -41,16 +43,16 @@ class Log:
         """The number of the next entry."""
         self._mainstem = mainstem
         self._name = name
-        self._entries: dict[int, Json] = {}
-        self._last_read: Page | None = None
+        # The entries of the first read, and the added ones.
+        self._entries: dict[int, Json] = dict(enumerate(page.messages, page.index or 0)) if page else {}
+        self._cache = EntryCache()
+        self._last_read = page
         self._stored_length = self.length
         self._write = str(uuid.uuid4())
         self._appends: list[list[bytes]] = [[]]
         last = page.messages[-1] if page and page.messages else {"type": "state", "state": {}}
         if not isinstance(last, dict) or last.get("type") != "state" or not isinstance(last.get("state"), dict):
             raise self._damaged(self.length - 1)
-        if page:
-            self._keep(page)
         self.is_partial = bool(last.get("partial"))
         """Another client is in the middle of a change that takes several appends, or has died there."""
         self._stored_state: Json = last["state"]
@@ -90,7 +92,11 @@ class Log:
         entry = await self._get(number)
         if entry.get("type") == "large":
             texts = [(await self._get(piece))["text"] for piece in reversed(entry["pieces"])]
-            entry = self._entries[number] = decode("".join(reversed(texts)).encode())
+            for piece in entry["pieces"]:
+                self._cache.delete(piece)
+            self._cache.trim()
+            entry = decode("".join(reversed(texts)).encode())
+            self._cache.set(number, entry, size_of(entry))
         return entry
 
     async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
@@ -212,7 +218,7 @@ class Log:
         return self.length - 1
 
     async def _get(self, number: int) -> Json:
-        if number not in self._entries:
+        while not self._has(number):
             if not (self._last_read and 0 <= number < self._stored_length):
                 raise self._damaged(number)
             after = number + _APPEND_ENTRIES_MAX
@@ -220,24 +226,31 @@ class Log:
                 before, limit = self._last_read.before, _WALK_ENTRIES
             else:
                 before, limit = f"index:{after}" if after < self._stored_length else self.offset, _JUMP_ENTRIES
-            if before:
-                self._keep(await self._mainstem.page(self._name, before=before, limit=limit))
-            # An import joins appends, and a page then ends before the entry.
-            if number not in self._entries:
-                async with aclosing(self._mainstem.read(self._name, offset=f"index:{number}", live=False)) as batches:
-                    batch = await anext(batches)
-                self._remember(batch.index or 0, batch.messages)
-            if number not in self._entries:
-                raise self._damaged(number)
-        return self._entries[number]
+            page = await self._mainstem.page(self._name, before=before, limit=limit) if before else None
+            # The nodes limit a page in bytes, so it can begin after the entry. The next one continues it.
+            if page and page.messages and (page.index or 0) + len(page.messages) > number:
+                self._remember(page.index or 0, page.messages)
+                self._last_read = page
+            else:
+                await self._read_append_of(number)
+        return self._cache[number] if number in self._cache else self._entries[number]
 
-    def _keep(self, page: Page) -> None:
-        self._remember(page.index or 0, page.messages)
-        self._last_read = page
+    # An import joins appends, and a page then ends before the entry.
+    async def _read_append_of(self, number: int) -> None:
+        async with aclosing(self._mainstem.read(self._name, offset=f"index:{number}", live=False)) as batches:
+            batch = await anext(batches)
+        self._remember(batch.index or 0, batch.messages)
+        if not self._has(number):
+            raise self._damaged(number)
+
+    def _has(self, number: int) -> bool:
+        return number in self._entries or number in self._cache
 
     def _remember(self, first: int, entries: list[Json]) -> None:
+        self._cache.trim()
         for number, entry in enumerate(entries, first):
-            self._entries.setdefault(number, entry)
+            if not self._has(number):
+                self._cache.set(number, entry, size_of(entry))
 
     async def _create(self, body: bytes, headers: dict[str, str], ttl_seconds: int | None) -> str | None:
         try:

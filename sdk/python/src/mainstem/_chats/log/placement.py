@@ -11,7 +11,7 @@ from ..format.results import approved_of, results_of, tools_of
 from .browser_input import check_user_message, permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
-from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
+from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves, recent_nodes
 
 # "placed" needs an answer. "late" is a request whose user message is stored and answered. "stale" would hide messages
 # or repeat an approval. "unpermitted" has the result of a tool that is not the browser's own.
@@ -19,6 +19,18 @@ Placement = Literal["placed", "late", "stale", "unpermitted"]
 
 # A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
 RECENT_MESSAGES = 16
+
+
+@dataclass(frozen=True)
+class _Later:
+    """A message without its content, because a search can pass through the whole chat."""
+
+    id: str
+    role: str
+    steered: list[str]
+    is_shown: bool
+    # It was stored whole, and not by a run.
+    is_message: bool
 
 
 @dataclass
@@ -29,7 +41,12 @@ class _Match:
     # Its position in the request.
     index: int = -1
     # The messages of the current branch that follow it, newest first.
-    later: list[Node] = field(default_factory=list)
+    later: list[_Later] = field(default_factory=list)
+
+    @property
+    def steered(self) -> set[str]:
+        """The IDs of the user messages that have become parts of these answers."""
+        return {*(self.node.steered if self.node else ()), *(id for one in self.later for id in one.steered)}
 
 
 async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
@@ -43,10 +60,10 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     last = request.messages[-1]
     match = await _find_match(log, request)
     node = match.node
-    if any(last["id"] in one.steered for one in [*match.later, node] if one):
+    if last["id"] in match.steered:
         return "late"
     deleted = await deleted_ids(log)
-    hidden = [later for later in match.later if node and later.id not in deleted and _is_shown(later)]
+    hidden = [later for later in match.later if node and later.id not in deleted and later.is_shown]
     has_seen_all = not hidden or (None if request.seen is None else hidden[0].id in request.seen)
     is_stored = match.index == len(request.messages) - 1
 
@@ -69,18 +86,24 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
 
 async def find_run(log: Log, request: ChatRequest, id: str) -> list[Json] | None:
     """Returns the start and the end of a run that has answered the last message of a request, in any branch."""
-    nodes = await last_nodes(log, RECENT_MESSAGES)
-    if own := next((node for node in nodes if node.id == request.messages[-1]["id"]), None):
-        fork = -1 if own.parent is None else own.parent
+
+    def run_in(node: Node) -> list[Json] | None:
+        starts = (i for i, step in enumerate(node.steps) if step["type"] == "run" and step["id"] == id)
+        return next((node.steps[i : i + 2] for i in starts), None)
+
+    fork = None
+    async for node in recent_nodes(log, RECENT_MESSAGES):
+        if run := run_in(node):
+            return run
+        if fork is None and node.id == request.messages[-1]["id"]:
+            fork = -1 if node.parent is None else node.parent
+    if fork is not None:
         async for leaf in other_leaves(log, fork):
             async for node in nodes_from(log, leaf):
                 if node.last <= fork:
                     break
-                nodes.append(node)
-    for node in nodes:
-        for i, step in enumerate(node.steps):
-            if step["type"] == "run" and step["id"] == id:
-                return node.steps[i : i + 2]
+                if run := run_in(node):
+                    return run
     return [] if log.run.get("id") == id else None
 
 
@@ -142,7 +165,7 @@ async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
     return not is_stored and recent[0].id not in await deleted_ids(log)
 
 
-def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node], has_seen: bool | None) -> Placement:
+def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[_Later], has_seen: bool | None) -> Placement:
     message = request.messages[-1]
     is_edit = not node.is_same(message)
     is_repetition = not is_edit and request.is_new_user_message
@@ -151,7 +174,7 @@ def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node],
     if revised and request.is_new_user_message:
         return "late"
     # A later request of the tab has brought the user message and its answer first.
-    if is_repetition and any(one.steps[0]["type"] == "message" for one in hidden):
+    if is_repetition and any(one.is_message for one in hidden):
         return "late"
     if has_seen is None:
         # Without an ID, a regeneration means the last answer that the tab has.
@@ -178,7 +201,9 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
         if index_of(node) >= 0:
             match.node, match.index = node, index_of(node)
             break
-        match.later.append(node)
+        match.later.append(
+            _Later(node.id, node.role, node.steered, _is_shown(node), node.steps[0]["type"] == "message")
+        )
         if len(match.later) >= RECENT_MESSAGES and len(messages) == 1 and request.is_new_user_message:
             break
     if match.index >= len(messages) - (2 if request.is_new_user_message else 1):
@@ -201,7 +226,7 @@ def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_browser: 
     # An answer needs its user message before it. A greeting before the first user message belongs to the application.
     user_messages = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
     first = match.index + 1 if follows_match else next(user_messages, -1)
-    steered = {id for node in [match.node, *match.later] if node for id in node.steered}
+    steered = match.steered
     for message in messages[first if trusts_browser else -1 :]:
         if message["role"] != "system" and message["id"] not in steered:
             is_revised = message is messages[-1] and message["role"] == "user" and not request.is_new_user_message

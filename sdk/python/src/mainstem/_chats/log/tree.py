@@ -4,8 +4,9 @@ from collections.abc import AsyncGenerator, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 
-from ...errors import ConflictError, GoneError
+from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json, present
+from ..format.sizes import size_of
 from .log import Log
 
 # Each append repeats the IDs of the waiting messages.
@@ -62,14 +63,16 @@ async def nodes_from(log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
         steps, last = [], number
 
 
-async def last_nodes(log: Log, count: int) -> list[Node]:
-    """Returns the last `count` messages of the current branch, newest first."""
-    nodes = []
+async def recent_nodes(log: Log, count: int) -> AsyncGenerator[Node, None]:
+    """Returns the last `count` messages of the current branch, newest first. It keeps none of them in memory."""
     async for node in nodes_from(log, log.head):
-        nodes.append(node)
-        if len(nodes) >= count:
+        yield node
+        if (count := count - 1) <= 0:
             break
-    return nodes
+
+
+async def last_nodes(log: Log, count: int) -> list[Node]:
+    return [node async for node in recent_nodes(log, count)]
 
 
 async def other_leaves(log: Log, since: int = -1) -> AsyncGenerator[int, None]:
@@ -138,6 +141,14 @@ async def take_waiting(log: Log, count: int | None = None) -> None:
 
 def drop_waiting(log: Log, ids: Collection[str]) -> None:
     log.state["waiting"] = [one for one in log.waiting if one["id"] not in ids] or None
+
+
+async def check_room_to_wait(log: Log, message: Json, bytes_max: int) -> None:
+    """Raises if the waiting messages would exceed a size with a further one. Each page of a tab has all of them."""
+    others = [one for one in await waiting_messages(log) if one["id"] != message["id"]]
+    if others and size_of([*others, message]) > bytes_max:
+        text = f"The messages that wait for an answer would exceed {bytes_max} bytes. Try again later."
+        raise InvalidRequestError(text, reason="CONFLICT")
 
 
 def add_waiting(log: Log, message: Json, asks: str | None = None) -> None:

@@ -9,24 +9,25 @@ from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json
-from ..format.options import Options
+from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
+from ..format.sizes import check_containers, check_message_size
 from ..log.browser_input import check_user_message
 from ..store.chat import Chat
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
 
-BODY_BYTES_MAX = 32 * 1024 * 1024
 
-
-async def chat_and_question(name: str, argument: object) -> tuple[str, object]:
+async def chat_and_question(name: str, argument: object, bytes_max: int) -> tuple[str, object]:
     """Takes the arguments of `Chats.answer`. It reads a request, and adds the ID in a body to a folder.
 
     It raises an InvalidRequestError whose text suits the tab.
     """
-    posted = await _read_body(argument) if isinstance(argument, Request) else argument
+    posted = await _read_body(argument, bytes_max) if isinstance(argument, Request) else argument
+    if isinstance(posted, bytes):
+        check_containers(posted, bytes_max)
     value = _plain(posted)
     is_posted = isinstance(posted, bytes) or is_body(value)
     return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value
@@ -45,6 +46,7 @@ def request_of(argument: object, format: DeclaredFormat | None, options: Options
         raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
     if format and request.messages and not (_has_context(request) and options.trusts_browser):
         check_user_message(request.messages[-1])
+    check_message_size(request, options)
     return request
 
 
@@ -98,17 +100,17 @@ def last_message_in(body: Json) -> object:
     return messages[-1] if isinstance(messages, list) and messages else None
 
 
-async def _read_body(request: Request) -> bytes:
+async def _read_body(request: Request, bytes_max: int) -> bytes:
     # A web page of another site can post a form or a text with the cookies of the user, but no JSON.
     is_json = re.match(r"(?i)application/([\w.-]+\+)?json\b", header(request.headers, b"content-type"))
     if header(request.headers, b"origin") and not is_json:
         text = "The body is no JSON. Send it with the Content-Type application/json."
         raise InvalidRequestError(text, reason="NOT_JSON")
     declared = header(request.headers, b"content-length")
-    is_too_large = re.fullmatch("[0-9]{1,15}", declared) and int(declared) > BODY_BYTES_MAX
-    body = None if is_too_large else await request.read(BODY_BYTES_MAX)
+    is_too_large = re.fullmatch("[0-9]{1,15}", declared) and int(declared) > bytes_max
+    body = None if is_too_large else await request.read(bytes_max)
     if body is None:
-        text = f"The request has more than {BODY_BYTES_MAX} bytes. Send less text or smaller files."
+        text = f"The request has more than {bytes_max} bytes. Send less text or smaller files."
         raise InvalidRequestError(text, reason="BODY_TOO_LARGE")
     if request.is_incomplete(body):
         raise InvalidRequestError("The body of the request is incomplete. Send it again.", reason="BODY_INCOMPLETE")

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ..._messages import encode
+from ..format.sizes import check_containers
 
 Headers = list[tuple[bytes, bytes]]
 # The types of ASGI.
@@ -69,8 +70,9 @@ class Request:
         return bool(re.fullmatch("[0-9]{1,15}", declared)) and len(body) < int(declared)
 
     async def json(self, bytes_max: int) -> Any:
-        """Returns None if the body is too large or is no JSON."""
+        """Returns None if the body is too large or is no JSON. It raises if the body has too many objects."""
         body = await self.read(bytes_max)
+        check_containers(body or b"", bytes_max)
         with suppress(ValueError, RecursionError):
             return json.loads(body or b"")
         return None

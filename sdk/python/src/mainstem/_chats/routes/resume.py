@@ -15,11 +15,13 @@ from ..format.fields import Json, type_of
 from ..format.options import Options
 from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_direct_sender, is_attempt
 from ..format.results import tools_of
+from ..format.sizes import page_bytes_of
 from ..log.log import Log
 from ..log.pending import pending_runs
 from ..store.changes import json_of, offset_of, read_changes
 from ..store.chat import Chat
 from ..store.history import before_run, read_page
+from ..store.polls import Polls, Watch
 from ..store.run_streams import is_removed, stated_outcome
 from . import shutdown, sse
 from .answer_ids import Place
@@ -220,18 +222,35 @@ async def poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
 
 
 async def page_or_changes(chat: Chat, request: Request) -> Reply:
+    size = page_bytes_of(chat.options)
     if "before" in request.query:
-        page, _ = await read_page(chat, request.query["before"])
+        page, _ = await read_page(chat, request.query["before"], size=size)
         return json_reply(with_file_urls(json_of(page), request))
     after, seconds = request.query["after"], wait_of(request, chat.options)
+    wants_changes = request.query.get("changes") == "1"
+
+    async def read() -> Json | None:
+        if wants_changes:
+            return await read_changes(chat, after, seconds > 0)
+        page, offset = await read_page(chat, size=size)
+        return None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
+
     if after and seconds:
-        await chat.wait_for_change(offset_of(after), seconds)
-    if request.query.get("changes") == "1":
-        view = await read_changes(chat, after, seconds > 0)
+        await _wait_for_change(chat, offset_of(after), seconds)
+        view = await Polls.of(chat.mainstem).share(("read", chat.log_name, after, wants_changes, size), read)
     else:
-        page, offset = await read_page(chat)
-        view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
+        # A request that does not wait must see each earlier change, so it cannot join a read that has begun.
+        view = await read()
     return json_reply(with_file_urls(view, request)) if view else Reply(204)
+
+
+async def _wait_for_change(chat: Chat, offset: str | None, seconds: float) -> None:
+    async def check() -> bool | None:
+        info = await chat.mainstem.info(chat.log_name)
+        return (info.offset if info else None) != offset or None
+
+    watch = Watch(chat.prefix, ("wait", chat.log_name, offset), lambda: chat.wait_for_change(offset, None), check)
+    await Polls.of(chat.mainstem).wait(watch, chat.options, seconds)
 
 
 def wait_of(request: Request, options: Options) -> float:

@@ -1,16 +1,16 @@
 """The routes of docs/chat-routes.md that take no user message, without a framework."""
 
-import asyncio
 import base64
 import hashlib
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import partial
 
 from ... import _times
 from ..._client import Mainstem
 from ..._messages import encode
+from ..._names import escape_name
 from ...errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
 from ..format.fields import Json, present
 from ..format.file_parts import FILE_PARAMETER
@@ -24,6 +24,7 @@ from ..store.chat import Chat
 from ..store.claims import claim
 from ..store.history import open_branch
 from ..store.listing import Lister
+from ..store.polls import Polls, Watch
 from . import resume
 from .ag_ui import is_ag_ui
 from .answer_ids import Place, has_event, id_in_events
@@ -35,8 +36,6 @@ from .responses import BrokenResponseError, Headers, Reply, Request, header, jso
 from .sse import EventId
 
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
-# The input of AG-UI has all messages of its chat.
-_BODY_BYTES_MAX = 32 * 1024 * 1024
 _PATCH_BYTES_MAX = 64 * 1024
 # The position of a list has a mark for each of the first chats. With this number, a URL stays below the 2,048
 # characters of some servers.
@@ -108,7 +107,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if asks_for_page(chat, request):
         return await resume.poll(resume.page_or_changes(chat, request), request)
     if request.method == "POST":
-        body = await request.json(_BODY_BYTES_MAX)
+        body = await request.json(chat.options.max_body_bytes)
         if not is_ag_ui(body):
             raise InvalidRequestError("The body is not the input of AG-UI. Use GET to resume an answer.")
         return await resume.reconnect(place, body)
@@ -137,25 +136,29 @@ async def _list(mainstem: Mainstem, options: Options, folder: str, request: Requ
     lister = Lister(mainstem, options, folder, request.query.get("before"), int(limit))
     after, _, marks = request.query.get("after", "").partition(".")
 
-    def view_of(page: ChatList) -> Json | None:
-        fields = {"chats": [*map(_json_of_entry, page.chats)], "before": page.before}
-        position = hashlib.sha256(encode(fields)).hexdigest()[:32]
-        if position == after:
-            return None
-        view = {**present(fields), "position": position}
-        return _with_indexes(view, page.chats, marks) if request.query.get("changes") == "1" else view
-
-    async def next_view() -> Json | None:
+    async def follow() -> ChatList | None:
         async with aclosing(lister.pages()) as pages:
             async for page in pages:
-                if view := view_of(page):
-                    return view
+                if _view_of(page)["position"] != after:
+                    return page
         return None
 
-    view = None
-    with suppress(asyncio.TimeoutError):
-        view = await asyncio.wait_for(next_view(), seconds) if after and seconds else view_of(await lister.page())
-    return json_reply(view) if view else Reply(204)
+    async def check() -> ChatList | None:
+        page = await lister.page()
+        return None if _view_of(page)["position"] == after else page
+
+    prefix = escape_name(folder)
+    watch = Watch(prefix, ("list", prefix, after, int(limit), request.query.get("before")), follow, check)
+    page = await (Polls.of(mainstem).wait(watch, options, seconds) if after and seconds else check())
+    if not page:
+        return Reply(204)
+    view = _view_of(page)
+    return json_reply(_with_indexes(view, page.chats, marks) if request.query.get("changes") == "1" else view)
+
+
+def _view_of(page: ChatList) -> Json:
+    fields = {"chats": [*map(_json_of_entry, page.chats)], "before": page.before}
+    return {**present(fields), "position": hashlib.sha256(encode(fields)).hexdigest()[:32]}
 
 
 def _json_of_entry(chat: ChatEntry) -> Json:

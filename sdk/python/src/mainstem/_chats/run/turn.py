@@ -21,10 +21,11 @@ from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
+from ..format.sizes import page_bytes_of
 from ..log.log import Log
 from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, find_run, place
-from ..log.tree import add_waiting, drop_waiting, last_nodes, take_waiting
+from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, recent_nodes, take_waiting
 from ..store.chat import Chat
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
@@ -201,6 +202,7 @@ class Turn:
                 return "repeated"
             is_idle = await chat.runs.end(log)
             if request.is_new_user_message and (not is_idle or log.waiting):
+                await check_room_to_wait(log, request.messages[-1], page_bytes_of(chat.options))
                 await add_messages(chat, log, request.messages[-1:])
                 return "running"
             placement = await place(log, request, chat.options) if is_idle else "stale"
@@ -348,9 +350,10 @@ class Turn:
                 return "late"
             if is_free:
                 return None
-            recent = await last_nodes(log, RECENT_MESSAGES)
-            if any(node.is_same(message) or message["id"] in node.steered for node in recent):
-                return None
+            async for node in recent_nodes(log, RECENT_MESSAGES):
+                if node.is_same(message) or message["id"] in node.steered:
+                    return None
+            await check_room_to_wait(log, message, page_bytes_of(self.chat.options))
             add_waiting(log, message, self.overlap)
         index = [one["id"] for one in log.waiting].index(message["id"])
         # A repetition of the user message takes the place of the first request.

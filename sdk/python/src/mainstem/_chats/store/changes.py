@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from ..format.fields import Json
 from ..format.messages import settle_tools
+from ..format.sizes import page_bytes_of
 from ..format.views import History
 from ..log.log import Log
 from ..log.metadata import metadata_rows
@@ -49,9 +50,10 @@ async def read_changes(chat: Chat, after: str, expects_change: bool) -> Json | N
         if position == after:
             return None
         seen = await _seen_at(log, after)
-        turns = await last_turns(log, log.head, PAGE_TURNS, _Keeper(log, seen, is_answering).has if seen else None)
+        size, is_kept = page_bytes_of(chat.options), _Keeper(log, seen, is_answering).has if seen else None
+        turns = await last_turns(log, log.head, PAGE_TURNS, size, is_kept)
         if seen and turns.kept:
-            fields = await _changes_of(log, seen.state, turns, turns.kept, is_answering)
+            fields = await _changes_of(log, seen.state, turns, turns.kept, is_answering, size)
         else:
             fields = json_of(await last_page(log, turns, is_answering))
         return {**fields, "position": position, "changes": True}
@@ -112,14 +114,14 @@ async def _seen_at(log: Log, position: str) -> _Seen | None:
     return _Seen(entry["state"], match[3] == "r") if _mark_of(int(match[2]), entry) == match[1] else None
 
 
-async def _changes_of(log: Log, state: Json, turns: Turns, kept: Shown, is_answering: bool) -> Json:
+async def _changes_of(log: Log, state: Json, turns: Turns, kept: Shown, is_answering: bool, size: int) -> Json:
     page, keep = await with_end(log, turns, is_answering), kept.message["id"]
     has_branched, has_deleted = (state.get(key) != log.state.get(key) for key in ("branches", "deleted"))
 
     deleted = await deleted_ids(log) - await deleted_ids(log, state) if has_deleted else set()
 
     # Both changes can give a kept message other versions.
-    shown = (await last_turns(log, log.head, PAGE_TURNS)).shown if has_branched or has_deleted else turns.shown
+    shown = (await last_turns(log, log.head, PAGE_TURNS, size)).shown if has_branched or has_deleted else turns.shown
     found = await versions_of(log, [one.node for one in shown])
     versions = {id: one if len(one["branches"]) > 1 else None for id, one in found.items()}
 

@@ -40,6 +40,11 @@ class Chat:
         self.runs = RunStreams(mainstem, f"{name}/answers/")
 
     @property
+    def prefix(self) -> str:
+        """The folder of the chat, as in a list."""
+        return self.name[: self.name.rfind("/") + 1]
+
+    @property
     def files(self) -> Files:
         return Files(self.mainstem, self.name, self.log_name, self.options)
 
@@ -95,8 +100,8 @@ class Chat:
         except MainstemError as error:
             logger.warning("The log %s lacks the end of an answer. %s", self.log_name, error)
 
-    async def wait_for_change(self, offset: str | None, seconds: float) -> None:
-        """Waits until the log ends at another offset, but at most for a time."""
+    async def wait_for_change(self, offset: str | None, seconds: float | None) -> None:
+        """Waits until the log ends at another offset, but at most for a time, if there is one."""
 
         async def wait() -> None:
             while (info.offset if (info := await self.mainstem.info(self.log_name)) else None) == offset:

@@ -14,9 +14,11 @@ from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
 from ..format.own_messages import notes_of
+from ..format.sizes import size_of
 from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
+from .history import Room, whole_turns_in
 
 # A chat without user messages has a window too.
 _MESSAGES_PER_TURN_MAX = 10
@@ -41,9 +43,12 @@ class Context:
     @staticmethod
     async def of_store(log: Log, options: Options) -> "Context":
         """Returns the last turns of the branch. If the browser owns the context, they are for a request that waits."""
-        limit, is_stable = options.context_turns, not options.trusts_browser
-        nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit)
-        kept = _up_to_user_message(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
+        limit, size, is_stable = options.context_turns, options.max_context_bytes, not options.trusts_browser
+        nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit, size)
+        if is_stable:
+            kept = _stable_part(nodes, limit, size) if is_cut else nodes
+        else:
+            kept = _up_to_user_message(nodes, limit)
         context = Context(_messages_of(kept))
         context.own = {node.id: notes_of(node.steps) for node in kept}
         if is_cut or len(kept) < len(nodes):
@@ -72,7 +77,7 @@ class Context:
         return settle_earlier_tools([*self._notes, *self._window])
 
     async def load_older(self, chat: Chat, limit: int) -> None:
-        """Extends the window by this number of user messages, each with its answer."""
+        """Extends the window by this number of user messages, each with its answer, within `max_context_bytes`."""
         if type(limit) is not int or limit < 1:
             raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
         window = self._window
@@ -80,7 +85,7 @@ class Context:
         async def view(log: Log) -> None:
             # The log of a deleted chat can be shorter.
             leaf = self._leaf if self._leaf is not None and self._leaf < log.length else None
-            nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit)
+            nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit, chat.options.max_context_bytes)
             # A concurrent call can have loaded them.
             if self._window is window:
                 self.own = self.own and {**{node.id: notes_of(node.steps) for node in nodes}, **self.own}
@@ -127,24 +132,42 @@ async def opening_of(log: Log) -> Json:
 
 
 # Takes nodes, newest first, up to the user message number `limit`. If no other one precedes it, it takes the rest too.
-async def _last_turns(source: AsyncGenerator[Node, None], limit: int) -> tuple[list[Node], bool]:
+# It ends earlier with the last turn that fits into `size`.
+async def _last_turns(
+    source: AsyncGenerator[Node, None], limit: int, size: int | None = None
+) -> tuple[list[Node], bool]:
     nodes: list[Node] = []
-    turns = 0
+    turns, room = 0, Room(size)
     async for node in source:
         turns += node.role == "user"
         if turns > limit or len(nodes) >= limit * _MESSAGES_PER_TURN_MAX:
             return _up_to_user_message(nodes, limit), True
+        if not room.takes(node):
+            return nodes[: whole_turns_in(nodes)], True
         nodes.append(node)
     return nodes, False
 
 
-# Keeps the start of the last window if this leaves between two thirds of the limit and the limit.
-def _stable_part(nodes: list[Node], limit: int) -> list[Node]:
+# Keeps the start of the last window if this leaves between two thirds of a limit and the limit.
+def _stable_part(nodes: list[Node], limit: int, size: int | None) -> list[Node]:
     fewest = limit - math.ceil(limit / 3) + 1
+    if size and (turns := _turns_to_reach(nodes, size * 2 / 3)):
+        fewest = min(fewest, turns)
     runs = (step for node in nodes for step in node.steps if step["type"] == "run")
     start = next((run["window"] for run in runs if "window" in run), None)
     kept = nodes[: next((i + 1 for i, node in enumerate(nodes) if node.first == start), 0)]
     return kept if sum(node.role == "user" for node in kept) >= fewest else _up_to_user_message(nodes, fewest)
+
+
+# Returns the number of the last turns that together have a size, or None if all of them have less.
+def _turns_to_reach(nodes: list[Node], size: float) -> int | None:
+    turns = 0
+    for node in nodes:
+        size -= size_of(node.steps)
+        turns += node.role == "user"
+        if node.role == "user" and size <= 0:
+            return turns
+    return None
 
 
 def _up_to_user_message(nodes: list[Node], count: int) -> list[Node]:

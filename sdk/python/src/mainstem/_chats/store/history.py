@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json
 from ..format.messages import build, settle_earlier_tools, settle_tools
+from ..format.sizes import size_of
 from ..format.views import Branch, History
 from ..log.log import Log
 from ..log.metadata import metadata_rows
@@ -21,6 +22,7 @@ from ..log.tree import (
     move_head,
     nodes_from,
     other_leaves,
+    recent_nodes,
     waiting_entries,
 )
 from ..log.versions import branch_of, versions_of
@@ -52,40 +54,70 @@ class Turns:
     """The message before them, if the caller has it."""
 
 
+class Room:
+    """Counts the bytes of messages, newest first.
+
+    It takes the first turn whatever its size is, so each chat has a page and a window.
+    """
+
+    def __init__(self, size: int | None) -> None:
+        self._bytes_left = size
+        self._count = 0
+        self._has_turn = False
+
+    def takes(self, node: Node) -> bool:
+        """Reports whether the next message fits."""
+        if self._bytes_left is None:
+            return True
+        self._bytes_left -= size_of(node.steps)
+        fits = self._bytes_left >= 0 or (not self._has_turn and self._count < _MESSAGES_PER_TURN_MAX)
+        self._count += 1
+        self._has_turn |= node.role == "user"
+        return fits
+
+
+def whole_turns_in(nodes: list[Node]) -> int:
+    """Returns how many messages, newest first, make whole turns. Without a user message, these are all."""
+    return max((i + 1 for i, node in enumerate(nodes) if node.role == "user"), default=len(nodes))
+
+
 def page_entries(limit: int) -> int:
     """Returns the number of entries that the first read for a page takes."""
     # It has at most those of a default page. More would be wasted after an edit of an early user message.
     return (min(limit, PAGE_TURNS) + 1) * _ENTRIES_PER_TURN
 
 
-async def read_page(chat: Chat, cursor: str | None = None, limit: int = PAGE_TURNS) -> tuple[History, str | None]:
+async def read_page(
+    chat: Chat, cursor: str | None = None, limit: int = PAGE_TURNS, *, size: int | None
+) -> tuple[History, str | None]:
     """Returns a page and the offset of the log. The page includes the message that a running answer continues."""
     if type(limit) is not int or limit < 1:
         raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
 
     async def view(log: Log) -> tuple[History, str | None]:
         if cursor:
-            turns = await last_turns(log, await _entry_of(log, await branch_of(log, cursor)), limit)
+            turns = await last_turns(log, await _entry_of(log, await branch_of(log, cursor)), limit, size)
             page = await _with_details(log, turns, _page_with(turns))
             page.messages = [settle_tools(message) for message in page.messages]
             return page, None
         is_answering = not await chat.runs.end(log)
-        return await last_page(log, await last_turns(log, log.head, limit), is_answering), log.offset
+        return await last_page(log, await last_turns(log, log.head, limit, size), is_answering), log.offset
 
     return await chat.read(view, 1 if cursor else page_entries(limit))
 
 
 async def page_of(log: Log, leaf: int | None, limit: int) -> History:
     """Returns the last `limit` turns of the branch that ends with an entry, without versions and metadata."""
-    return _page_with(await last_turns(log, leaf, limit))
+    return _page_with(await last_turns(log, leaf, limit, None))
 
 
 async def last_turns(
-    log: Log, leaf: int | None, limit: int, is_kept: Callable[[Shown], Awaitable[bool]] | None = None
+    log: Log, leaf: int | None, limit: int, size: int | None, is_kept: Callable[[Shown], Awaitable[bool]] | None = None
 ) -> Turns:
-    """Builds the messages of at most `limit` turns. It ends before the first message for which `is_kept` is true."""
+    """Builds at most `limit` turns and `size` bytes. It ends before the first message for which `is_kept` is true."""
     deleted, turns, outcome = await deleted_ids(log), 0, None
     shown: list[Shown] = []
+    room = Room(size)
     async for node in nodes_from(log, leaf):
         if node.id in deleted:
             continue
@@ -96,6 +128,9 @@ async def last_turns(
         one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
         if is_kept and await is_kept(one):
             return Turns(shown, kept=one)
+        if not room.takes(node):
+            shown = shown[: whole_turns_in([one.node for one in shown])]
+            return Turns(shown, shown[-1].node.parent)
         shown.append(one)
         turns += node.role == "user"
         if turns >= limit or len(shown) >= limit * _MESSAGES_PER_TURN_MAX:
@@ -168,7 +203,7 @@ async def open_branch(chat: Chat, log: Log, id: str) -> None:
 async def add_messages(chat: Chat, log: Log, messages: list[Json]) -> None:
     """Adds the messages that are not among the last ones, so a repeated call adds nothing."""
     is_idle = await chat.runs.end(log) and not log.waiting
-    known = {node.id for node in await last_nodes(log, len(messages) + _ENTRIES_PER_TURN)}
+    known = {node.id async for node in recent_nodes(log, len(messages) + _ENTRIES_PER_TURN)}
     known.update(one["id"] for one in log.waiting)
     for message in messages:
         if message["id"] in known:

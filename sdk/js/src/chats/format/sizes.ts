@@ -1,0 +1,52 @@
+// The limits of a chat in bytes, and the size that they count. docs/limits.md lists them.
+import type { UIMessage } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import type { ChatsOptions } from "./options.ts"
+
+/** An object or a list needs at least this much memory, although two characters can write it. */
+const containerBytes = 32
+
+// A tab that sends all its messages cannot have more, because `handle` would refuse its body.
+const defaultPageBytes = 32 * 1024 * 1024
+// A message of `useChat` can have several photos as data URLs.
+const defaultMessageBytes = 64 * 1024 * 1024
+// A body may have this number of objects and lists, however low its limit is. They need about 16 MiB.
+const fewContainers = 256 * 1024
+
+/** Returns the limit for a page that a tab gets, and for the messages that wait. */
+export function pageBytesOf({ maxContextBytes }: ChatsOptions): number {
+  return maxContextBytes ?? defaultPageBytes
+}
+
+/** Throws if the last message of a request is too large. An answer that a tab continues can exceed the context. */
+export function checkMessageSize(message: UIMessage, { maxContextBytes }: ChatsOptions): void {
+  const bytesMax = (message.role === "user" && maxContextBytes) || defaultMessageBytes
+  if (sizeOf(message) > bytesMax)
+    throw tooLarge(`The message has more than ${bytesMax} bytes. Send less text or smaller files.`)
+}
+
+/** Throws if a body within its limit would need many times this memory after it is parsed. */
+export function checkContainers(json: string, bytesMax: number): void {
+  const countMax = Math.max(fewContainers, Math.floor(bytesMax / containerBytes))
+  if (containersIn(json) > countMax)
+    throw tooLarge(`The request has more than ${countMax} objects and lists. Send less data.`)
+}
+
+/** Returns the bytes of a value as JSON, but at least `containerBytes` for each of its objects and lists. */
+export function sizeOf(value: object): number {
+  const text = JSON.stringify(value)
+  return Math.max(new TextEncoder().encode(text).length, containersIn(text) * containerBytes)
+}
+
+function tooLarge(text: string): Error {
+  return new InvalidRequestError(text, { reason: "BODY_TOO_LARGE" })
+}
+
+// Counts the objects and lists in JSON without parsing it. A bracket within a string counts too.
+function containersIn(json: string): number {
+  let count = 0
+  for (const bracket of "{[") {
+    for (let i = json.indexOf(bracket); i >= 0; i = json.indexOf(bracket, i + 1)) count++
+  }
+  return count
+}

@@ -1,0 +1,133 @@
+// The requests of tabs that wait for a change. The nodes see the application as one client, so they cannot keep one user
+// from taking all its live reads. Here, equal polls share one read, and a prefix has a limited number of live reads.
+import type { Mainstem } from "../../mainstem.ts"
+import { childOf, sleep } from "../../streams.ts"
+import { times } from "../../times.ts"
+import { type ChatsOptions, pollSecondsMax } from "../format/options.ts"
+
+/** What a poll waits for. Both functions have no result if nothing has changed. */
+export interface Watch<T> {
+  prefix: string
+  /** Polls with the same key wait for the same change. */
+  key: string
+  /** Waits with a live read until the abort. */
+  follow: (signal: AbortSignal) => Promise<T | undefined>
+  /** Looks once, without a live read. */
+  check: (signal: AbortSignal) => Promise<T | undefined>
+}
+
+/** Some hosts end a request without running its remaining code, so what it holds expires. */
+interface Held {
+  until: number
+}
+
+/** The work of one request, for which others wait. Each gets its promise, or nothing if it has to take over. */
+interface Shared extends Held {
+  others: Set<(result?: Promise<unknown>) => void>
+}
+
+const defaultLiveReads = 32
+const ofClients = new WeakMap<Mainstem, Polls>()
+
+export class Polls {
+  readonly #shared = new Map<string, Shared>()
+  readonly #liveReads = new Map<string, Set<Held>>()
+  #firstPrefix: string | undefined
+  #hasSeveralPrefixes = false
+
+  /** Each client has its own, because another one can have other rights. */
+  static of(mainstem: Mainstem): Polls {
+    if (!ofClients.has(mainstem)) ofClients.set(mainstem, new Polls())
+    return ofClients.get(mainstem)!
+  }
+
+  /** Returns the change, or nothing after the time or the abort. */
+  async wait<T>(watch: Watch<T>, options: ChatsOptions, ms: number, signal: AbortSignal): Promise<T | undefined> {
+    this.#firstPrefix ??= watch.prefix
+    this.#hasSeveralPrefixes ||= watch.prefix !== this.#firstPrefix
+    // If all users share one prefix, a limit would protect none of them.
+    const limit = options.maxLiveReads ?? (this.#hasSeveralPrefixes ? defaultLiveReads : Infinity)
+    const end = childOf(signal)
+    void sleep(ms, end.signal).then(() => end.abort())
+    try {
+      return await this.share(watch.key, end.signal, () => this.#watch(watch, limit, end.signal))
+    } finally {
+      end.abort()
+    }
+  }
+
+  /**
+   * Calls `work`, or takes the result of the request that is doing the same. If that request is aborted, another one
+   * takes over. There is no result after the abort.
+   */
+  async share<T>(key: string, signal: AbortSignal, work: () => Promise<T>): Promise<T | undefined> {
+    let shared = this.#shared.get(key)
+    if (shared && isHeld(shared)) {
+      const turn = await turnOf(shared, signal)
+      if (turn !== "own") return turn?.result as Promise<T> | undefined
+    } else {
+      shared = { until: 0, others: shared?.others ?? new Set() }
+      this.#shared.set(key, shared)
+    }
+    Object.assign(shared, hold())
+    const result = work()
+    try {
+      return await result
+    } catch (error) {
+      if (!signal.aborted) throw error
+    } finally {
+      // The last request has the most time left.
+      const next = signal.aborted ? [...shared.others].at(-1) : undefined
+      if (next) next()
+      else {
+        if (this.#shared.get(key) === shared) this.#shared.delete(key)
+        for (const other of shared.others) other(result)
+      }
+    }
+  }
+
+  async #watch<T>({ prefix, follow, check }: Watch<T>, limit: number, signal: AbortSignal): Promise<T | undefined> {
+    while (!signal.aborted) {
+      const release = this.#takeLiveRead(prefix, limit)
+      if (release) return follow(signal).finally(release)
+      const change = await check(signal)
+      if (change !== undefined) return change
+      await sleep(times.beatMs, signal)
+    }
+  }
+
+  // Returns the function that gives the read back, or nothing if the prefix has all of its own.
+  #takeLiveRead(prefix: string, limit: number): (() => void) | undefined {
+    const reads = this.#liveReads.get(prefix) ?? new Set()
+    const [oldest] = reads
+    if (oldest && !isHeld(oldest)) reads.delete(oldest)
+    if (reads.size >= limit) return undefined
+    const read = hold()
+    this.#liveReads.set(prefix, reads.add(read))
+    return () => void (reads.delete(read) && !reads.size && this.#liveReads.delete(prefix))
+  }
+}
+
+// Waits for the result of another request, for the turn to take over, or for the abort.
+function turnOf({ others }: Shared, signal: AbortSignal): Promise<{ result: Promise<unknown> } | "own" | undefined> {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve(undefined)
+    const end = (turn?: { result: Promise<unknown> } | "own") => {
+      others.delete(wake)
+      signal.removeEventListener("abort", leave)
+      resolve(turn)
+    }
+    const wake = (result?: Promise<unknown>) => end(result ? { result } : "own")
+    const leave = () => end()
+    others.add(wake)
+    signal.addEventListener("abort", leave)
+  })
+}
+
+function hold(): Held {
+  return { until: performance.now() + pollSecondsMax * 1000 + times.beatMs }
+}
+
+function isHeld({ until }: Held): boolean {
+  return performance.now() < until
+}

@@ -1,0 +1,217 @@
+// The cost of one user: the bytes of requests, contexts and pages, and the live reads of polls.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import type { UIMessage } from "ai"
+import {
+  type Chats,
+  type ChatsOptions,
+  createChats,
+  type GenerateRun,
+  type HandleOptions,
+  type HistoryPage,
+} from "../../src/adapters/ai-sdk.ts"
+import { InvalidRequestError } from "../../src/index.ts"
+import { setTimes } from "../times.ts"
+import { connect } from "./cluster.ts"
+import { Device, handlerOf } from "./devices.ts"
+import { poll, requestOf } from "./followers.ts"
+import { answer, message, openServer, say } from "./pages.ts"
+import { deferred, range, streamOf, timeout, unique, until } from "./support.ts"
+
+const idsOf = (messages: UIMessage[]) => messages.map(({ id }) => id).join(" ")
+const large = (id: string, bytes = 10_000) => message(id, "user", "x".repeat(bytes))
+const turns = (count: number) => range(0, count).flatMap((i) => [large(`q${i}`), message(`a${i}`, "assistant")])
+
+function open(options: ChatsOptions = {}) {
+  const { chats, idle } = openServer({ prefix: `${unique()}/`, context: "store", ...options })
+  async function post(body: string, generate: GenerateRun = answer("fine"), more?: HandleOptions) {
+    return chats.handle(new Request("http://localhost/api/chat", { method: "POST", body }), generate, more)
+  }
+  const ask = (last: UIMessage, generate?: GenerateRun, more?: HandleOptions) =>
+    post(JSON.stringify({ id: "c", messages: [last] }), generate, more)
+  /** Returns the user messages that the model of a new one gets. */
+  async function promptOf(last: UIMessage, loadsOlder = false) {
+    let prompt = ""
+    const generate: GenerateRun = async (_, messages, run) => {
+      prompt = idsOf((loadsOlder ? await run.loadOlder() : messages).filter(({ role }) => role === "user"))
+      if (run.hasOlder) prompt = `… ${prompt}`
+      return answer("fine")()
+    }
+    await (await ask(last, generate)).text()
+    await idle()
+    return prompt
+  }
+  return { chats, idle, post, ask, promptOf }
+}
+
+async function refusalOf(response: Response) {
+  return [response.status, response.headers.get("Mainstem-Reason"), /\d+ \w+/.exec(await response.text())?.[0]]
+}
+
+describe("the bytes of a chat", { concurrency: true, timeout }, () => {
+  it("limit the context, whose beginning then stays for several turns", async () => {
+    const { chats, promptOf } = open({ maxContextBytes: 68_000 })
+    await chats.addMessages("c", turns(5))
+    const prompts = []
+    for (const i of range(5, 9)) prompts.push(await promptOf(large(`q${i}`)))
+    prompts.push(await promptOf(large("book", 67_000)), await promptOf(large("next"), true))
+    assert.deepEqual(prompts, [
+      "q0 q1 q2 q3 q4 q5",
+      "… q2 q3 q4 q5 q6",
+      "… q2 q3 q4 q5 q6 q7",
+      "… q4 q5 q6 q7 q8",
+      "… book",
+      "… book next",
+    ])
+  })
+
+  it("limit pages to whole turns, and each message is in one of them", async () => {
+    const { chats } = open({ maxContextBytes: 25_000 })
+    await chats.addMessages("c", [...turns(3), large("book", 200_000), message("reply", "assistant"), large("last")])
+    const pages = [(await poll(chats, "c")) as unknown as HistoryPage]
+    for (let before; (before = pages.at(-1)!.before);) {
+      pages.push((await (await chats.serve("c", requestOf({ before }))).json()) as HistoryPage)
+    }
+    assert.deepEqual(
+      pages.map(({ messages }) => idsOf(messages)),
+      ["last", "book reply", "q1 a1 q2 a2", "q0 a0"],
+    )
+    const ofOldTab = (await (await chats.serve("c", requestOf({ after: "" }))).json()) as HistoryPage
+    assert.deepEqual([idsOf(ofOldTab.messages), idsOf((await chats.history("c")).messages)], ["last", "last"])
+  })
+
+  it("by default limit only the page of a tab, and count the memory of objects", async () => {
+    const { chats, promptOf } = open()
+    // Each counts as 12.8 MB, so a walk also drops entries that it needs again.
+    const dense = (id: string) => message(id, "user", "[".repeat(400_000))
+    await chats.addMessages("c", ["q0", "q1", "q2"].map(dense))
+    assert.equal(await promptOf(message("q3")), "q0 q1 q2 q3")
+    const [page, history] = [(await poll(chats, "c"))!, await chats.history("c")]
+    assert.deepEqual([page.messages[0]!.id, history.messages[0]!.id], ["q1", "q0"])
+  })
+
+  it("let the hook load each page, and keep them when a turn fills a page", async (t) => {
+    const { chats } = open({ maxContextBytes: 25_000 })
+    await chats.addMessages("c", turns(4))
+    const routes = handlerOf(chats, answer("y".repeat(30_000)))
+    const tab = new Device(routes, { id: "c" })
+    t.after(() => tab.close())
+    await until("the last page", () => tab.state.hasOlder)
+    assert.equal(idsOf(tab.state.messages), "q2 a2 q3 a3")
+    await tab.chat.loadOlder()
+    assert.equal(await tab.chat.send({ text: "more" }), true)
+    await until("the end of the answer", () => tab.state.status === "ready")
+    assert.deepEqual([tab.state.messages.length, tab.state.hasOlder], [10, false])
+  })
+
+  it("refuse a user message beyond the context, before check and the store", async () => {
+    const { chats, ask } = open({ maxContextBytes: 1000 })
+    const [last, check] = [message("q", "user", "é".repeat(500)), () => assert.fail("The message has reached check.")]
+    assert.deepEqual(await refusalOf(await ask(last, undefined, { check })), [413, "BODY_TOO_LARGE", "1000 bytes"])
+    await assert.rejects(chats.answer({ id: "c", messages: [last] }, answer("fine")), /more than 1000 bytes/)
+    assert.deepEqual((await chats.list()).chats, [])
+  })
+
+  it("refuse a body with too many objects before it is parsed", async () => {
+    const response = await open().post("[".repeat(262_145), undefined, { maxBodyBytes: 2 ** 20 })
+    assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "262144 objects"])
+  })
+
+  it("limit the messages that wait", async () => {
+    const [{ chats, ask, idle }, gate] = [open({ maxContextBytes: 25_000, overlap: "wait" }), deferred()]
+    await ask(message("q0"), () => streamOf(...say("a"), gate.promise))
+    for (const id of ["q1", "q2"]) await ask(large(id))
+    assert.equal((await ask(large("q3"))).status, 409)
+    assert.equal(idsOf((await chats.history("c")).waiting!), "q1 q2")
+    gate.resolve()
+    await idle()
+  })
+
+  it("have options that are checked", () => {
+    for (const options of [{ maxContextBytes: 0 }, { maxLiveReads: NaN }]) {
+      assert.throws(() => createChats(connect(), options), InvalidRequestError)
+    }
+  })
+})
+
+/** Returns the chats of users, whose one client shows its open live reads. */
+function openUsers(options: ChatsOptions = {}) {
+  const [folder, live, tabs] = [unique(), new Set<{ url: string }>(), [] as AbortController[]]
+  const counted: typeof fetch = (url, init) => {
+    const read = { url: decodeURIComponent(url as string) }
+    if (read.url.includes("live=")) live.add(read)
+    init?.signal?.addEventListener("abort", () => live.delete(read))
+    return fetch(url, init)
+  }
+  const mainstem = connect({ fetch: counted })
+  const chatsOf = (user: string) => createChats(mainstem, { prefix: `${folder}/${user}/`, history: true, ...options })
+  const readsOf = (user: string) => [...live].filter(({ url }) => url.includes(`${folder}/${user}/`)).length
+  // Polls as a tab does, until it gets a change.
+  async function follow(serve: (request: Request) => Promise<Response>, query: Record<string, string>) {
+    const { signal } = tabs[tabs.push(new AbortController()) - 1]!
+    while (!signal.aborted) {
+      const response = await serve(new Request(requestOf({ changes: "1", ...query }), { signal }))
+      if (response.status === 200) return (await response.json()) as { metadata?: object; chats?: unknown[] }
+    }
+  }
+  async function create(chats: Chats, id: string) {
+    await chats.addMessages(id, [message("q")])
+    const after = (await poll(chats, id))!.position
+    return () => follow((request) => chats.serve(id, request), { after })
+  }
+  return { chatsOf, readsOf, follow, create, tabs }
+}
+
+describe("the polls of tabs", { concurrency: true, timeout }, () => {
+  it("share one live read for a chat, also after the first tab has left", async () => {
+    const { chatsOf, readsOf, create, tabs } = openUsers()
+    const [first, ...others] = range(0, 20).map(await create(chatsOf("ada"), "c"))
+    await until("the read", () => readsOf("ada"))
+    tabs[0]!.abort()
+    await first
+    await until("the next read", () => readsOf("ada"))
+    await poll(chatsOf("ada"), "c")
+    assert.equal(readsOf("ada"), 1)
+    await chatsOf("ada").setMetadata("c", { seen: true })
+    for (const view of await Promise.all(others)) assert.deepEqual(view?.metadata, { seen: true })
+    await until("the end of the read", () => !readsOf("ada"))
+  })
+
+  it("share one live read for a list, and check it when the prefix has none left", async () => {
+    setTimes({ beatMs: 200 })
+    const { chatsOf, readsOf, follow } = openUsers({ maxLiveReads: 2 })
+    const { serveList, addMessages } = chatsOf("ada")
+    const { position } = (await (await serveList(requestOf({}))).json()) as { position: string }
+    const pollWith = (limit: number) => follow(serveList, { after: position, limit: `${limit}` })
+    const views = [1, 1, 1].map(pollWith)
+    await until("the read", () => readsOf("ada"))
+    await serveList(requestOf({}))
+    assert.equal(readsOf("ada"), 1)
+    views.push(...[2, 3, 4].map(pollWith))
+    await until("the second read", () => readsOf("ada") >= 2)
+    await serveList(requestOf({}))
+    assert.equal(readsOf("ada"), 2)
+    await addMessages("c", [message("q")])
+    for (const view of await Promise.all(views)) assert.equal(view?.chats?.length, 1)
+  })
+
+  for (const [users, reads] of [[["ada"], 34] as const, [["bob", "ada"], 32] as const]) {
+    it(`hold ${reads} live reads for 34 chats of one of ${users.length} prefixes, and see each change`, async () => {
+      const { chatsOf, readsOf, create } = openUsers()
+      const chats = users.flatMap((user) => range(0, user === "ada" ? 34 : 1).map((i) => [user, `c${i}`] as const))
+      const follows = await Promise.all(chats.map(([user, id]) => create(chatsOf(user), id)))
+      const views = follows.map((follow) => follow())
+      await until("the reads", () => readsOf("ada") >= reads && readsOf("bob") === users.length - 1)
+      await poll(chatsOf("ada"), "c0")
+      assert.equal(readsOf("ada"), reads)
+      // The last chat has no live read, and the others keep theirs meanwhile.
+      await chatsOf("ada").setMetadata("c33", { id: "c33" })
+      assert.deepEqual((await views.at(-1))?.metadata, { id: "c33" })
+      await Promise.all(chats.map(([user, id]) => chatsOf(user).setMetadata(id, { id })))
+      assert.deepEqual(
+        (await Promise.all(views)).map((view) => view?.metadata),
+        chats.map(([, id]) => ({ id })),
+      )
+    })
+  }
+})

@@ -1,0 +1,58 @@
+"""The limits of a chat in bytes, and the size that they count. docs/limits.md lists them."""
+
+import json
+
+from ...errors import InvalidRequestError
+from .options import Options
+from .request import ChatRequest
+
+# An object or a list needs at least this much memory, although two characters can write it.
+_CONTAINER_BYTES = 32
+
+# A tab that sends all its messages cannot have more, because the handler of JavaScript would refuse its body.
+_DEFAULT_PAGE_BYTES = 32 * 2**20
+# A message of useChat can have several photos as data URLs.
+_DEFAULT_MESSAGE_BYTES = 64 * 2**20
+# A body may have this number of objects and lists, however low its limit is. They need about 16 MiB.
+_FEW_CONTAINERS = 2**18
+
+# Unlike `encode`, it takes each number that a reader has decoded.
+_encoder = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=str, skipkeys=True)
+
+
+def page_bytes_of(options: Options) -> int:
+    """Returns the limit for a page that a tab gets, and for the messages that wait."""
+    return options.max_context_bytes or _DEFAULT_PAGE_BYTES
+
+
+def check_message_size(request: ChatRequest, options: Options) -> None:
+    """Raises if the last message of a request is too large. An answer that a tab continues can exceed the context."""
+    resume, last = request.resume, request.messages[-1:]
+    if resume and resume.user_message and resume.ends_with_user_message:
+        last = [resume.user_message]
+    limits = [(one, options.max_context_bytes if one["role"] == "user" else None) for one in last]
+    for value, limit in [*limits, ([request.results, resume and resume.entries], None)]:
+        if size_of(value) > (bytes_max := limit or _DEFAULT_MESSAGE_BYTES):
+            raise _too_large(f"The message has more than {bytes_max} bytes. Send less text or smaller files.")
+
+
+def check_containers(body: bytes, bytes_max: int) -> None:
+    """Raises if a body within its limit would need many times this memory after it is parsed."""
+    count_max = max(_FEW_CONTAINERS, bytes_max // _CONTAINER_BYTES)
+    if _containers_in(body) > count_max:
+        raise _too_large(f"The request has more than {count_max} objects and lists. Send less data.")
+
+
+def size_of(value: object) -> int:
+    """Returns the bytes of a value as JSON, but at least 32 for each of its objects and lists."""
+    data = _encoder.encode(value).encode(errors="backslashreplace")
+    return max(len(data), _containers_in(data) * _CONTAINER_BYTES)
+
+
+def _too_large(text: str) -> InvalidRequestError:
+    return InvalidRequestError(text, reason="BODY_TOO_LARGE")
+
+
+# Counts the objects and lists in JSON without parsing it. A bracket within a string counts too.
+def _containers_in(data: bytes) -> int:
+    return data.count(b"{") + data.count(b"[")

@@ -1,0 +1,100 @@
+"""The requests of tabs that wait for a change.
+
+The nodes see the application as one client, so they cannot keep one user from taking all its live reads. Here, equal
+polls share one read, and a prefix has a limited number of live reads.
+"""
+
+import asyncio
+import math
+import weakref
+from collections import Counter
+from collections.abc import Awaitable, Callable, Coroutine, Hashable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from ... import _times
+from ..._client import Mainstem
+from ..._connection import Connection
+from ..format.options import Options
+
+T = TypeVar("T")
+
+_DEFAULT_LIVE_READS = 32
+
+
+@dataclass(frozen=True)
+class Watch(Generic[T]):
+    """What a poll waits for."""
+
+    prefix: str
+    # Polls with the same key wait for the same change.
+    key: Hashable
+    # Waits with a live read.
+    follow: Callable[[], Awaitable[T | None]]
+    # Looks once, without a live read. It returns None if nothing has changed.
+    check: Callable[[], Awaitable[T | None]]
+
+
+@dataclass
+class _Shared:
+    task: asyncio.Task[Any]
+    requests: int = 0
+
+
+class Polls:
+    def __init__(self) -> None:
+        self._shared: dict[Hashable, _Shared] = {}
+        self._live_reads: Counter[str] = Counter()
+        self._first_prefix: str | None = None
+        self._has_several_prefixes = False
+
+    @staticmethod
+    def of(mainstem: Mainstem) -> "Polls":
+        """Each client has its own in each event loop, because another one can have other rights."""
+        return _of_connections.setdefault(mainstem._connection, Polls())
+
+    async def wait(self, watch: Watch[T], options: Options, seconds: float) -> T | None:
+        """Returns the change, or None after the time."""
+        self._first_prefix = watch.prefix if self._first_prefix is None else self._first_prefix
+        self._has_several_prefixes |= watch.prefix != self._first_prefix
+        # If all users share one prefix, a limit would protect none of them.
+        limit = options.max_live_reads or (_DEFAULT_LIVE_READS if self._has_several_prefixes else math.inf)
+        with suppress(asyncio.TimeoutError):
+            return await asyncio.wait_for(self.share(watch.key, lambda: self._watch(watch, limit)), seconds)
+        return None
+
+    async def share(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Calls `work`, or takes the result of the call that is doing the same. The work ends with its last request."""
+        shared = self._shared.get(key)
+        if not shared or shared.task.done():
+            shared = self._shared[key] = _Shared(asyncio.create_task(work()))
+        shared.requests += 1
+        try:
+            await asyncio.wait([shared.task])
+            result: T = shared.task.result()
+            return result
+        finally:
+            shared.requests -= 1
+            if not shared.requests:
+                if self._shared.get(key) is shared:
+                    del self._shared[key]
+                shared.task.add_done_callback(lambda task: task.cancelled() or task.exception())
+                if shared.task.cancel():
+                    await asyncio.wait([shared.task])
+
+    async def _watch(self, watch: Watch[T], limit: float) -> T | None:
+        while self._live_reads[watch.prefix] >= limit:
+            if (change := await watch.check()) is not None:
+                return change
+            await asyncio.sleep(_times.CHECK_SECONDS)
+        self._live_reads[watch.prefix] += 1
+        try:
+            return await watch.follow()
+        finally:
+            self._live_reads[watch.prefix] -= 1
+            if not self._live_reads[watch.prefix]:
+                del self._live_reads[watch.prefix]
+
+
+_of_connections: weakref.WeakKeyDictionary[Connection, Polls] = weakref.WeakKeyDictionary()

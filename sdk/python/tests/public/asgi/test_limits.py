@@ -1,0 +1,221 @@
+"""The cost of one user: the bytes of requests, contexts and pages, and the live reads of polls."""
+
+import asyncio
+import json
+import logging
+import uuid
+from collections.abc import AsyncIterator
+from typing import Any
+from urllib.parse import unquote, urlencode
+
+import pytest
+from aiohttp import web
+from calls import Call
+from chats import message
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.routing import Route
+from workers import eventually
+
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun
+
+from support import Connect, Proxy
+
+pytestmark = pytest.mark.usefixtures("errors")
+
+
+def large(id: str, size: int = 10_000) -> dict[str, Any]:
+    return {"id": id, "role": "user", "parts": [{"type": "text", "text": "x" * size}]}
+
+
+def turns(count: int) -> list[dict[str, Any]]:
+    return [one for i in range(count) for one in (large(f"q{i}"), message(f"a{i}"))]
+
+
+def ids_of(messages: list[dict[str, Any]]) -> str:
+    return " ".join(one["id"] for one in messages)
+
+
+async def fine(_: ModelRun) -> AsyncIterator[str]:
+    yield "fine"
+
+
+class User:
+    def __init__(self, client: Mainstem, **options: Any) -> None:
+        self.chats = Chats(client, lease_seconds=3600, **options)
+        self.folder = f"users/{uuid.uuid4().hex}/"
+        self.name = f"{self.folder}c"
+
+    def ask(self, question: Any, model: Any = fine, **options: Any) -> Call:
+        async def route(_: Request) -> Any:
+            body = question if isinstance(question, bytes) else {"messages": [question]}
+            return await self.chats.answer(self.name, body, model, **options)
+
+        return Call(Starlette(routes=[Route("/", route, methods=["POST"])]), "POST /")
+
+    async def prompt_of(self, question: Any, loads_older: bool = False) -> str:
+        """Returns the user messages that the model of a new one gets."""
+        prompts = []
+
+        async def model(run: ModelRun) -> AsyncIterator[str]:
+            messages = await run.load_older() if loads_older else run.messages
+            prompts.append("… " * run.has_older + ids_of([one for one in messages if one["role"] == "user"]))
+            yield "fine"
+
+        await self.ask(question, model)
+        return prompts[0]
+
+    async def get(self, id: str, **query: Any) -> Any:
+        """Returns a view of a chat, or without an ID of the list. It polls until it gets one."""
+
+        async def route(request: Request) -> Any:
+            return await (self.chats.serve if id else self.chats.serve_list)(self.folder + id, request)
+
+        while True:
+            call = await Call(Starlette(routes=[Route("/", route)]), f"GET /?{urlencode(query)}")
+            if call.status != 204:
+                return json.loads(call.body)
+
+    async def create(self, id: str) -> str:
+        """Returns the position of a new chat."""
+        await self.chats.add_messages(self.folder + id, [message("q")])
+        return str((await self.get(id, after="", changes=1))["position"])
+
+    def follow(self, id: str, after: str, **query: Any) -> asyncio.Task[Any]:
+        return asyncio.create_task(self.get(id, after=after, changes=1, **query))
+
+
+class LiveReads:
+    """The open live reads that pass a proxy."""
+
+    def __init__(self, proxy: Proxy) -> None:
+        self.paths: list[str] = []
+        self.proxy = proxy
+        proxy.handle = self.forward
+
+    def of(self, user: User) -> int:
+        return sum("live=" in path and user.folder in path for path in self.paths)
+
+    async def forward(self, request: web.BaseRequest) -> web.StreamResponse:
+        self.paths.append(path := unquote(request.raw_path))
+        try:
+            return await self.proxy.forward(request)
+        finally:
+            self.paths.remove(path)
+
+
+async def test_context_has_a_size_and_keeps_its_beginning_for_several_turns(connect: Connect) -> None:
+    user = User(connect(), max_context_bytes=68_000)
+    await user.chats.add_messages(user.name, turns(5))
+    prompts = [await user.prompt_of(large(f"q{i}")) for i in range(5, 9)]
+    prompts += [await user.prompt_of(large("book", 67_000)), await user.prompt_of(large("next"), loads_older=True)]
+    assert prompts == [
+        "q0 q1 q2 q3 q4 q5",
+        "… q2 q3 q4 q5 q6",
+        "… q2 q3 q4 q5 q6 q7",
+        "… q4 q5 q6 q7 q8",
+        "… book",
+        "… book next",
+    ]
+
+
+async def test_pages_have_whole_turns_and_each_message_is_in_one(connect: Connect) -> None:
+    user = User(connect(), max_context_bytes=25_000)
+    await user.chats.add_messages(user.name, [*turns(3), large("book", 2_000_000), message("reply"), large("last")])
+    pages = [await user.get("c", after="", changes=1)]
+    while "before" in pages[-1]:
+        pages.append(await user.get("c", before=pages[-1]["before"]))
+    assert [ids_of(page["messages"]) for page in pages] == ["last", "book reply", "q1 a1 q2 a2", "q0 a0"]
+    assert ids_of((await user.get("c", after=""))["messages"]) == "last"
+    assert ids_of((await user.chats.history(user.name)).messages) == "last"
+
+
+async def test_default_limits_only_the_page_of_a_tab_and_counts_objects(connect: Connect) -> None:
+    user = User(connect())
+    # Each counts as 12.8 MB, so a walk also drops entries that it needs again.
+    await user.chats.add_messages(user.name, [message(f"q{i}={'[' * 400_000}") for i in range(3)])
+    assert await user.prompt_of(message("q3")) == "q0 q1 q2 q3"
+    page, history = await user.get("c", after="", changes=1), await user.chats.history(user.name)
+    assert [page["messages"][0]["id"], history.messages[0]["id"]] == ["q1", "q0"]
+
+
+@pytest.mark.parametrize(
+    ("options", "question", "limit"),
+    [
+        ({"max_context_bytes": 1000}, message("q=" + "é" * 500), "1000 bytes"),
+        ({}, message("q=" + "[" * 2_100_000), "67108864 bytes"),
+        ({}, b"[" * (2**20 + 1), "1048576 objects"),
+    ],
+    ids=["context", "default", "unparsed"],
+)
+async def test_large_request_is_refused(connect: Connect, options: Any, question: Any, limit: str) -> None:
+    user = User(connect(), **options)
+    call = await user.ask(question)
+    assert (call.status, call.headers["mainstem-reason"]) == (413, "BODY_TOO_LARGE")
+    assert limit in call.body.decode()
+    assert not (await user.chats.list(user.folder)).chats
+
+
+async def test_messages_that_wait_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    user, gate = User(connect(), max_context_bytes=25_000), asyncio.Event()
+
+    async def model(_: ModelRun) -> AsyncIterator[str]:
+        yield "a"
+        await gate.wait()
+
+    calls = []
+    for id in "q0", "q1", "q2", "q3":
+        calls.append(user.ask(large(id), model, overlap="wait"))
+        await eventually(lambda: calls[-1].status)
+    assert ids_of((await user.chats.history(user.name)).waiting) == "q1 q2"
+    gate.set()
+    assert [(await call).status for call in calls] == [200, 200, 200, 409]
+    assert "25000 bytes" in errors.pop().getMessage()
+
+
+@pytest.mark.parametrize("option", ["max_body_bytes", "max_context_bytes", "max_live_reads"])
+async def test_limit_is_checked(connect: Connect, option: str) -> None:
+    with pytest.raises(InvalidRequestError, match=option):
+        User(connect(), **{option: 0})
+
+
+async def test_polls_of_a_chat_share_one_live_read(connect: Connect, proxy: Proxy) -> None:
+    user, reads = User(connect(proxy.url)), LiveReads(proxy)
+    after = await user.create("c")
+    first = user.follow("c", after)
+    await eventually(lambda: reads.of(user))
+    others = [user.follow("c", after) for _ in range(20)]
+    await user.get("c", after="")
+    assert reads.of(user) == 1
+    await user.chats.set_metadata(user.name, {"seen": True})
+    assert [view["metadata"] for view in await asyncio.gather(first, *others)] == [{"seen": True}] * 21
+    await eventually(lambda: not reads.of(user))
+
+
+async def test_polls_of_a_list_share_one_live_read_or_check_it(connect: Connect, proxy: Proxy) -> None:
+    user, reads = User(connect(proxy.url), max_live_reads=2), LiveReads(proxy)
+    after, views = (await user.get(""))["position"], []
+    for limits, count in ([1, 1, 1], 1), ([2, 3, 4], 2):
+        views += [user.follow("", after, limit=limit) for limit in limits]
+        await eventually(lambda count=count: reads.of(user) >= count)  # type: ignore[misc]
+        await user.get("")
+        assert reads.of(user) == count
+    await user.create("c")
+    assert [len(view["chats"]) for view in await asyncio.gather(*views)] == [1] * 6
+
+
+@pytest.mark.parametrize(("has_others", "count"), [(False, 34), (True, 32)])
+async def test_prefix_has_limited_live_reads(connect: Connect, proxy: Proxy, has_others: bool, count: int) -> None:
+    client, reads = connect(proxy.url), LiveReads(proxy)
+    ada, bob = User(client), User(client)
+    chats = [(bob, "c")] * has_others + [(ada, f"c{i}") for i in range(34)]
+    positions = await asyncio.gather(*(user.create(id) for user, id in chats))
+    views = [user.follow(id, after) for (user, id), after in zip(chats, positions, strict=True)]
+    await eventually(lambda: reads.of(ada) >= count and reads.of(bob) == has_others)
+    await ada.get("c0", after="")
+    assert reads.of(ada) == count
+    # The last chat has no live read, and the others keep theirs meanwhile.
+    await ada.chats.set_metadata(f"{ada.folder}c33", {"id": "c33"})
+    assert (await views[-1])["metadata"] == {"id": "c33"}
+    await asyncio.gather(*(user.chats.set_metadata(user.folder + id, {"id": id}) for user, id in chats))
+    assert [view["metadata"] for view in await asyncio.gather(*views)] == [{"id": id} for _, id in chats]
