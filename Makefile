@@ -198,6 +198,7 @@ soak-attack soak-apps: build npm-packages
 	$(GO) test -count=1 -timeout 40m -v ./test/$(@:soak-%=%) -e2e -soak
 soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
+	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 soak-prompts: build
 	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k same_prompts
 soak-transport: build

@@ -1,5 +1,5 @@
 "use client"
-// A program that uses only the list need not have the package `ai`, so only `loadReader` may import a value from it.
+// A program that uses only the list need not have the package `ai`, so no file of the hooks imports a value from it.
 // eslint-disable-next-line @typescript-eslint/ban-ts-comment
 /** @ts-ignore A program that uses only `useChatList` need not have the package. */
 import type { UIMessage } from "ai"
@@ -80,16 +80,6 @@ export function useChatList(
 function open<M extends UIMessage>(initial: SharedChatOptions<M>) {
   let latest = initial
   const options = new Proxy({} as SharedChatOptions<M>, { get: (_, name) => latest[name as keyof typeof latest] })
-  const chat = new ChatHandle(options, loadReader)
+  const chat = new ChatHandle(options)
   return { chat, first: chat.state, setOptions: (next: SharedChatOptions<M>) => void (latest = next) }
-}
-
-// Bundlers accept a missing package only in a block with a catch.
-async function loadReader() {
-  try {
-    const { readUIMessageStream } = await import("ai")
-    return readUIMessageStream
-  } catch (cause) {
-    throw new Error("useSharedChat cannot load the package ai. Install it, or reload the page.", { cause })
-  }
 }

@@ -1,7 +1,6 @@
 // What the application has of a chat. It passes each call on to the owner of the chat in this tab, so a user who leaves
 // a chat and returns finds the uploads and the repetitions that have gone on meanwhile.
 import type { UIMessage } from "ai"
-import type { LoadReader } from "./follower.ts"
 import type { SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
 import { OpenChat } from "./open-chat.ts"
 import { owners, setUser } from "./tab.ts"
@@ -14,9 +13,9 @@ export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatAc
   #isUsed = false
 
   /** It sends no request before the first subscription or action. */
-  constructor(options: SharedChatOptions<M>, loadReader: LoadReader) {
+  constructor(options: SharedChatOptions<M>) {
     this.#options = options
-    this.#chat = new OpenChat(options, loadReader)
+    this.#chat = new OpenChat(options)
   }
 
   /** It is the same object until the next change. */

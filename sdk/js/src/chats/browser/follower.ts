@@ -1,14 +1,16 @@
 // Keeps the stored messages and the running answer of one chat up to date. `SharedChat` and `SharedChatTransport` both
-// show what it has. It gets the function of the AI SDK from its owner, because react.ts must load without that package.
-import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
-import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
+// show what it has.
+import type { UIMessage, UIMessageChunk } from "ai"
+import { childOf, noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { Copies, isAttempt } from "../format/records.ts"
 import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
+import { LiveMessage } from "./live-message.ts"
 import { type Need, Poller } from "./polling.ts"
 import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./snapshot.ts"
 
-export type LoadReader = () => Promise<typeof readUIMessageStream>
+// A tab needs time for each part to show a change. A longer message therefore shows the events of one read together.
+const shortMessageParts = 64
 
 /** An answer whose events the tab reads. */
 export interface LiveAnswer {
@@ -25,7 +27,6 @@ export interface LiveAnswer {
 }
 
 interface Owner {
-  loadReader: LoadReader
   /** Is called after each change. `isToken`: only the message of a running answer has changed. */
   onChange: (isToken: boolean) => void
   onEvent?: (answerId: string, event: UIMessageChunk) => void
@@ -206,57 +207,44 @@ export class Follower {
 
   async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined) {
     const owner = this.#owner
-    const readMessages = await owner.loadReader()
     const copies = new Copies()
-    // `copy` has the events with which the message begins again.
-    let copy: UIMessageChunk[] | undefined = []
-    let failure: Error | undefined
-    // Returns the next event. The AI SDK would swallow an error of the request.
-    async function next(): Promise<UIMessageChunk | undefined> {
-      for (;;) {
-        const record = await records.next().catch((error: Error) => void (failure = error))
-        if (!record || record.done) return
-        const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record.value)
+    const first: UIMessage = continued ?? { id: answer.id, role: "assistant", parts: [] }
+    let live = new LiveMessage(first)
+    let timer: ReturnType<typeof setTimeout> | undefined
+    const show = (isToken: boolean) => {
+      clearTimeout(timer)
+      timer = undefined
+      answer.message = live.message ?? answer.message
+      if (!answer.end.signal.aborted) owner.onChange(isToken)
+    }
+    try {
+      for await (const record of records) {
+        const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record)
         if (isAttempt(event)) {
+          if (timer) show(true)
           answer.attempt = event.number
-          copy = kept
-          return
+          answer.error = undefined
+          live = new LiveMessage(first)
+          for (const one of kept) live.add(one)
+          if (!kept.length) continue
+          answer.hasEvents = true
+          answer.message = first
+          show(false)
+          continue
         }
         if (typeof event?.type !== "string" || event.mainstem !== undefined || event.type === "data-mainstem") continue
-        if (event.type === "error") answer.error ??= new Error(event.errorText)
         answer.hasEvents = true
         owner.onEvent?.(answer.id, event)
-        return event
+        const hasChanged = live.add(event)
+        // A run can go on after an error.
+        if (event.type === "error" && !answer.error) {
+          answer.error = new Error(event.errorText)
+          show(false)
+        } else if (hasChanged && live.length <= shortMessageParts) show(true)
+        else if (hasChanged) timer ??= setTimeout(show, 0, true)
       }
+    } finally {
+      if (timer) show(true)
     }
-    async function* attempt(): AsyncGenerator<UIMessageChunk, void> {
-      for (let event; (event = await next()) && event.type !== "error";) yield event
-    }
-    while (copy) {
-      const kept = copy
-      copy = undefined
-      answer.error = undefined
-      let message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
-      if (kept.length) {
-        // The tab shows the copy in one change.
-        const stream = new ReadableStream<UIMessageChunk>({
-          start: (controller) => {
-            for (const event of kept) controller.enqueue(event)
-            controller.close()
-          },
-        })
-        for await (message of valuesOf(readMessages({ message, stream, onError: noop })));
-        answer.message = structuredClone(message)
-        answer.hasEvents = true
-        if (!answer.end.signal.aborted) owner.onChange(false)
-      }
-      for await (answer.message of valuesOf(readMessages({ message, stream: readableOf(attempt), onError: noop }))) {
-        if (!answer.end.signal.aborted) owner.onChange(true)
-      }
-      if (answer.error) owner.onChange(false)
-      // A run can go on after an error.
-      while (!copy && (await next()));
-    }
-    if (failure) throw failure
   }
 }

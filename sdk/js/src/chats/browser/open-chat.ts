@@ -5,7 +5,7 @@
 //   tools.ts         the calls that this tab runs
 //
 // Each part reports its changes to `#update`, and `state` is derived from all three. `SharedChat` and `useSharedChat`
-// reach it through chat-handle.ts, and differ only in how they load the AI SDK.
+// reach it through chat-handle.ts.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { referToFiles, showFiles } from "../format/file-parts.ts"
@@ -13,7 +13,7 @@ import { isOpen, nameOf, type ToolPart, toolsOf } from "../format/results.ts"
 import { merged } from "../format/views.ts"
 import { isAsk, storageOf } from "./actions.ts"
 import { downloadFile, newId, routeOf, type Send, urlOf } from "./backend.ts"
-import { Follower, type LoadReader } from "./follower.ts"
+import { Follower } from "./follower.ts"
 import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
 import { type Action, Outbox } from "./outbox.ts"
 import { isHidden, type Need } from "./polling.ts"
@@ -48,7 +48,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   #mistake: Error | undefined
   #throttle: { timer: ReturnType<typeof setTimeout>; isDue: boolean } | undefined
 
-  constructor(options: SharedChatOptions<M>, loadReader: LoadReader) {
+  constructor(options: SharedChatOptions<M>) {
     if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
       throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
     }
@@ -60,7 +60,6 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     this.tab = storageOf(options.storage) ?? (typeof document === "undefined" ? undefined : document)
     this.#send = routeOf(this.url, this.#options)
     this.#follower = new Follower(this.#send, {
-      loadReader,
       onChange: (isToken) => (isToken ? this.#updateToken() : this.#update()),
       onEvent: (answerId, event) => {
         const isOwn = this.#outbox.answerIds.has(answerId)

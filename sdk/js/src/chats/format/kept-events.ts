@@ -26,6 +26,8 @@ export class KeptEvents {
   #events: RunEvent[] = []
   // For each part, the last kept event, which the next one can extend or replace.
   #latest = new Map<string, Fields>()
+  // The parts that have got a delta in this step.
+  readonly #growing = new Set<string>()
   #body = new Body(false)
   #hasError = false
   // The AI SDK shows the start of a step only with the next change, so this change must stay behind it.
@@ -78,22 +80,23 @@ export class KeptEvents {
     else if (part) this.#isStepEmpty = false
     if (type !== "TOOL_CALL_ARGS" || this.#body.hasText) this.#latest.delete("neighbour")
     if (part) this.#latest.set(part, event)
+    if (deltaFields.has(type)) this.#growing.add(part)
     this.#events.push(...this.#body.take(), event)
     this.#hasError = type === "error" || type === "RUN_ERROR"
   }
 
   // A delta does not cross the boundary of a step, because the versions of the AI SDK differ there.
   #endStep(type: string): void {
-    for (const [part, event] of this.#latest) {
-      if (type === "reset-step" || deltaFields.has(typeOf(event))) this.#latest.delete(part)
-    }
+    if (type === "reset-step") this.#latest.clear()
+    for (const part of this.#growing) if (deltaFields.has(typeOf(this.#latest.get(part)))) this.#latest.delete(part)
+    this.#growing.clear()
     this.#isStepEmpty ||= type === "start-step"
   }
 
   // A reset removes the parts that its step has begun. Their first events stay, because later ones can refer to them.
   #emptyStep(): void {
     const begun = new Set<string>()
-    const step = this.#events.splice(this.#events.map(typeOf).lastIndexOf("start-step") + 1)
+    const step = this.#events.splice(this.#events.findLastIndex((event) => typeOf(event) === "start-step") + 1)
     for (const event of step) {
       const type = typeOf(event)
       const part = isFields(event) ? partOf(event) : ""

@@ -1,25 +1,29 @@
 // Builds messages from entries with the code of the AI SDK, so that they equal those of the tab.
-import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
-import { valuesOf } from "../../streams.ts"
+import type { UIMessage, UIMessageChunk } from "ai"
+import { Draft } from "./draft.ts"
 import type { Step } from "./entries.ts"
-import { chunksOfEvents, formats } from "./formats.ts"
-import { isOpen, type ToolPart, toolsOf, withResults } from "./results.ts"
+import { chunksOfEvents, formats, isAgUi } from "./formats.ts"
+import { isOpen, type ToolPart, toolsOf } from "./results.ts"
 
 type Part = UIMessage["parts"][number]
 
 /** Returns the message of some entries, unless no tab has shown one. `onError` gets events that are invalid. */
 export async function build(id: string, steps: Step[], onError: (error: unknown) => void) {
-  let message: UIMessage | undefined
+  if (steps.length === 1 && steps[0]!.type === "message") return steps[0]!.message
+  let draft: Draft | undefined
   let format = "ai-sdk"
   for (const step of steps) {
-    if (step.type === "message") message = step.message
-    if (step.type === "results") message &&= withResults(message, step.results)
+    if (step.type === "message") draft = new Draft(step.message)
+    if (step.type === "results") draft?.addResults(step.results)
     if (step.type === "run") format = step.format
     if (step.type !== "end" || !formats.includes(format)) continue
-    message = await replay(id, message, chunksOfEvents(step.events, format, toolsOf(message)), onError)
-    if (step.outcome !== "finished") message &&= settleTools(message)
+    const needsCalls = step.events.some((event) => typeof event === "string" || isAgUi(event))
+    const chunks = chunksOfEvents(step.events, format, needsCalls ? toolsOf(draft?.message) : [])
+    const next = draft ?? new Draft({ id, role: "assistant", parts: [] })
+    if (await next.addEvents(chunks, onError)) draft = next
+    if (step.outcome !== "finished") draft &&= new Draft(settleTools(draft.message))
   }
-  return message
+  return draft?.message
 }
 
 /** Returns the message after some events. */
@@ -29,20 +33,8 @@ export async function replay(
   events: UIMessageChunk[],
   onError: (error: unknown) => void,
 ): Promise<UIMessage | undefined> {
-  const stream = new ReadableStream<UIMessageChunk>({
-    start(controller) {
-      for (const event of events) {
-        if (event.type === "error") break
-        // The AI SDK changes the chunks of data parts, and starts again if a chunk has another ID.
-        controller.enqueue(event.type === "start" ? { ...event, messageId: id } : { ...event })
-      }
-      controller.close()
-    },
-  })
-  const message: UIMessage = earlier ? structuredClone(earlier) : { id, role: "assistant", parts: [] }
-  let result = earlier
-  for await (result of valuesOf(readUIMessageStream({ message, stream, onError })));
-  return result
+  const draft = new Draft(earlier ?? { id, role: "assistant", parts: [] })
+  return (await draft.addEvents(events, onError)) || earlier ? draft.message : undefined
 }
 
 /** Ends the tool calls without a result in all messages but the last, which the tab can still complete. */

@@ -6,7 +6,7 @@ import { showFiles } from "../../format/file-parts.ts"
 import { nameOf, resultsOf, type ToolPart, withResults } from "../../format/results.ts"
 import type { HistoryPage } from "../../format/views.ts"
 import { change, newId, type Send } from "../backend.ts"
-import { Follower, type LoadReader } from "../follower.ts"
+import { Follower } from "../follower.ts"
 import { isHidden } from "../polling.ts"
 import { hasUserMessage, type Stored } from "../snapshot.ts"
 import { BrowserTools } from "../tools.ts"
@@ -96,17 +96,12 @@ export class Mirror<M extends UIMessage> {
   #shown: unknown[] = []
   #isClosed = false
 
-  constructor(
-    options: FollowOptions<M>,
-    route: { send: Send; url: string },
-    requests: ReadonlySet<OwnRequest>,
-    loadReader: LoadReader,
-  ) {
+  constructor(options: FollowOptions<M>, route: { send: Send; url: string }, requests: ReadonlySet<OwnRequest>) {
     this.id = options.id
     this.#options = options
     this.#route = route
     this.#requests = requests
-    this.#follower = new Follower(route.send, { loadReader, onChange: () => this.#update() })
+    this.#follower = new Follower(route.send, { onChange: () => this.#update() })
     this.#tools = new BrowserTools(route.send, newId(), {
       toolOf: (call) => (call.state === "input-available" ? () => this.#call(call) : undefined),
       onResult: noop,

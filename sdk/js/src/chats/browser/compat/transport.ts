@@ -7,7 +7,6 @@ import {
   type ChatTransport,
   DefaultChatTransport,
   type HttpChatTransportInitOptions,
-  readUIMessageStream,
   type UIMessage,
   type UIMessageChunk,
 } from "ai"
@@ -39,7 +38,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
   /** Keeps the messages of the tab equal to the chat, until the returned function is called. */
   follow(options: FollowOptions<M>): () => void {
     const earlier = this.#mirror
-    const mirror = new Mirror(options, this.#routeOf(options.id), this.#own, () => Promise.resolve(readUIMessageStream))
+    const mirror = new Mirror(options, this.#routeOf(options.id), this.#own)
     this.#mirror = mirror
     // The application still shows the state of the other chat.
     if (earlier && earlier.id !== options.id) mirror.notify()
