@@ -92,6 +92,8 @@ export const answerTimes = {
   precedenceMs: 2000,
   /** The tab that has asked gets this time to claim a call, because a tool can depend on its device. */
   claimMs: 2000,
+  /** The next preliminary result of a call waits this long for each KiB of those before it. */
+  previewMsPerKiB: 64,
   /** A claim is valid for 15 s, so it outlasts one lost renewal. */
   claimRenewMs: 5000,
   /** A stream without its own TTL can have one from a rule. A run renews its streams as if they had this one. */

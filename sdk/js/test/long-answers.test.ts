@@ -8,10 +8,15 @@ import { LiveMessage } from "../src/chats/browser/live-message.ts"
 import { PartialJson } from "../src/chats/browser/partial-json.ts"
 import type { Step } from "../src/chats/format/entries.ts"
 import { KeptEvents } from "../src/chats/format/kept-events.ts"
+import { Abridger, Expander } from "../src/chats/format/known.ts"
 import { build, replay } from "../src/chats/format/messages.ts"
-import { valuesOf } from "../src/streams.ts"
-import { aborted, all, range, streamOf, until } from "./public/support.ts"
+import { Previews } from "../src/chats/format/previews.ts"
+import { withFewerPreviews } from "../src/chats/run/sources.ts"
+import { noop, valuesOf } from "../src/streams.ts"
+import { pullerOf } from "../src/writer.ts"
+import { aborted, all, deferred, range, streamOf, until } from "./public/support.ts"
 import { Dice, randomChunks } from "./random-events.ts"
+import { setTimes } from "./times.ts"
 
 const firstSeed = Number(process.env.SEED ?? 1)
 const seeds = range(firstSeed, firstSeed + Number(process.env.SEEDS ?? 15))
@@ -187,6 +192,17 @@ describe("four times the steps take at most five times the work", () => {
         3 * steps.length,
       )
     },
+    "to open one of AG-UI with a run for each step": (steps) => {
+      const events = (i: number) => [
+        { type: "TOOL_CALL_RESULT", toolCallId: `${i - 1}`, content: "" },
+        { type: "TOOL_CALL_START", toolCallId: `${i}`, toolCallName: "t" },
+        { type: "TOOL_CALL_END", toolCallId: `${i}` },
+      ]
+      return built(
+        steps.flatMap((i) => run(events(i))),
+        steps.length,
+      )
+    },
     "to keep its events": (steps) => {
       const kept = new KeptEvents()
       for (const i of steps) for (const event of [...step(i), { type: "reset-step" }]) kept.add(event)
@@ -210,4 +226,68 @@ it("a tab keeps the object of each part that an event has not changed", () => {
     live.message!.parts.map((part, i) => part === before[i]),
     [true, true, true, true, false, true],
   )
+})
+
+it("a tab restores each copy of an attempt from the references, also a cut one", () => {
+  for (const seed of seeds) {
+    const dice = new Dice(seed)
+    const [abridger, expander, kept] = [new Abridger(), new Expander(), new KeptEvents()]
+    const records: unknown[] = []
+    for (const number of range(2, 6)) {
+      const events = randomChunks(dice, true)
+      for (const event of events.slice(0, dice.pick(Infinity, 20))) kept.add(event)
+      const copy = structuredClone(kept.list)
+      records.push(...events, { mainstem: "attempt", number, kept: copy.length }, ...copy)
+    }
+    if (dice.pick(true, false)) records.splice(-3, 3, ...dice.pick([], [{ type: "abort" }]))
+    const sent = [...records.flatMap((record) => abridger.add(record)), ...abridger.end()]
+    const restored = sent.flatMap((record) => {
+      const expanded = expander.expand(record)!
+      for (const one of expanded) expander.note(one)
+      return plain(expanded)
+    })
+    assert.deepEqual({ seed, records: restored }, { seed, records })
+  }
+})
+
+describe("preliminary results", () => {
+  const preview = (output: unknown, toolCallId = "c") =>
+    ({ type: "tool-output-available", toolCallId, output, preliminary: true }) as const
+  const large = preview("x".repeat(100_000))
+
+  it("all leave if they are small, and take a bounded number of bytes otherwise", () => {
+    const sent = (length: number, count: number, seconds: number) => {
+      const [previews, event] = [new Previews(), preview("x".repeat(length))]
+      return range(0, count).flatMap((i) => previews.add(event, (i * seconds * 1000) / count)).length
+    }
+    assert.deepEqual([sent(10, 100, 0), sent(8600, 1000, 10), sent(100_000, 36_000, 3600)], [100, 23, 78])
+  })
+
+  it("replace each other, and keep their place among the other events of their call", () => {
+    const final = { type: "tool-output-available", toolCallId: "c", output: 3 } as const
+    const text = { type: "text-start", id: "t" } as const
+    const after = (...events: UIMessageChunk[]) => {
+      const previews = new Previews()
+      return [large, ...events].flatMap((event) => previews.add(event, 0)).slice(1)
+    }
+    assert.deepEqual(after({ ...preview(1), providerExecuted: true }, preview(2), text, preview(1, "other"), final), [
+      text,
+      preview(1, "other"),
+      { ...final, providerExecuted: true },
+    ])
+    for (const event of [{ type: "finish-step" }, { type: "tool-output-denied", toolCallId: "c" }] as const)
+      assert.deepEqual(after(preview(1), preview(2), event), [preview(2), event])
+  })
+
+  it("leave while their tool is silent, and at the end of the source", async () => {
+    setTimes({ previewMsPerKiB: 0.5 })
+    const gate = deferred()
+    const { next } = withFewerPreviews(pullerOf(streamOf(large, preview(1), gate.promise, large, preview(2))), noop)
+    const outputs = []
+    for (let result; !(result = await next()).done;) {
+      outputs.push((result.value as { output: unknown }).output)
+      if (outputs.at(-1) === 1) gate.resolve()
+    }
+    assert.deepEqual([outputs[1], outputs.at(-1)], [1, 2])
+  })
 })

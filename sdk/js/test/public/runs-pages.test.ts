@@ -3,11 +3,12 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { DefaultChatTransport, type UIMessage } from "ai"
 import { directFetch, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
+import { setTimes } from "../times.ts"
 import { type Site, withSite, Worker } from "./attempts.ts"
 import { importRelease } from "./cluster.ts"
 import { Device, recording } from "./devices.ts"
 import { answer, openPage, plain, say, summary } from "./pages.ts"
-import { aborted, deferred, timeout, until } from "./support.ts"
+import { aborted, deferred, range, timeout, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
 
@@ -28,6 +29,82 @@ const shows = (page: { messages: UIMessage[] }, ...want: string[]) =>
   )
 
 describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
+  it(
+    "gets each result once in thirteen hand-overs, and again only if it cannot use a reference",
+    withSite(async (site) => {
+      const generate: GenerateRun = async function* (signal, _, run) {
+        const toolCallId = `${run.attempt}`
+        yield { type: "start-step" }
+        yield { type: "tool-input-available", toolCallId, toolName: "read", input: {} }
+        yield { type: "tool-output-available", toolCallId, output: `page-${run.attempt}.` }
+        yield { type: "finish-step" }
+        await aborted(signal)
+      }
+      const tabOf = (send = site.fetch) => {
+        const network = recording(send)
+        const device = new Device(network.fetch, { id: site.id })
+        const outputs = () => device.state.messages[1]?.parts.flatMap((part) => ("output" in part ? [part.output] : []))
+        return { device, outputs, copies: () => network.received.split("page-1.").length - 1 }
+      }
+      // This tab gets the references of a server with other rules for the kept events.
+      const withWrongReferences: typeof fetch = async (url, init) => {
+        const response = await site.fetch(url, init)
+        const change = new TransformStream<Uint8Array, Uint8Array>({
+          transform: (bytes, out) => out.enqueue(Buffer.from(Buffer.from(bytes).toString().replace('"of":', '"of":9'))),
+        })
+        return response.body ? new Response(response.body.pipeThrough(change), response) : response
+      }
+      const pages = (count: number) => range(1, count + 1).map((number) => `page-${number}.`)
+      let server = site.add(generate)
+      const tabs = [tabOf(), tabOf(), tabOf(withWrongReferences)]
+      const show = (count: number) =>
+        until(`${count} results`, () => tabs.every(({ outputs }) => `${outputs()?.join()}` === pages(count).join()))
+      try {
+        void tabs[0]!.device.chat.send({ text: "q" })
+        for (const count of range(1, 14)) {
+          await show(count)
+          const next = await site.start(generate)
+          await server.runs.handOver({ graceSeconds: 0 })
+          server.freeze()
+          server = next
+        }
+        tabs.push(tabOf())
+        await show(14)
+        const [asker, follower, confused, late] = tabs.map(({ copies }) => copies())
+        assert.deepEqual([asker, follower, late], [1, 1, 1])
+        assert.ok(confused! >= 14, `${confused}`)
+      } finally {
+        for (const { device } of tabs) device.close()
+      }
+    }),
+  )
+
+  it(
+    "gets few of the large preliminary results of a subagent, as the store does",
+    withSite(async (site) => {
+      setTimes({ previewMsPerKiB: timeout })
+      site.add(async function* () {
+        const call = { type: "tool-output-available", toolCallId: "c" } as const
+        yield { type: "tool-input-available", toolCallId: "c", toolName: "research", input: {} }
+        for (const i of range(0, 600)) yield { ...call, output: `${i}`.padEnd(20_000), preliminary: true }
+        yield { ...call, output: "done" }
+        yield* say("end")
+      })
+      const network = recording(site.fetch)
+      const asker = new Device(network.fetch, { id: site.id })
+      try {
+        await asker.chat.send({ text: "q" })
+        await asker.rests("q", "output-available end")
+        const counts = [network.received, JSON.stringify(await site.records())].map(
+          (text) => text.split('"preliminary":true').length - 1,
+        )
+        assert.deepEqual(counts, [2, 2])
+      } finally {
+        asker.close()
+      }
+    }),
+  )
+
   it(
     "has one message that goes on, although it was ahead of the store",
     withSite(async (site) => {

@@ -127,6 +127,8 @@ SIGNAL_AGE_SECONDS_MAX = 60.0
 
 # Attempts
 
+# The next preliminary result of a call waits this long for each KiB of those before it.
+PREVIEW_SECONDS = 0.064
 # A tool waits this long for the event with its call.
 TOOL_CALL_SECONDS = 60.0
 # An attempt that ends early waits this long for its last messages, and as long for the end of its lease stream.

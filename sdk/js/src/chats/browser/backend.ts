@@ -6,6 +6,7 @@ import { uploadMs } from "../../retries.ts"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { backoffMs, times } from "../../times.ts"
 import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
+import { Expander } from "../format/known.ts"
 import { isAttempt } from "../format/records.ts"
 import type { SharedChatOptions } from "./interface.ts"
 
@@ -145,15 +146,28 @@ export async function* recordsOfRun(
   { signal, onError }: { signal: AbortSignal; onError: (error: Error | undefined) => void },
   first?: AsyncIterable<UIMessageChunk>,
 ): AsyncGenerator<UIMessageChunk, void> {
-  // The last attempt, and how many records the tab has from there on. After a break, a server sends these again.
+  // The last attempt, and how many records the tab has from there on. After a break, a server can send these again.
   let attempt = { number: undefined as number | undefined, count: 0 }
+  let expander: Expander | undefined = new Expander()
+  async function* ask(count: number) {
+    const has = expander && { has: `${attempt.number ?? 0}.${attempt.count}` }
+    const response = await send({ answer: answer!, from: `${count}`, ...has }, { signal })
+    onError(undefined)
+    for await (const record of recordsOf(response, signal)) {
+      const records = expander ? expander.expand(record) : [record]
+      if (!records) {
+        expander = undefined
+        throw new TypeError("The server has referred to events that the tab lacks.")
+      }
+      for (const one of records) yield one
+    }
+  }
   for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
     let last: UIMessageChunk | undefined
     let repeated = 0
     try {
-      const records = first ?? recordsOf(await send({ answer: answer!, from: `${count}` }, { signal }), signal)
-      onError(undefined)
-      for await (const record of records) {
+      if (first) onError(undefined)
+      for await (const record of first ?? ask(count)) {
         const mainstem = (record as { mainstem?: string } | null)?.mainstem
         // What follows in the first response is meant for a tab that cannot resume.
         if (first && answer && (mainstem === "attempt" || mainstem === "moved")) break
@@ -166,6 +180,7 @@ export async function* recordsOfRun(
         attempt.count++
         failures = 0
         last = record
+        expander?.note(record)
         yield record
       }
       // The first response does not show whether a proxy has ended it early.

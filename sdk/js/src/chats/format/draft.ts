@@ -31,6 +31,12 @@ export class Draft {
     return { ...this.#head, parts: [...this.#parts] }
   }
 
+  /** Returns the message with only the last call of each of these IDs. Without IDs, it is whole. */
+  withCalls(ids: unknown[] | undefined): UIMessage {
+    const keys = ids?.flatMap((toolCallId) => keysOf({ toolCallId }))
+    return keys ? this.#extract(keys.flatMap((key) => this.#positions.get(key)?.at(-1) ?? [])) : this.message
+  }
+
   addResults(results: ToolResult[]): void {
     const positions = results.flatMap(keysOf).flatMap((key) => this.#positions.get(key) ?? [])
     const { parts } = withResults(this.#extract(positions), results)

@@ -39,6 +39,13 @@ export function chunksOfEvents(events: unknown[], format: string, earlierCalls: 
   return translator.chunks
 }
 
+/** Returns the IDs of the calls that the translation of these events needs. A text can name any call. */
+export function callIdsOf(events: unknown[]): unknown[] | undefined {
+  if (events.some((event) => typeof event === "string")) return undefined
+  const named = (events.filter(isAgUi) as Fields[]).flatMap((event) => [event, ...interruptsOf(event)])
+  return [...new Set(named.map(({ toolCallId }) => toolCallId))]
+}
+
 export function isAgUi(event: unknown): boolean {
   const type = typeOf(event)
   return type !== type.toLowerCase() && type === type.toUpperCase()

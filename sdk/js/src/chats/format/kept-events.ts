@@ -71,8 +71,7 @@ export class KeptEvents {
     const earlier = part === "neighbour" && this.#body.hasText ? undefined : this.#latest.get(part)
     if (earlier && !this.#isStepEmpty && absorb(earlier, event)) return
     if (earlier && replaces(event, earlier)) {
-      const inherited = earlier.type === "tool-output-available" ? inheritedFields : []
-      for (const field of inherited) if (earlier[field] != null) event[field] ??= earlier[field]
+      if (earlier.type === "tool-output-available") inherit(event, earlier)
       this.#events.splice(this.#events.lastIndexOf(earlier), 1)
     }
     if (type === "reset-step") this.#emptyStep()
@@ -105,6 +104,11 @@ export class KeptEvents {
       if (!(isContent && begun.has(part))) this.#events.push(event)
     }
   }
+}
+
+/** Gives a result the fields that it would get from the one that it replaces. */
+export function inherit(result: Fields, earlier: Fields): void {
+  for (const field of inheritedFields) if (earlier[field] != null) result[field] ??= earlier[field]
 }
 
 /** The strings of a run since its last other event. Of server-sent events, it keeps only the text. */

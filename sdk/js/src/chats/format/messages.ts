@@ -2,7 +2,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { Draft } from "./draft.ts"
 import type { Step } from "./entries.ts"
-import { chunksOfEvents, formats, isAgUi } from "./formats.ts"
+import { callIdsOf, chunksOfEvents, formats } from "./formats.ts"
 import { isOpen, type ToolPart, toolsOf } from "./results.ts"
 
 type Part = UIMessage["parts"][number]
@@ -17,8 +17,7 @@ export async function build(id: string, steps: Step[], onError: (error: unknown)
     if (step.type === "results") draft?.addResults(step.results)
     if (step.type === "run") format = step.format
     if (step.type !== "end" || !formats.includes(format)) continue
-    const needsCalls = step.events.some((event) => typeof event === "string" || isAgUi(event))
-    const chunks = chunksOfEvents(step.events, format, needsCalls ? toolsOf(draft?.message) : [])
+    const chunks = chunksOfEvents(step.events, format, toolsOf(draft?.withCalls(callIdsOf(step.events))))
     const next = draft ?? new Draft({ id, role: "assistant", parts: [] })
     if (await next.addEvents(chunks, onError)) draft = next
     if (step.outcome !== "finished") draft &&= new Draft(settleTools(draft.message))

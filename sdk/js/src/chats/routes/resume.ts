@@ -3,6 +3,7 @@ import type { UIMessageChunk } from "ai"
 import { entriesFrom, entriesOf } from "../../adapters/shared.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import type { StreamMetadata } from "../../reader.ts"
+import { Abridger } from "../format/known.ts"
 import { controlOf, isAttempt, type Job } from "../format/records.ts"
 import { pageBytesOf } from "../format/sizes.ts"
 import type { HistoryPage } from "../format/views.ts"
@@ -22,6 +23,18 @@ export interface View extends HistoryPage {
   position: string
 }
 
+/** The parameter `has`: the last attempt of which the tab has a record, or 0, and its number of records from there on. */
+interface TabProgress {
+  attempt: number
+  count: number
+}
+
+/** Where a response begins. `isExact`: the tab has the records before it, and no others. */
+interface Start {
+  index: number
+  isExact: boolean
+}
+
 export async function resume(chat: Chat, ended: boolean, request?: Request): Promise<Response> {
   await settleRuns(chat)
   const id = await chat.lastRunId()
@@ -34,20 +47,29 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
   const { mainstem, runs, options } = chat
   if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
   const name = runs.nameOf(id)
+  const has = progressOf(request)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The tab counts the records, so it gets those that are no events too.
   async function* records(signal: AbortSignal) {
-    const firstOf = async ({ labels }: StreamMetadata) =>
-      labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined
-    for await (const [, record] of entriesFrom(mainstem, name, +from, {
-      signal,
-      isInterruption,
-      firstOf,
-      isRestart: isAttempt,
-    })) {
-      // The field job has the data of the application.
-      yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
+    let start: Start = { index: +from, isExact: true }
+    const firstOf = async ({ labels }: StreamMetadata) => {
+      if (labels.attempt && +from) start = await startOf(chat, name, +from, has, signal)
+      return start.index
     }
+    let isExact: boolean | undefined
+    let abridger: Abridger | undefined
+    const entries = entriesFrom(mainstem, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })
+    // The field job has the data of the application.
+    const shown = (record: unknown) =>
+      controlOf(record)
+        ? { ...(record as UIMessageChunk), job: undefined }
+        : withFileUrl(record as UIMessageChunk, request)
+    for await (const [index, record] of entries) {
+      isExact ??= start.isExact && index === start.index
+      if (has && isAttempt(record)) abridger ??= await abridgerAt(chat, name, isExact ? index : 0, signal)
+      for (const one of abridger?.add(record) ?? [record]) yield shown(one)
+    }
+    yield* abridger?.end().map(shown) ?? []
   }
   return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options, { hasReasons: true })
 }
@@ -96,20 +118,42 @@ async function replay(chat: Chat, id: string, request: Request | undefined): Pro
   )
 }
 
+// A value in another form is a parameter of the application.
+function progressOf(request: Request): TabProgress | undefined {
+  const match = /^(\d{1,15})\.(\d{1,15})$/.exec(new URL(request.url).searchParams.get("has") ?? "")
+  return match ? { attempt: +match[1]!, count: +match[2]! } : undefined
+}
+
 // The tab that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
-// a run with a key has an attempt before `from`, the tab therefore gets the last attempt again.
-async function lastAttempt(
+// a run with a key has an attempt before `from`, the tab therefore gets the last attempt again, unless `has` fits.
+async function startOf(
   { mainstem }: Chat,
   name: string,
   from: number,
+  has: TabProgress | undefined,
   signal: AbortSignal,
-): Promise<number | undefined> {
-  const indexes = []
+): Promise<Start> {
+  const attempts = []
   for await (const [index, record] of entriesOf(
     mainstem.read<{ job?: Partial<Job> } | null>(name, { live: false, signal }),
   )) {
-    if (index === 0 && !record?.job?.key) return undefined
-    if (isAttempt(record)) indexes.push(index)
+    if (index === 0 && !record?.job?.key) return { index: from, isExact: true }
+    if (isAttempt(record)) attempts.push({ index, number: record.number ?? 0 })
   }
-  return indexes[0]! < from ? indexes.at(-1) : undefined
+  const own = has?.attempt === 0 ? { index: 0 } : attempts.findLast(({ number }) => number === has?.attempt)
+  if (has && own) {
+    const index = own.index + has.count
+    if (!attempts.some((next) => next.number > has.attempt && next.index < index)) return { index, isExact: true }
+  }
+  return { index: attempts.some(({ index }) => index < from) ? attempts.at(-1)!.index : from, isExact: false }
+}
+
+// Returns the abridger for a tab that has this number of records.
+async function abridgerAt({ mainstem }: Chat, name: string, count: number, signal: AbortSignal): Promise<Abridger> {
+  const abridger = new Abridger()
+  for await (const [index, record] of count ? entriesOf(mainstem.read(name, { live: false, signal })) : []) {
+    if (index >= count) break
+    abridger.note(record)
+  }
+  return abridger
 }

@@ -11,7 +11,7 @@ import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import type { Attempt } from "./attempt-interface.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
-import { sourceOf, withoutFiles } from "./sources.ts"
+import { sourceOf, withFewerPreviews, withoutFiles } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
 import type { Turn } from "./turn.ts"
 
@@ -71,7 +71,7 @@ interface Parts {
   data: unknown
   /** Reports whether the run has not begun to end. */
   isCurrent: () => boolean
-  /** Is called just before `generate`. */
+  /** Is called just before `generate`, and for each of its chunks that is held back. */
   onCall: () => void
 }
 
@@ -88,7 +88,7 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
   const isOfFramework = "toUIMessageStream" in answer
   const source = pullerOf(isOfFramework ? answer.toUIMessageStream() : answer)
   const whole = turn.withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
-  return attempt?.steps.follow(whole, isOfFramework) ?? whole
+  return withFewerPreviews(attempt?.steps.follow(whole, isOfFramework) ?? whole, onCall)
 }
 
 // Returns the messages and the run for `generate`.

@@ -1,6 +1,9 @@
 // Sources of chunks that stand for the answer of a model, or add to it.
 import type { UIMessageChunk } from "ai"
+import { sleep, within } from "../../streams.ts"
+import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
+import { Previews } from "../format/previews.ts"
 import type { Files } from "../store/files.ts"
 
 export function sourceOf(chunks: UIMessageChunk[]): Puller<UIMessageChunk> {
@@ -25,6 +28,35 @@ export function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMe
     return { value: { type: "start" } }
   }
   return { next: () => pull(), cancel }
+}
+
+/** Lets large preliminary results leave less often. `onHeld` is called for each one that does not leave at once. */
+export function withFewerPreviews(
+  { next, cancel }: Puller<UIMessageChunk>,
+  onHeld: () => void,
+): Puller<UIMessageChunk> {
+  const previews = new Previews()
+  // A source goes on when it is pulled, so no pull begins before the caller has taken each event that has left.
+  async function* chunks(): AsyncGenerator<UIMessageChunk, void> {
+    for (let held = 0; ;) {
+      for (const chunk of previews.take(performance.now())) yield chunk
+      const pulled = next()
+      for (let dueAt; (dueAt = previews.dueAt) !== undefined;) {
+        if (await within(Math.max(0, Math.min(dueAt - performance.now(), times.outageMs)), pulled)) break
+        for (const chunk of previews.take(performance.now())) yield chunk
+      }
+      const result = await pulled
+      if (result.done) return yield* previews.take(Infinity)
+      const leaving = previews.add(result.value, performance.now())
+      for (const chunk of leaving) yield chunk
+      if (leaving.length) continue
+      onHeld()
+      // A source that never waits would keep timers and responses from running.
+      if (++held % 256 === 0) await sleep(0)
+    }
+  }
+  const paced = chunks()
+  return { next: () => paced.next(), cancel }
 }
 
 /** Stores the files in the chunks while `isWanted` holds, and returns the chunks with their references. */

@@ -306,6 +306,58 @@ async def test_tab_that_is_ahead_of_the_store_gets_the_attempt(site: Site) -> No
     assert [chunk["type"] for chunk in chunks_in(stale.body)] == ["error"]
 
 
+async def test_tab_gets_references_to_the_events_that_it_has(site: Site) -> None:
+    site.agent.output = "long result"
+    site.agent.pause_at("before b")
+    asked = site.ask(site.fragile_server())
+    await site.agent.reaches("before b")
+    await site.crash()
+    id = asked.headers["mainstem-answer"]
+    await site.server().start()
+    await site.settled()
+    stored = await site.records(id)
+    start = next(i for i, record in enumerate(stored) if record.get("mainstem") == "attempt")
+    kept = stored[start]["kept"]
+
+    async def rest(first: int, has: str) -> list[Any]:
+        return chunks_in((await site.get(f"/c/stream?answer={id}&from={first}&has={has}")).body)
+
+    for first in 0, start:
+        attempt, reference, *later = (await rest(first, f"0.{first}"))[start - first :]
+        assert (attempt, later) == (stored[start], stored[start + 1 + kept :])
+        assert (reference["mainstem"], reference["first"], reference["count"]) == ("known", 0, kept)
+    # A tab that is ahead of the store gets the whole copy, and its count stays too high.
+    assert await rest(start + 3, f"0.{start + 3}") == stored[start:]
+    assert await rest(start + 3 + kept + 2, f"2.{kept + 2}") == stored[start + kept + 2 :]
+    assert await rest(start, "other") == stored[start:]
+
+
+async def test_large_preliminary_results_leave_less_often(site: Site) -> None:
+    def result(id: str, output: str, **more: object) -> dict[str, object]:
+        return {"type": "tool-output-available", "toolCallId": id, "output": output.ljust(40_000), **more}
+
+    async def subagents(_: ModelRun) -> AsyncIterator[Any]:
+        for id in "ab":
+            yield {"type": "tool-input-available", "toolCallId": id, "toolName": "research", "input": {}}
+        times.change(preview=NEVER)
+        for i in range(50):
+            yield result("a", f"a{i}", preliminary=True)
+        yield result("a", "a")
+        times.change(preview=0.05)
+        yield result("b", "first", preliminary=True)
+        yield result("b", "while silent", preliminary=True)
+        await eventually(lambda: b"while silent" in asked.body)
+        times.change(preview=NEVER)
+        yield result("b", "replaced", preliminary=True)
+        yield result("b", "last", preliminary=True)
+
+    asked = site.ask(site.server(subagents, format="ai-sdk"))
+    await asked
+    for records in chunks_in(asked.body), await site.records(asked.headers["mainstem-answer"]):
+        outputs = [record["output"].strip() for record in records if "output" in record]
+        assert outputs == ["a0", "a", "first", "while silent", "last"]
+
+
 async def test_run_fails_at_the_limit(site: Site, errors: list[logging.LogRecord]) -> None:
     site.agent.pause_at("in a")
     site.agent.pause_at("in b")

@@ -19,6 +19,14 @@ _EFFECT_IN_BODY = re.compile(f'"type": ?"({_EFFECTS})"')
 _TEXTS = {"TEXT_MESSAGE": "text", "REASONING_MESSAGE": "reasoning", "THINKING_TEXT_MESSAGE": "reasoning"}
 
 
+def call_ids_of(events: list[Any]) -> list[Any] | None:
+    """Returns the IDs of the calls that the translation of these events needs. A text can name any call."""
+    if any(isinstance(event, str) for event in events):
+        return None
+    of_ag_ui = [event for event in events if type_of(event).isupper()]
+    return [one.get("toolCallId") for event in of_ag_ui for one in (event, *interrupts_of(event))]
+
+
 def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Json] = ()) -> Iterator[Json]:
     """Returns the chunks of a UI message. Text of a body becomes a text part.
 

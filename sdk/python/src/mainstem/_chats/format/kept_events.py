@@ -33,6 +33,10 @@ class KeptEvents:
         self._events: list[Any] = []
         # For each part, the last kept event, which the next one can extend or replace.
         self._latest: dict[str, Json] = {}
+        # The parts that have got a delta in this step.
+        self._growing: set[str] = set()
+        # For each kept delta by its identity, the texts that `events` has yet to join. Each `+=` would copy the text.
+        self._pieces: dict[int, tuple[Json, str, list[str]]] = {}
         self._body = _Body(can_be_sse=False)
         self._has_error = False
         # The AI SDK shows the start of a step only with the next change, so this change must stay behind it.
@@ -44,6 +48,9 @@ class KeptEvents:
         return self._body.has_skipped
 
     def events(self) -> list[Any]:
+        for event, field, pieces in self._pieces.values():
+            event[field] += "".join(pieces)
+        self._pieces.clear()
         return [*self._events, *self._body.pending()]
 
     def add(self, record: object) -> None:
@@ -65,18 +72,18 @@ class KeptEvents:
         elif record["mainstem"] == "complete":
             self._body.end()
         elif record["mainstem"] == "attempt":
-            self._events, self._latest, self._has_error = [], {}, False
+            self._events, self._latest, self._pieces, self._has_error = [], {}, {}, False
             self._body.reset()
 
     def _add_event(self, event: Json) -> None:
         kind, part = event["type"], _part_of(event)
         earlier = None if part == "neighbour" and self._body.has_text else self._latest.get(part)
-        if earlier and not self._is_step_empty and _absorb(earlier, event):
+        if earlier and not self._is_step_empty and self._absorb(earlier, event):
             return
         if earlier and _replaces(event, earlier):
-            for field in _INHERITED_FIELDS if earlier["type"] == "tool-output-available" else ():
-                if event.get(field) is None and earlier.get(field) is not None:
-                    event[field] = earlier[field]
+            if earlier["type"] == "tool-output-available":
+                inherit(event, earlier)
+            self._pieces.pop(id(earlier), None)
             del self._events[next(i for i in reversed(range(len(self._events))) if self._events[i] is earlier)]
         if kind == "reset-step":
             self._empty_step()
@@ -88,26 +95,68 @@ class KeptEvents:
             self._latest.pop("neighbour", None)
         if part:
             self._latest[part] = event
+        if kind in _DELTA_FIELDS:
+            self._growing.add(part)
         self._events += [*self._body.take(), event]
         self._has_error = kind in ("error", "RUN_ERROR")
 
+    # Puts an event into the previous one of its part, and returns whether this was possible.
+    def _absorb(self, earlier: Json, event: Json) -> bool:
+        kind = event["type"]
+        if earlier["type"] != kind:
+            return False
+        if kind.startswith("data-"):
+            earlier["data"] = event.get("data")
+        if kind.startswith("data-") or kind == "ACTIVITY_SNAPSHOT":
+            return True
+        if kind == "message-metadata":
+            merged = _merge(earlier.get("messageMetadata"), event.get("messageMetadata"))
+            if merged is not None:
+                earlier["messageMetadata"] = merged
+            return merged is not None
+        field = _DELTA_FIELDS.get(kind) or (_AG_UI_DELTA.match(kind) and "delta")
+        if not field or any(earlier.get(key) != event.get(key) for key in ("messageId", "toolCallId")):
+            return False
+        if not (isinstance(earlier.get(field), str) and isinstance(event.get(field), str)):
+            return False
+        self._pieces.setdefault(id(earlier), (earlier, field, []))[2].append(event[field])
+        if event.get("providerMetadata") is not None:
+            earlier["providerMetadata"] = event["providerMetadata"]
+        return True
+
     # A delta does not cross the boundary of a step, because the versions of the AI SDK differ there.
     def _end_step(self, kind: str) -> None:
-        goes_on = kind != "reset-step"
-        self._latest = {part: e for part, e in self._latest.items() if goes_on and e["type"] not in _DELTA_FIELDS}
+        if kind == "reset-step":
+            self._latest.clear()
+        for part in self._growing:
+            if type_of(self._latest.get(part)) in _DELTA_FIELDS:
+                del self._latest[part]
+        self._growing.clear()
         self._is_step_empty |= kind == "start-step"
 
     # A reset removes the parts that its step has begun. Their first events stay, because later ones can refer to them.
     def _empty_step(self) -> None:
-        start = max((i + 1 for i, event in enumerate(self._events) if type_of(event) == "start-step"), default=0)
-        self._events, step, begun = self._events[:start], self._events[start:], set()
+        start = len(self._events)
+        while start and type_of(self._events[start - 1]) != "start-step":
+            start -= 1
+        step, begun = self._events[start:], set()
+        del self._events[start:]
         for event in step:
             kind, part = type_of(event), _part_of(event) if isinstance(event, dict) else ""
             if kind.endswith("-start") or kind == "tool-input-available":
                 begun.add(part)
             is_content = kind.endswith("-delta") or kind == "tool-output-available"
-            if not (is_content and part in begun):
+            if is_content and part in begun:
+                self._pieces.pop(id(event), None)
+            else:
                 self._events.append(event)
+
+
+def inherit(result: Json, earlier: Json) -> None:
+    """Gives a result the fields that it would get from the one that it replaces."""
+    for field in _INHERITED_FIELDS:
+        if result.get(field) is None and earlier.get(field) is not None:
+            result[field] = earlier[field]
 
 
 class _Body:
@@ -219,31 +268,6 @@ def _part_of(event: Json) -> str:
     if kind == "ACTIVITY_SNAPSHOT":
         return key(kind, "messageId")
     return key("tool", "toolCallId") if event.get("messageMetadata") is None else "metadata"
-
-
-# Puts an event into the previous one of its part, and returns whether this was possible.
-def _absorb(earlier: Json, event: Json) -> bool:
-    kind = event["type"]
-    if earlier["type"] != kind:
-        return False
-    if kind.startswith("data-"):
-        earlier["data"] = event.get("data")
-    if kind.startswith("data-") or kind == "ACTIVITY_SNAPSHOT":
-        return True
-    if kind == "message-metadata":
-        merged = _merge(earlier.get("messageMetadata"), event.get("messageMetadata"))
-        if merged is not None:
-            earlier["messageMetadata"] = merged
-        return merged is not None
-    field = _DELTA_FIELDS.get(kind) or (_AG_UI_DELTA.match(kind) and "delta")
-    if not field or any(earlier.get(id) != event.get(id) for id in ("messageId", "toolCallId")):
-        return False
-    if not (isinstance(earlier.get(field), str) and isinstance(event.get(field), str)):
-        return False
-    earlier[field] += event[field]
-    if event.get("providerMetadata") is not None:
-        earlier["providerMetadata"] = event["providerMetadata"]
-    return True
 
 
 # The whole input of a call replaces its deltas, and each result the one before it.

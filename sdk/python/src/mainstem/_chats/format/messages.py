@@ -1,11 +1,11 @@
 """Builds messages from entries as the AI SDK does in a browser. A test compares both."""
 
-import copy
+from bisect import insort
 from collections.abc import Iterable
 from typing import Any, get_args
 
 from .fields import Json, pick, present, type_of
-from .formats import chunks_of_events
+from .formats import call_ids_of, chunks_of_events
 from .records import Format
 from .results import (
     OPEN_STATES,
@@ -35,22 +35,26 @@ _TOOL_STATES = {
 
 def build(id: str, steps: list[Json]) -> tuple[Json | None, bool]:
     """Returns the message of some entries, unless no tab has shown one, and whether their events were valid."""
-    message: Json | None = None
+    if len(steps) == 1 and steps[0]["type"] == "message":
+        return steps[0]["message"], True
+    builder: _Builder | None = None
     format, is_valid = "ai-sdk", True
     for step in steps:
         if step["type"] == "message":
-            message = step["message"]
-        elif step["type"] == "results" and message:
-            message = with_results(message, step["results"])
+            builder = _Builder(step["message"])
+        elif step["type"] == "results" and builder:
+            builder.add_results(step["results"])
         elif step["type"] == "run":
             format = step["format"]
         elif step["type"] == "end" and format in get_args(Format):
-            builder = _Builder(copy.deepcopy(message) if message else {"id": id, "role": "assistant", "parts": []})
-            is_valid &= builder.add_all(chunks_of_events(step["events"], format, tools_of(message)))
-            message = builder.message if builder.is_shown else message
-            if message and step["outcome"] != "finished":
-                message = settle_tools(message)
-    return message, is_valid
+            draft = builder or _Builder({"id": id, "role": "assistant", "parts": []})
+            is_valid &= draft.add_all(
+                chunks_of_events(step["events"], format, draft.calls(call_ids_of(step["events"])))
+            )
+            builder = draft if draft.is_shown else builder
+            if builder and step["outcome"] != "finished":
+                builder = _Builder(settle_tools(builder.message))
+    return builder.message if builder else None, is_valid
 
 
 def settle_earlier_tools(messages: list[Json]) -> list[Json]:
@@ -112,20 +116,38 @@ def omit_empty_steps(messages: list[Json]) -> list[Json]:
 
 class _Builder:
     def __init__(self, message: Json) -> None:
-        self.message = message
+        """It changes neither this message nor its parts."""
+        self._parts: list[Json] = []
+        self.message = {**message, "parts": self._parts}
         self.is_shown = False
         """A tab shows the message."""
-        self._parts: list[Json] = message["parts"]
+        # The positions of the parts, by the keys of `_keys_of`.
+        self._positions: dict[str, list[int]] = {"step": []}
         self._texts: dict[tuple[str, str], Json] = {}
+        for part in message["parts"]:
+            self._append(part.copy())
+
+    def calls(self, ids: list[Any] | None) -> list[Json]:
+        """Returns the last call with each of these IDs. Without IDs, it returns all calls."""
+        if ids is None:
+            return tools_of(self.message)
+        return [self._parts[i] for id in ids for i in self._positions.get(f"call {id!r}", [])[-1:]]
+
+    def add_results(self, results: list[Json]) -> None:
+        positions = [i for result in results for i in self._positions.get(f"call {result['toolCallId']!r}", ())]
+        changed = with_results({"parts": [self._parts[i] for i in positions]}, results)["parts"]
+        for position, part in zip(positions, changed, strict=True):
+            self._parts[position] = part
 
     def add_all(self, chunks: Iterable[Json]) -> bool:
-        """Adds the chunks up to the first error. Returns False if it has ended at an invalid one, as a tab does."""
+        """Adds the chunks of one run up to the first error. Returns False if it has ended at an invalid one."""
+        self._texts.clear()
         try:
             for chunk in chunks:
                 if type_of(chunk) == "error":
                     break
                 self._add(type_of(chunk), chunk)
-                self.is_shown |= type_of(chunk) == "start" or any(p["type"] != "step-start" for p in self._parts)
+                self.is_shown |= type_of(chunk) == "start" or len(self._parts) > len(self._positions["step"])
         except (LookupError, TypeError, AttributeError):
             return False
         return True
@@ -133,26 +155,20 @@ class _Builder:
     def _add(self, kind: str, chunk: Json) -> None:
         subject, _, step = kind.partition("-")
         if kind in _PLAIN_PARTS:
-            self._parts.append(present(pick(chunk, "type", *_PLAIN_PARTS[kind])))
+            self._append(present(pick(chunk, "type", *_PLAIN_PARTS[kind])))
         elif subject in ("text", "reasoning"):
             self._add_text(subject, step, chunk)
         elif subject == "tool":
             self._add_tool(kind, chunk)
         elif subject == "data" and not chunk.get("transient"):
-            same = (
-                p
-                for p in self._parts
-                if chunk.get("id") is not None and pick(p, "type", "id") == pick(chunk, "type", "id")
-            )
-            if part := next(same, None):
-                part["data"] = chunk.get("data")
+            if same := [i for key in _keys_of(pick(chunk, "type", "id")) for i in self._positions.get(key, [])[:1]]:
+                self._parts[same[0]]["data"] = chunk.get("data")
             else:
-                self._parts.append(chunk.copy())
+                self._append(chunk.copy())
         elif kind == "start-step":
-            self._parts.append({"type": "step-start"})
+            self._append({"type": "step-start"})
         elif kind == "reset-step":
-            del self._parts[self._step_start() :]
-            self._texts.clear()
+            self._empty_step()
         elif chunk.get("messageMetadata") is not None:
             self.message["metadata"] = _merge(self.message.get("metadata"), chunk["messageMetadata"])
 
@@ -161,7 +177,7 @@ class _Builder:
         if step == "start":
             id = {"id": chunk["id"]} if kind == "reasoning" else {}
             self._texts[key] = {"type": kind, **id, "text": "", "state": "streaming"}
-            self._parts.append(self._texts[key])
+            self._append(self._texts[key])
         part = self._texts[key]
         part.update(present(pick(chunk, "providerMetadata", "citations")))
         if step == "delta":
@@ -171,12 +187,14 @@ class _Builder:
 
     def _add_tool(self, kind: str, chunk: Json) -> None:
         if kind == "tool-approval-response":
-            part = [p for p in self._parts if (p.get("approval") or {}).get("id") == chunk["approvalId"]][0]  # noqa: RUF015
-            part["approval"].update(present(pick(chunk, "approved", "reason")))
+            asked = [self._parts[i] for i in self._positions[f"approval {chunk['approvalId']!r}"]]
+            part = [p for p in asked if approval_of(p).get("id") == chunk["approvalId"]][0]  # noqa: RUF015
+            part["approval"] = part["approval"] | present(pick(chunk, "approved", "reason"))
             part.update(present({"callProviderMetadata": chunk.get("providerMetadata")}), state="approval-responded")
             part.update(present(pick(chunk, "providerExecuted")))
             return
-        part = self._call_of(kind, chunk)
+        position = self._position_of_call(kind, chunk)
+        part = self._parts[position]
         if kind == "tool-input-delta":
             part["rawInput"] = part.get("rawInput", "") + chunk["inputTextDelta"]
         elif kind == "tool-approval-request":
@@ -184,6 +202,7 @@ class _Builder:
             rest = {"isAutomatic": chunk.get("isAutomatic") or None, "signature": chunk.get("signature")}
             approval = {"id": chunk["approvalId"], **present(renamed | rest), **pick(chunk, "inputSchemaInput")}
             part.update(state="approval-requested", approval=approval)
+            insort(self._positions.setdefault(f"approval {chunk['approvalId']!r}", []), position)
         elif kind == "tool-output-denied":
             part["state"] = "output-denied"
         elif kind in _TOOL_STATES:
@@ -198,19 +217,43 @@ class _Builder:
             part.update(present({f"{source}ProviderMetadata": chunk.get("providerMetadata")}))
 
     # A model can use the ID of a call again in a later step.
-    def _call_of(self, kind: str, chunk: Json) -> Json:
+    def _position_of_call(self, kind: str, chunk: Json) -> int:
         id = chunk["toolCallId"]
         can_begin = kind.startswith("tool-input") and kind != "tool-input-delta"
-        calls = [part for part in self._parts[self._step_start() if can_begin else 0 :] if part.get("toolCallId") == id]
-        if calls or not can_begin:
-            return calls[-1]
+        positions = self._positions.get(f"call {id!r}", [])
+        if not can_begin or (positions and positions[-1] >= self._step_start()):
+            return positions[-1]
         name = chunk["toolName"]
         tool = {"type": "dynamic-tool", "toolName": name} if chunk.get("dynamic") else {"type": f"tool-{name}"}
-        self._parts.append({**tool, "toolCallId": id})
-        return self._parts[-1]
+        self._append({**tool, "toolCallId": id})
+        return len(self._parts) - 1
 
     def _step_start(self) -> int:
-        return max((i + 1 for i, part in enumerate(self._parts) if part["type"] == "step-start"), default=0)
+        return self._positions["step"][-1] + 1 if self._positions["step"] else 0
+
+    def _append(self, part: Json) -> None:
+        for key in _keys_of(part):
+            self._positions.setdefault(key, []).append(len(self._parts))
+        self._parts.append(part)
+
+    def _empty_step(self) -> None:
+        start = self._step_start()
+        for key in (key for part in self._parts[start:] for key in _keys_of(part)):
+            positions = self._positions[key]
+            while positions and positions[-1] >= start:
+                positions.pop()
+        del self._parts[start:]
+        self._texts.clear()
+
+
+# Returns the names by which a chunk can refer to a part.
+def _keys_of(part: Json) -> list[str]:
+    if type_of(part).startswith("data-") and part.get("id") is not None:
+        return [f"{part['type']} {part['id']!r}"]
+    if "toolCallId" in part:
+        approval = approval_of(part)
+        return [f"call {part['toolCallId']!r}", *([f"approval {approval['id']!r}"] if "id" in approval else ())]
+    return ["step"] if type_of(part) == "step-start" else []
 
 
 def _interrupted(call: Json) -> Json:

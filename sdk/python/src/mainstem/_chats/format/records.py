@@ -37,7 +37,7 @@ class Copies:
             self._held = []
             return [record]
         self._held.append(record)
-        if len(self._held) <= _count_of(self._held[0], "kept"):
+        if len(self._held) <= kept_of(self._held[0]):
             return []
         whole, self._held = self._held, []
         return whole
@@ -82,6 +82,11 @@ def has_direct_sender(record: object) -> bool:
 def number_of(attempt: Any) -> int:
     """Returns 0 for an attempt of version 0.2.0, which has no number."""
     return _count_of(attempt, "number")
+
+
+def kept_of(attempt: Any) -> int:
+    """Returns the number of the following messages that are the copy of an attempt."""
+    return _count_of(attempt, "kept")
 
 
 def _count_of(attempt: Any, field: str) -> int:

@@ -21,14 +21,14 @@ def without_calls(chunks: list[Json]) -> list[list[Json]]:
     The chunk tool-input-available runs a tool of the browser. From a delta, the tab builds the same input without that.
     """
     lasts = {chunk["toolCallId"]: chunk for chunk in chunks if isinstance(chunk.get("toolCallId"), str)}
-    responses = [chunk.get("approvalId") for chunk in chunks if type_of(chunk) == "tool-approval-response"]
+    responses = {str(chunk.get("approvalId")) for chunk in chunks if type_of(chunk) == "tool-approval-response"}
 
     def replacement(chunk: Json) -> list[Json]:
         if type_of(chunk) != "tool-input-available" or chunk.get("providerExecuted"):
             return [chunk]
         id = str(chunk.get("toolCallId"))
         last = lasts.get(id, chunk)
-        is_answered = type_of(last) == "tool-approval-request" and last.get("approvalId") in responses
+        is_answered = type_of(last) == "tool-approval-request" and str(last.get("approvalId")) in responses
         if not type_of(last).startswith("tool-output-") and not is_answered:
             return [chunk]
         start = present({**chunk, "type": "tool-input-start", "input": None})

@@ -12,8 +12,9 @@ from typing import Any, cast
 from ... import _times
 from ...errors import InvalidRequestError, MainstemError
 from ..format.fields import Json, type_of
+from ..format.known import Abridger
 from ..format.options import Options
-from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_direct_sender, is_attempt
+from ..format.records import ABORT, ATTEMPT_LABEL, WILL, has_direct_sender, is_attempt, number_of
 from ..format.results import tools_of
 from ..format.sizes import page_bytes_of
 from ..log.log import Log
@@ -92,19 +93,28 @@ async def reconnect(place: Place, request: Json) -> Reply:
     return _reply_with(replay.headers, chunks(), KeepAlive(replay.after.line()))
 
 
-async def records(place: Place, run: str, first: int, view: View = lambda record: record) -> Reply:
-    """Responds to a tab that follows a run. It counts the messages of the stream, and so needs all of them."""
+async def records(place: Place, run: str, first: int, view: View = lambda record: record, has: str = "") -> Reply:
+    """Responds to a tab that follows a run. It counts the messages of the stream, and so needs all of them.
+
+    `has` is the parameter of this name. A value in another form is a parameter of the application.
+    """
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
     deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
         if time.monotonic() >= deadline:
             return refuse("ANSWER_NOT_FOUND", _MISSING)
         await asyncio.sleep(_times.MISSING_RUN_SECONDS)
+    match = re.fullmatch(r"([0-9]{1,15})\.([0-9]{1,15})", has)
+    progress, is_exact = (int(match[1]), int(match[2])) if match else None, True
     if first and ATTEMPT_LABEL in info.labels:
-        first = await _safe_start(place, name, first)
+        first, is_exact = await _start_of(place, name, first, progress)
+
+    def text_of(records: list[Any]) -> bytes:
+        return b"".join(sse.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in records)
 
     async def chunks() -> AsyncGenerator[bytes, None]:
-        nonlocal first
+        nonlocal first, is_exact
+        abridger = None
         # The sender gets tokens before the store does. The stream can then end before `first`.
         number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
         try:
@@ -112,12 +122,16 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
                 async for batch in batches:
                     for index, record in enumerate(batch.messages, number):
                         if is_attempt(record) and (info.next_index or 0) <= index < first:
-                            first = index
+                            first, is_exact = index, False
                     unseen = batch.messages[max(first - number, 0) :]
+                    if progress and not abridger and any(map(is_attempt, unseen)):
+                        abridger = await _abridger_at(place, name, max(first, number) if is_exact else 0)
                     number += len(batch.messages)
                     if batch.messages:
                         last, is_sent = batch.messages[-1], bool(unseen)
-                    yield b"".join(sse.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in unseen)
+                    yield text_of([one for record in unseen for one in abridger.add(record)] if abridger else unseen)
+            if abridger:
+                yield text_of(abridger.end())
             # A full store has no room for the last message.
             if type_of(last) not in ("finish", "abort", "error"):
                 outcome = stated_outcome(await mainstem.info(name))
@@ -135,16 +149,32 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
 
 
 # The sender gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
-# the next attempt, and stays too high. The last attempt replaces all that the tab has.
-async def _safe_start(place: Place, name: str, first: int) -> int:
-    attempts, index = [], 0
+# the next attempt, and stays too high. It then gets the last attempt, which replaces all that it has, unless its
+# `progress` fits. The result also says whether the tab has the messages before the start, and no others.
+async def _start_of(place: Place, name: str, first: int, progress: tuple[int, int] | None) -> tuple[int, bool]:
+    attempts, index = {}, 0
     async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
         async for record in messages:
             if not index and not has_direct_sender(record):
-                return first
-            attempts += [index] if is_attempt(record) else []
+                return first, True
+            if is_attempt(record):
+                attempts[index] = number_of(record)
             index += 1
-    return attempts[-1] if attempts and first > attempts[0] else first
+    if progress:
+        own, count = progress
+        starts = [index for index, number in attempts.items() if number == own] if own else [0]
+        if starts and not any(number > own and index < starts[-1] + count for index, number in attempts.items()):
+            return starts[-1] + count, True
+    return max(attempts) if attempts and first > min(attempts) else first, False
+
+
+# Returns the abridger for a tab that has this number of messages.
+async def _abridger_at(place: Place, name: str, count: int) -> Abridger:
+    abridger = Abridger()
+    async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
+        for _ in range(count):
+            abridger.note(await anext(messages, None))
+    return abridger
 
 
 # The description of a job has the data of the application.

@@ -117,7 +117,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     first = int(query.get("from", "0"))
-    return await resume.records(place, query["answer"], first, view)
+    return await resume.records(place, query["answer"], first, view, query.get("has", ""))
 
 
 # EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.

@@ -7,6 +7,7 @@ waits long for this thread after the run.
 
 import asyncio
 import inspect
+import math
 import threading
 from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from concurrent.futures import Future
@@ -26,6 +27,7 @@ from ...parts import Decision, InterruptedCall, Message, decisions_of
 from ..format.declared import Encoder
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
+from ..format.previews import Previews
 from ..store.logger import logger
 from .memory import Memory, Step
 from .run import Run
@@ -152,6 +154,8 @@ class ModelCall:
         # A notebook runs blocking code within an event loop.
         self._loop_of_caller: asyncio.AbstractEventLoop | None = None
         self._has_events = False
+        self._previews = Previews()
+        self._preview_timer: asyncio.TimerHandle | None = None
         self._argument: ModelRun | None = None
         # It is present while an adapter of ../../frameworks runs its loop.
         self._memory: Memory | None = None
@@ -309,18 +313,34 @@ class ModelCall:
 
     def _finish(self) -> None:
         if self.run.is_active:
+            self._add_previews(math.inf)
             self._add_all(self._encoder.finish())
             self._complete()
 
     def _leave(self) -> None:
         if self.run.is_active:
             self._abandon()
+        self._plan_previews()
         self.ended.set()
 
     def _add_all(self, records: list[Json]) -> None:
         for record in records if self.run.is_active else ():
             self._has_events = True
+            self.run.hear()
+            for leaving in self._previews.add(record, self._loop.time()):
+                self._add(leaving)
+        self._plan_previews()
+
+    def _plan_previews(self) -> None:
+        due_at, timer = self._previews.due_at if self.run.is_active else None, self._preview_timer
+        if timer:
+            timer.cancel()
+        self._preview_timer = None if due_at is None else self._loop.call_at(due_at, self._add_previews, due_at)
+
+    def _add_previews(self, now: float) -> None:
+        for record in self._previews.take(now) if self.run.is_active else ():
             self._add(record)
+        self._plan_previews()
 
     def _has_file(self, records: list[Json]) -> bool:
         return self._extracts_files and any(record["type"] in FILE_TYPES for record in records)

@@ -147,8 +147,12 @@ class Run:
 
     def add(self, record: object) -> None:
         if self.is_active:
-            self._heard_at = time.monotonic()
+            self.hear()
             self._recording.add(record)
+
+    def hear(self) -> None:
+        """Takes note that the model is not silent."""
+        self._heard_at = time.monotonic()
 
     async def room(self) -> None:
         """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
