@@ -15,7 +15,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
 .PHONY: help build dev cluster chat docs check test test-all test-tools verify promises chaos soak mutants fuzz
-.PHONY: image release bench bench-compare bench-tier bench-turns bench-deploys bench-python rename-module clean
+.PHONY: image release bench bench-compare bench-tier bench-turns bench-deploys bench-long bench-python rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -231,11 +231,11 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with bench-turns and bench-deploys); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with bench-turns, bench-deploys and bench-long); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
 	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
-	@test -n "$(ROWS)" || $(MAKE) --no-print-directory bench-turns bench-deploys FLAGS=$(if $(FLAGS),--print)
+	@test -n "$(ROWS)" || $(MAKE) --no-print-directory bench-turns bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
 	test/bench/setup.sh turns
@@ -243,6 +243,9 @@ bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumabl
 
 bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (three minutes)
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" test/apps/deploys/bench.mjs $(FLAGS)
+
+bench-long: build ## measure the CPU time to open an answer with 100 and with 1000 steps, and write this section of docs/benchmarks.md (a minute)
+	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/long-answers.bench.ts $(FLAGS)
 
 bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=COMMIT, or the path of a program
 	@test -n "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=COMMIT|PROGRAM [ROWS=pattern] [SERVERS=pattern]"; exit 1; }
