@@ -148,4 +148,5 @@ func (s *suite) wipeOne() {
 	}
 	n.Start()
 	n.WaitReady()
+	s.waitVoters() // Until then, the cluster tolerates no other fault.
 }
