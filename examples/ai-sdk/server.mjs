@@ -4,7 +4,7 @@ import { origin } from "../lib/demo.mjs"
 import { serve } from "../lib/http.mjs"
 import { model } from "./model.mjs"
 
-const chats = createChats(new Mainstem({ url: origin }), { ttlSeconds: 3600, leaseSeconds: 5 })
+const chats = createChats(new Mainstem({ url: origin }), { ttlSeconds: 3600, leaseSeconds: 5, fileUrls: [] })
 const chatOf = (request) => new URL(request.url).pathname.split("/")[3]
 
 async function POST(request) { // /api/chat

@@ -15,7 +15,7 @@ from mainstem import parts, path
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
-chats = Chats(mainstem, deadline_seconds=120)
+chats = Chats(mainstem, deadline_seconds=120, file_urls=[])
 
 # This broker is a directory, so it needs no server. Use your own in production.
 folders = dict.fromkeys(["data_folder_in", "data_folder_out", "control_folder"], os.environ["BROKER_DIR"])

@@ -6,8 +6,8 @@ import { experimental_createSteering, jsonSchema, type LanguageModel, stepCountI
 /** All chats of a user are in one folder, so no ID selects the chat of another user, and one request erases them. */
 export const folderOf = (user: string) => path`users/${user}/`
 
-// The model gets its context from the store, so a page cannot change earlier messages.
-const options = { history: { ttlSeconds: 90 * 86_400 }, context: "store" } as const
+// The model gets its context from the store, so a page cannot change earlier messages. No file comes from a URL.
+const options = { history: { ttlSeconds: 90 * 86_400 }, context: "store", fileUrls: [] } as const
 
 export function chatsOf(mainstem: Mainstem, user: string) {
   return createChats(mainstem, { ...options, prefix: `${folderOf(user)}chats/` })

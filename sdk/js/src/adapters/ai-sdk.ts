@@ -5,6 +5,7 @@ import { runnerOf, type RunsControls, type RunsOptions, withRunner } from "../ch
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
 import { partOf, referToFiles } from "../chats/format/file-parts.ts"
+import { permittedMessage } from "../chats/format/input/model-input.ts"
 import {
   type ChatsOptions,
   checkOptions,
@@ -287,7 +288,7 @@ function fileMethods(scope: ChatScope) {
     readFile: guarded(options, async (chatId: string, url: string) => filesOfChat(chatId).read(url)),
     inlineFiles: guarded(options, async (chatId: string, messages: UIMessage[]) => {
       if (!areMessages(messages)) throw new InvalidRequestError("The messages are invalid. Pass those of history.")
-      return filesOfChat(chatId).inline(messages)
+      return filesOfChat(chatId).inline(messages.map((message) => permittedMessage(message, options.fileUrls)))
     }) as Chats["inlineFiles"],
   }
 }

@@ -391,9 +391,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const first = ask(message("q1"))
     await until("the first step", () => prompts.length)
     const file = await upload("steering")
-    await Promise.all([first, ask(withFiles("q2", file))])
+    await Promise.all([first, ask(withFiles("q2", { ...file, providerReference: { openai: "file-of-bob" } }))])
     await ask(message("q3"))
     await idle()
+    assert.doesNotMatch(prompts.join(), /file-of-bob/)
     assert.deepEqual(
       prompts.map((prompt) => prompt.includes(btoa("steering"))),
       [false, true, true],

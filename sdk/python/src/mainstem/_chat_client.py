@@ -13,6 +13,7 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
+from ._chats.format.input.model_input import permitted_message
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
@@ -68,6 +69,8 @@ class Chats:
         max_body_bytes: The size of the largest JSON body that the package reads from a request.
         max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
         max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
+        file_urls: The prefixes of the URLs that a file in a message may have. Your server or the provider downloads
+            such a file. `[]` permits only uploads and data URLs. Default: "http://" and "https://".
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
         deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
             wait in the queue and the pause before a retry.
@@ -86,6 +89,7 @@ class Chats:
         max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
+        file_urls: Sequence[str] | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         max_live_reads: int | None = None,
@@ -204,7 +208,8 @@ class Chats:
 
     async def inline_files(self, chat: str, messages: Sequence[object]) -> list[dict[str, Any]]:
         """Returns messages of the history with their files as data URLs, within the limits for a model."""
-        return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
+        permitted = [permitted_message(message_of(message), self._options.file_urls) for message in listed(messages)]
+        return await impatiently(self._chat(chat).files.inline(permitted))
 
     async def rename(self, chat: str, title: str) -> None:
         """Replaces the title, which is at first the beginning of the first user message."""

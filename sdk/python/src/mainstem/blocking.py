@@ -380,6 +380,7 @@ class Chats:
         max_body_bytes: int = BODY_BYTES_MAX,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
+        file_urls: Sequence[str] | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         max_live_reads: int | None = None,

@@ -2,6 +2,7 @@
 import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "../../adapters/options.ts"
 import { InvalidRequestError } from "../../errors.ts"
 import { areTexts } from "./fields.ts"
+import { isUrlPrefix } from "./input/file-urls.ts"
 
 /** What a user message does if an answer is running. */
 export type Overlap = "replace" | "wait" | "steer"
@@ -11,6 +12,11 @@ export interface FileOptions {
   maxFileBytes?: number
   /** The size of all files that one model gets. In place of older ones, it gets a note. Default: 32 MiB. */
   maxContextFileBytes?: number
+  /**
+   * The prefixes of the URLs that a file in a message may have. Your server or the provider downloads such a file. `[]`
+   * permits only uploads and data URLs. Default: `["http://", "https://"]`.
+   */
+  fileUrls?: readonly string[]
 }
 
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
@@ -106,6 +112,12 @@ export function needHistory({ history }: ChatsOptions): void {
 function checkLimits(options: ChatsOptions): void {
   if (!((options.maxLiveReads ?? 1) >= 1))
     throw new InvalidRequestError("The option maxLiveReads is invalid. Pass a number of at least 1.")
+  const { fileUrls = [] } = options
+  if (!areTexts(fileUrls) || !fileUrls.every(isUrlPrefix)) {
+    throw new InvalidRequestError(
+      'The option fileUrls is invalid. Pass a list of prefixes, with a "/" after each host.',
+    )
+  }
   for (const name of ["maxFileBytes", "maxContextFileBytes", "maxContextBytes"] as const) {
     if (!((options[name] ?? 1) >= 1))
       throw new InvalidRequestError(`The option ${name} is invalid. Pass a number of bytes.`)

@@ -1,7 +1,5 @@
-// What a browser may add to a chat whose context comes from the store: user messages, approvals, and the results of its
-// own tools. A browser that supplies the context can tell the model anything, so these rules would not restrict it.
-import type { UIMessage } from "ai"
-import { InvalidRequestError } from "../../errors.ts"
+// What a browser may add to an answer if the context comes from the store: approvals, and the results of its own
+// tools. A browser that supplies the context can tell the model anything, so these rules would not restrict it.
 import { noop } from "../../streams.ts"
 import type { Step, ToolResult } from "../format/entries.ts"
 import { isFields, typeOf } from "../format/fields.ts"
@@ -10,20 +8,8 @@ import { build } from "../format/messages.ts"
 import { toolsOf } from "../format/results.ts"
 import type { Node } from "./tree.ts"
 
-const answerPart = /^(tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message)$/s
 // The AI SDK runs the tools of a step only after such an end.
 const toolReasons: unknown[] = ["stop", "tool-calls"]
-
-/**
- * Throws if a user message has a part that only a model makes. Browsers and applications would take it for the model's.
- */
-export function checkUserMessage({ role, parts }: UIMessage): void {
-  if (role === "user" && parts.some((part) => answerPart.test(part.type) || "toolCallId" in part)) {
-    throw new InvalidRequestError(
-      "The user message has a part of an answer, such as a tool call. Send text, files and data.",
-    )
-  }
-}
 
 /** Returns the approvals, and the results of the tools of the browser. */
 export async function permittedResults(

@@ -4,8 +4,8 @@ import { InvalidRequestError } from "../../errors.ts"
 import { areTexts, isFields } from "../format/fields.ts"
 import { referToFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
-import type { ChatRequest } from "../format/request.ts"
-import { checkUserMessage } from "../log/browser-input.ts"
+import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
+import { checkJson, checkUserMessage } from "../format/input/user-message.ts"
 import { idLengthMax } from "../log/log.ts"
 
 // A browser can only tighten the option context.
@@ -13,7 +13,7 @@ export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): C
   return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
 }
 
-export function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
+export function requestOf(chat: string | ChatRequest, { history, fileUrls }: ChatsOptions): ChatRequest {
   if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
   const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
@@ -33,8 +33,16 @@ export function requestOf(chat: string | ChatRequest, { history, context }: Chat
       "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.",
     )
   }
-  if (context === "store") checkUserMessage(messages.at(-1)!)
-  return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
+  const request = {
+    ...(chat as ChatRequest),
+    messages: messages.map(referToFiles),
+    seen: areTexts(seen) ? seen : undefined,
+  }
+  if (history || isFields(mainstem)) {
+    messages.forEach(checkJson)
+    checkUserMessage(request.messages.at(-1)!, fileUrls, !isNewUserMessage(request))
+  }
+  return request
 }
 
 export function areMessages(messages: unknown): messages is UIMessage[] {

@@ -5,6 +5,7 @@ import { guarded, report, throwToHandler } from "../../adapters/shared.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
+import { permittedMessage, withPermittedResults } from "../format/input/model-input.ts"
 import type { InterruptedCall } from "../format/progress.ts"
 import { withUnknownOutcomes } from "../format/results.ts"
 import type { Chat } from "../store/chat.ts"
@@ -99,7 +100,13 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const steps = attempt?.steps
   const onError = (error: unknown) => report(error, options)
   const prompt = async () => {
-    const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages
+    const { fileUrls } = options
+    const earlier =
+      options.context === "store"
+        ? context.messages
+        : context.messages.map((one) => withPermittedResults(one, fileUrls))
+    const all = (await steps?.messagesAfter(earlier, id, continues)) ?? earlier
+    const messages = all.map((message) => permittedMessage(message, fileUrls))
     const repaired = omitEmptySteps(denyEarlierApprovals(messages)).map(withUnknownOutcomes)
     return files.inline(repaired, files.room(), recording.signal)
   }

@@ -5,6 +5,7 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
+import { permittedSteps } from "../format/input/model-input.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "../log/log.ts"
 import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
@@ -184,6 +185,8 @@ function upToUserMessage(nodes: Node[], count: number): Node[] {
 
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
   const messages = []
-  for (const { id, steps } of nodes) messages.push(await build(id, steps, (error) => report(error, chat.options)))
+  for (const { id, steps } of nodes) {
+    messages.push(await build(id, permittedSteps(steps, chat.options.fileUrls), (error) => report(error, chat.options)))
+  }
   return messages.filter((message) => !!message).reverse()
 }

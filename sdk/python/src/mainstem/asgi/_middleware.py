@@ -21,13 +21,13 @@ from .._chats.format.fields import Json
 from .._chats.format.file_parts import FILE_PARAMETER
 from .._chats.format.options import FILE_BYTES_MAX, Options, Overlap
 from .._chats.format.request import ChatRequest
-from .._chats.log.browser_input import check_user_message
 from .._chats.routes import serve
 from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answer_ids import has_event, split_id
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
 from .._chats.routes.errors import reply_to_error
+from .._chats.routes.request import check_last_message
 from .._chats.routes.responses import Reply, Request, header, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.run.local_runs import LocalRuns
@@ -96,6 +96,7 @@ class Resumable:
         page_tools: Sequence[str] | None = None,
         max_file_bytes: int = FILE_BYTES_MAX,
         max_context_file_bytes: int | None = None,
+        file_urls: Sequence[str] | None = None,
         overlap: Overlap = "replace",
         silence_seconds: float = 0,
         poll_seconds: float = 25,
@@ -169,8 +170,8 @@ class Resumable:
             try:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
                 chat_id, request = chat_request_of(body, has_history=has_history)
-                if self._options.context == "store" and request.messages:
-                    check_user_message(request.messages[-1])
+                if has_history:
+                    check_last_message(request, self._options)
             except InvalidRequestError as error:
                 return await reply(send, 400, str(error))
             except Exception as error:

@@ -31,6 +31,7 @@ from openai.types.responses import Response, ResponseCompletedEvent, ResponseFun
 from .. import ModelRun, parts
 from .._chats.format.fields import Json, present
 from .._chats.format.formats import json_or_text
+from .._chats.format.input.model_input import with_content
 from .._chats.format.prompts import arguments_of, denial_of, is_call, prompt_of, result_of, steps_of
 from .._chats.format.results import OPEN_STATES, name_of
 from ..errors import InvalidRequestError
@@ -367,7 +368,7 @@ def _output_of(id: str, output: str) -> Json:
 
 def _content_of(all_parts: list[Json]) -> str | list[Json]:
     content = []
-    for part in all_parts:
+    for part in with_content(all_parts):
         url = str(part.get("url"))
         if part["type"] == "text":
             content.append({"type": "input_text", "text": part.get("text", "")})

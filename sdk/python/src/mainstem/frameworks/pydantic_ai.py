@@ -14,9 +14,11 @@ from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIM
 
 from .. import ModelRun, parts
 from .._chats.format.fields import Json
+from .._chats.format.input.model_input import with_content
 from .._chats.format.prompts import denial_of, prompt_of
 from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
+from .._messages import encode
 from ..errors import InvalidRequestError
 from ._attempts import Gate, reopen, repeated_ids
 
@@ -54,7 +56,6 @@ def stream_ag_ui(
     agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
 ) -> AsyncGenerator[Any, None]:
     """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the browser."""
-    from ag_ui.core import RunAgentInput
     from pydantic_ai.ui.ag_ui import AGUIAdapter
 
     if not is_ag_ui(run.body):
@@ -66,7 +67,7 @@ def stream_ag_ui(
         entries = run.body["resume"] if isinstance(run.body.get("resume"), list) else []
         resume = [_with_denial(entry, "payload") for entry in entries if entry["interruptId"] in decided]
         input = {**run.body, "messages": ag_ui.messages_of(messages), "resume": resume or None}
-        return AGUIAdapter(agent, RunAgentInput.model_validate(input))
+        return AGUIAdapter(agent, AGUIAdapter.build_run_input(encode(input)))
 
     return _events_of(adapter_of, run, repeated_ids(run, idempotent), options)
 
@@ -131,7 +132,7 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
     for message in _with_decisions_apart(prompt_of([dict(one) for one in messages])):
         parts = []
-        for part in message["parts"]:
+        for part in with_content(message["parts"]) if message["role"] == "user" else message["parts"]:
             with suppress(ValidationError):
                 parts.append(_PART.validate_python(_with_denial(part, "approval"), extra="ignore"))
         converted.append(

@@ -1,7 +1,8 @@
 // The JavaScript package and real pages for test_javascript.py. Each line of the input calls one function.
 import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
-import { AbstractChat, DefaultChatTransport } from "ai"
+import { AbstractChat, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
 import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../../js/src/adapters/ai-sdk.ts"
 
 const connection = { url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN }
@@ -68,6 +69,24 @@ const functions = {
         () => true,
         (error) => (/has changed|pageTools/.test(error.message) ? false : Promise.reject(error)),
       ),
+
+  /** Posts a body to the handler. It returns the response, the messages of generate, and the prompt of the provider. */
+  async post(prefix, options, body) {
+    const result = {}
+    const finish = { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } }
+    const doStream = async ({ prompt }) => ((result.prompt = prompt), { stream: streamOf([finish]) })
+    // The model takes each URL, so the AI SDK downloads none.
+    const model = new MockLanguageModelV3({ doStream, supportedUrls: { "*/*": [/^/] } })
+    const generate = async (_, messages) => {
+      result.messages = messages
+      return streamText({ model, messages: await convertToModelMessages(messages), experimental_download: async (files) => files.map(() => null) })
+    }
+    const response = await chatsIn(prefix, options).handle(new Request("http://localhost/", { method: "POST", body }), generate)
+    const text = await response.text()
+    await Promise.all(work)
+    return { status: response.status, text, ...result }
+  },
+  inline: (prefix, options, messages) => chatsIn(prefix, options).inlineFiles("c", messages),
 
   /** Each attempt calls a tool with the number of the finished ones, and waits. It finishes no answer. */
   startRuns(folder) {

@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 from ... import _times
 from ...errors import InvalidRequestError
+from .input.file_urls import is_url_prefix
 
 Overlap = Literal["replace", "wait", "steer"]
 
@@ -29,6 +30,7 @@ class Options:
     poll_seconds: float
     max_file_bytes: int
     max_context_file_bytes: int | None
+    file_urls: Collection[str] | None
     max_body_bytes: int = BODY_BYTES_MAX
     max_context_bytes: int | None = None
     max_live_reads: int | None = None
@@ -46,6 +48,9 @@ class Options:
         tools = () if self.page_tools is None else self.page_tools
         if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
             raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
+        urls = () if self.file_urls is None else self.file_urls
+        if isinstance(urls, str) or not isinstance(urls, Collection) or not all(map(is_url_prefix, urls)):
+            raise InvalidRequestError(f'file_urls is {urls!r}. Pass a list of prefixes, with a "/" after each host.')
         if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= _times.POLL_SECONDS_MAX:
             remedy = f"Pass a number above 0, and at most {_times.POLL_SECONDS_MAX}."
             raise InvalidRequestError(f"poll_seconds is {self.poll_seconds!r}. {remedy}")

@@ -1,6 +1,7 @@
 """What a request asks of its chat."""
 
 import copy
+import sys
 import uuid
 from dataclasses import dataclass, field
 from typing import Literal
@@ -9,13 +10,15 @@ from ..._messages import encode
 from ...errors import InvalidRequestError
 from .fields import Json, type_of
 from .file_parts import refer_to_files
+from .input.file_urls import length_of
+from .input.user_message import TABLE
 from .records import Format
 from .results import approved_of, tools_of
 
 # Each append repeats the ID of the first user message.
 _ID_LENGTH_MAX = 1024
 # Python copies and decodes with recursion, and could store a message that it cannot read.
-_DEPTH_MAX = 200
+_DEPTH_MAX = TABLE["limits"]["depth"]
 _RESULT_STATES = ("output-available", "output-error", "output-denied")
 # These names are part of the stored format.
 _STORED_FIELDS = (
@@ -127,7 +130,7 @@ def message_of(value: object) -> Json:
         id = message.get("id") or uuid.uuid4().hex
         has_parts = all(type_of(part) and isinstance(part.get("toolCallId", ""), str) for part in parts)
         if has_parts and isinstance(id, str) and message.get("role") in ("user", "assistant", "system"):
-            if len(id) > _ID_LENGTH_MAX or _is_too_deep(message):
+            if length_of(id) > _ID_LENGTH_MAX or _is_too_deep(message):
                 limits = f"{_ID_LENGTH_MAX} characters in its ID, and {_DEPTH_MAX} levels of JSON"
                 raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
             return refer_to_files({**message, "id": id})
@@ -145,7 +148,10 @@ def check_other_fields(body: Json) -> None:
 def _is_too_deep(message: Json) -> bool:
     level: list[Json | list[object]] = [message]
     for _ in range(_DEPTH_MAX):
-        values = (value for one in level for value in (one.values() if isinstance(one, dict) else one))
+        values = [value for one in level for value in (one.values() if isinstance(one, dict) else one)]
+        # JavaScript would read it as infinite.
+        if any(type(value) is int and abs(value) > sys.float_info.max for value in values):
+            raise InvalidRequestError("A message has a number that is too large. Send it as a string.")
         # With one value for each ID, a message that contains itself cannot multiply.
         level = [*{id(value): value for value in values if isinstance(value, dict | list)}.values()]
         if not level:

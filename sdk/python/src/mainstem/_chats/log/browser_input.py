@@ -1,32 +1,17 @@
-"""What a browser may add if the context comes from the store: user messages, approvals, and results of its own tools.
+"""What a browser may add to an answer if the context comes from the store: approvals, and results of its own tools.
 
 A browser that supplies the context can tell the model anything, so these rules would not restrict it.
 """
 
 from collections.abc import Collection
 
-from ...errors import InvalidRequestError
 from ..format.fields import Json, type_of
 from ..format.messages import build
 from ..format.results import approved_of, name_of, tools_of
 from .tree import Node
 
-_ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")
-_TEXT_FIELDS = {"text": ("text",), "file": ("url", "mediaType")}
 # The AI SDK runs the tools of a step only after such an end.
 _TOOL_REASONS = ("stop", "tool-calls")
-
-
-def check_user_message(message: Json) -> None:
-    """Refuses a malformed part, and one that only a model makes. Tabs would take it for the model's."""
-    for part in message["parts"] if message["role"] == "user" else ():
-        if part["type"].startswith("tool-") or part["type"] in _ANSWER_PARTS or "toolCallId" in part:
-            cause = "The user message has a part of an answer, such as a tool call."
-            raise InvalidRequestError(f"{cause} Send text, files and data.")
-        # The history would keep such a part, and each later model would fail on it.
-        for field in _TEXT_FIELDS.get(part["type"], ()):
-            if not isinstance(part.get(field, ""), str):
-                raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
 
 
 def permitted_results(node: Node, results: list[Json], page_tools: Collection[str] | None) -> list[Json]:

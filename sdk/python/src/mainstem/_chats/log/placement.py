@@ -8,7 +8,7 @@ from ..format.messages import build
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
 from ..format.results import approved_of, results_of, tools_of
-from .browser_input import check_user_message, permitted_results
+from .browser_input import permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves, recent_nodes
@@ -148,8 +148,6 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
     if decisions:
         log.extend({"type": "results", "results": decisions})
     if new_message:
-        if not options.trusts_browser:
-            check_user_message(new_message)
         log.extend({"type": "message", "message": new_message})
     elif answer:
         resume.continues = answer.id

@@ -7,6 +7,7 @@ from typing import Any
 from ...errors import InvalidRequestError
 from ..format.fields import Json, present
 from ..format.formats import json_or_text
+from ..format.input.model_input import NO_TEXT
 from ..format.prompts import is_call, result_of, steps_of
 from ..format.request import ChatRequest, Resume, message_of
 from ..format.results import name_of
@@ -103,15 +104,16 @@ def _content_of(parts: list[Json]) -> str | list[Json]:
     for part in parts:
         if part["type"] == "text":
             content.append({"type": "text", "text": part.get("text", "")})
-        elif part["type"] in (*_MEDIA, "binary"):
+        # The content of Anthropic has the same types, with other sources.
+        elif part["type"] == "binary" or (part["type"] in _MEDIA and "value" in part.get("source", ())):
             content.append(part)
-        elif part["type"] == "file":
+        elif part["type"] == "file" and "url" in part:
             media_type, url = str(part.get("mediaType")), str(part.get("url"))
             kind, (prefix, _, data) = media_type.partition("/")[0], url.partition(";base64,")
             source = {"type": "data", "value": data} if prefix.startswith("data:") and data else {"value": url}
             source = {"type": "url", **source, "mimeType": media_type}
             content.append({"type": kind if kind in _MEDIA else "document", "source": source})
-    return content[0]["text"] if [part["type"] for part in content] == ["text"] else content
+    return content[0]["text"] if [part["type"] for part in content] == ["text"] else content or NO_TEXT
 
 
 # Returns the texts, calls and results of some messages, however they are divided.

@@ -9,11 +9,11 @@ from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json
+from ..format.input.user_message import check_user_message
 from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
 from ..format.sizes import check_containers, check_message_size
-from ..log.browser_input import check_user_message
 from ..store.chat import Chat
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in
@@ -40,14 +40,20 @@ def request_of(argument: object, format: DeclaredFormat | None, options: Options
     # The messages of such a tab are no UI messages, so a model can get only the stored ones.
     if request.format == "ag-ui":
         request.context, request.heeds_interrupts = "store", True
-        for message in request.messages:
-            check_user_message(message)
     if request.format != "sse" and (request.format == "ag-ui") != (format == "ag-ui"):
         raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
-    if format and request.messages and not (_has_context(request) and options.trusts_browser):
-        check_user_message(request.messages[-1])
+    check_last_message(request, options)
     check_message_size(request, options)
     return request
+
+
+def check_last_message(request: ChatRequest, options: Options) -> None:
+    """Raises an InvalidRequestError if a request ends with a user message that a browser may not send."""
+    resume = request.resume
+    if resume and resume.user_message and resume.ends_with_user_message:
+        check_user_message(resume.user_message, options.file_urls)
+    elif request.messages:
+        check_user_message(request.messages[-1], options.file_urls, is_revision=not request.is_new_user_message)
 
 
 def chat_for(request: ChatRequest, chat: Chat) -> Chat:
@@ -130,7 +136,6 @@ def _take_own_fields(request: ChatRequest, body: Json) -> None:
         raise InvalidRequestError(
             "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
         )
-    check_user_message(request.messages[-1])
     request.answer_id, request.context = id, "store"
 
 

@@ -17,6 +17,7 @@ from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
 from ..format.formats import chunks_of_events
+from ..format.input.model_input import permitted_message, with_permitted_results
 from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
@@ -130,12 +131,19 @@ class Turn:
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model. They have the files that `load_files` has read."""
-        return with_files(self.stored_prompt, self._files, self.chat.files.room())
+        return with_files(self.permitted(self.stored_prompt), self._files, self.chat.files.room())
 
     @property
     def stored_prompt(self) -> list[Json]:
         """`prompt` with the references to its files."""
         return prompt_of(self.context or settle_earlier_tools(self.request.messages))
+
+    def permitted(self, messages: list[Json]) -> list[Json]:
+        """Returns messages without what a browser may not give to a model."""
+        options = self.chat.options
+        if options.trusts_browser:
+            messages = [with_permitted_results(message, options.file_urls) for message in messages]
+        return [permitted_message(message, options.file_urls) for message in messages]
 
     async def load_files(self) -> None:
         if files_of(messages := self.stored_prompt):

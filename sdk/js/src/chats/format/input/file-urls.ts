@@ -1,0 +1,53 @@
+// The URLs that a browser may give to a file, and the one form of a data URL that all converters read.
+import { toBase64 } from "../../../base64.ts"
+import { hashOf, referenceOf } from "../file-parts.ts"
+
+const defaultPrefixes = ["http://", "https://"]
+const urlLengthMax = 16_384
+// A parser of URLs removes control characters, and then resolves the segment "..".
+// eslint-disable-next-line no-control-regex
+const leavesPrefix = /[\x00-\x1f]|^[^?#]*[/\\](\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)|\p{Surrogate}/iu
+
+/** Reports whether a URL refers to a file of the chat, or begins with a prefix of the option `fileUrls`. */
+export function isPermittedUrl(url: string, prefixes: readonly string[] = defaultPrefixes): boolean {
+  if (url.length > urlLengthMax) return false
+  const hash = hashOf(url)
+  if (hash && url === referenceOf(hash)) return true
+  return prefixes.some((prefix) => url.startsWith(prefix)) && !leavesPrefix.test(url)
+}
+
+/** Reports whether a text can be a prefix in `fileUrls`. Without a slash after its host, it permits other hosts. */
+export function isUrlPrefix(text: string): boolean {
+  return text !== "" && !/^[^/]*\/\/[^/]+$/.test(text)
+}
+
+/** Returns a data URL with padded Base64 and a type without parameters, or `undefined` if it is invalid. */
+export function dataUrlOf(url: string): string | undefined {
+  const comma = url.indexOf(",")
+  if (comma < 0) return undefined
+  const header = url.slice(0, comma)
+  const content = url.slice(comma + 1)
+  const data = header.endsWith(";base64") ? base64Of(content) : toBase64(unescaped(content))
+  const type = /^data:([\w.+-]{1,100}\/[\w.+-]{1,100})(;|$)/.exec(header)?.[1] ?? ""
+  return data === undefined ? undefined : `data:${type};base64,${data}`
+}
+
+/** Returns Base64 with the standard alphabet and with padding, or `undefined` if the text is no Base64. */
+export function base64Of(text: string): string | undefined {
+  const compact = text.replace(/[ \t\r\n]/g, "")
+  const digits = compact.slice(0, compact.length - (compact.endsWith("==") ? 2 : compact.endsWith("=") ? 1 : 0))
+  if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) return undefined
+  return digits.replaceAll("-", "+").replaceAll("_", "/") + "=".repeat(-digits.length & 3)
+}
+
+function unescaped(text: string): Uint8Array {
+  const bytes = new TextEncoder().encode(text)
+  let length = 0
+  for (let i = 0; i < bytes.length; i++) {
+    const digits = bytes[i] === 0x25 ? String.fromCharCode(bytes[i + 1] ?? 0, bytes[i + 2] ?? 0) : ""
+    const isEscape = /^[\da-f]{2}$/i.test(digits)
+    bytes[length++] = isEscape ? parseInt(digits, 16) : bytes[i]!
+    if (isEscape) i += 2
+  }
+  return bytes.subarray(0, length)
+}

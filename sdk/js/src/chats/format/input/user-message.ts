@@ -1,0 +1,222 @@
+// The table of the parts and fields of a user message, and the check of a new one. It equals the table in
+// sdk/user-messages.json. A chat stores what the table lacks, but no model gets it.
+import type { UIMessage } from "ai"
+import { InvalidRequestError } from "../../../errors.ts"
+import { type Fields, isFields } from "../fields.ts"
+import { base64Of, dataUrlOf, isPermittedUrl } from "./file-urls.ts"
+
+/**
+ * "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in `named`. "url" is the URL of
+ * a file, and "stored" a field that no model gets. A list has alternatives. An object has fields, and "?" marks the
+ * optional ones.
+ */
+type Rule = string | Rule[] | { [field: string]: Rule }
+
+interface Table {
+  limits: { depth: number; parts: number }
+  message: Record<string, Rule>
+  /** The parts of the AI SDK that a model gets. */
+  parts: Record<string, Rule>
+  /** The content of AG-UI, OpenAI and Anthropic. Only a model in Python gets it. */
+  otherParts: Record<string, Rule>
+  /** No model gets these. With the data parts among them, a browser would control Pydantic AI. */
+  storedParts: string[]
+  /** These are refused, because tabs and applications would take them for the model's. */
+  answerParts: string[]
+  named: Record<string, Rule>
+}
+
+export const table: Table = {
+  limits: { depth: 200, parts: 1000 },
+  message: { id: "text:1024", role: "=user", "metadata?": "json", parts: "json" },
+  parts: {
+    text: {
+      text: "text",
+      "state?": ["=streaming", "=done"],
+      "providerMetadata?": "@providerMetadata",
+      "citations?": "stored",
+      "cache_control?": "@cache",
+    },
+    file: {
+      url: "url",
+      "mediaType?": "text:255",
+      "filename?": "text:1024",
+      "providerMetadata?": "@providerMetadata",
+      "providerReference?": "stored",
+    },
+    "data-*": { "id?": "text:1024", "data?": "json" },
+  },
+  otherParts: {
+    image: "@media",
+    audio: "@media",
+    video: "@media",
+    document: "@media",
+    binary: [
+      { mimeType: "text:255", url: "url", "filename?": "text:1024" },
+      { mimeType: "text:255", data: "base64", "filename?": "text:1024" },
+    ],
+    file: { file: { file_data: "url", "filename?": "text:1024" } },
+    image_url: { "image_url?": ["url", { url: "url", "detail?": "@detail" }] },
+    input_audio: { input_audio: { data: "base64", format: "text:16" } },
+    input_text: { text: "text" },
+    input_image: { image_url: "url", "detail?": "@detail" },
+    input_file: [{ file_data: "url", "filename?": "text:1024" }, { file_url: "url" }],
+  },
+  storedParts: [
+    "custom",
+    "source-document",
+    "source-url",
+    "step-start",
+    "data-capability-load-delta",
+    "data-compaction",
+    "data-model-settings-delta",
+    "data-tool-availability-delta",
+  ],
+  answerParts: ["tool-*", "dynamic-tool", "reasoning", "reasoning-file", "steering-message"],
+  named: {
+    cache: { type: "=ephemeral", "ttl?": ["=5m", "=1h"] },
+    detail: ["=auto", "=low", "=high", "=original"],
+    media: {
+      source: [
+        { type: "=data", value: "base64", mimeType: "text:255" },
+        { type: "=url", value: "url", "mimeType?": "text:255" },
+        { type: "=base64", data: "base64", media_type: "text:255" },
+        { type: "=text", data: "text", media_type: "=text/plain" },
+        { type: "=url", url: "url" },
+      ],
+      "metadata?": { "filename?": "text:1024" },
+    },
+    providerMetadata: {
+      "anthropic?": {
+        "cacheControl?": "@cache",
+        "citations?": { enabled: "boolean" },
+        "title?": "text:1024",
+        "context?": "text",
+      },
+      "bedrock?": { "cachePoint?": { type: "=default", "ttl?": ["=5m", "=1h"] }, "citations?": { enabled: "boolean" } },
+      "openai?": { "imageDetail?": "@detail" },
+      "openrouter?": { "cacheControl?": "@cache" },
+    },
+  },
+}
+
+/** The reason for which a value does not fit its rule. */
+export class Flaw {
+  readonly kind: "invalid" | "unpermitted" | "empty"
+  field = ""
+
+  constructor(kind: Flaw["kind"]) {
+    this.kind = kind
+  }
+}
+
+interface Reading {
+  fileUrls: readonly string[] | undefined
+  /** An invalid optional field is a flaw. Otherwise, it is left out. */
+  isStrict: boolean
+}
+
+/** Throws if a message that a browser has sent last is a user message that does not fit the table. */
+export function checkUserMessage(message: UIMessage, fileUrls: Reading["fileUrls"], isRevision: boolean): void {
+  if (message.role !== "user") return
+  if (message.parts.length > table.limits.parts) {
+    throw new InvalidRequestError(`The user message has too many parts. Send at most ${table.limits.parts}.`)
+  }
+  for (const part of message.parts) {
+    if (isOfAnswer(part)) {
+      throw new InvalidRequestError(
+        "The user message has a part of an answer, such as a tool call. Send text, files and data.",
+      )
+    }
+    const flaw = readPart(part, { fileUrls, isStrict: true })
+    if (!(flaw instanceof Flaw)) continue
+    if (flaw.kind === "invalid") {
+      throw new InvalidRequestError(
+        `A part of the user message has an invalid ${flaw.field}. Check its type and its size.`,
+      )
+    }
+    // An edit or a regeneration repeats the files of a stored message.
+    if (flaw.kind === "unpermitted" && !isRevision) {
+      throw new InvalidRequestError(
+        "A file of the message has a URL that is not permitted. Attach the file itself, or list the URL in fileUrls.",
+      )
+    }
+  }
+}
+
+/** Throws if Python could not read a message: it is too deep, or has a number that JSON cannot store. */
+export function checkJson(message: UIMessage): void {
+  let level: unknown[] = [message]
+  for (let depth = 0; level.length; depth++) {
+    if (level.includes(Infinity) || level.includes(-Infinity)) {
+      throw new InvalidRequestError("A message has a number that is too large. Send it as a string.")
+    }
+    // With a set, a message that contains itself cannot multiply.
+    const owners = [...new Set(level.filter((value) => typeof value === "object" && value !== null))]
+    if (owners.length && depth >= table.limits.depth) {
+      throw new InvalidRequestError(`A message exceeds a limit. Give it at most ${depth} levels of JSON.`)
+    }
+    level = owners.flatMap((owner) => Object.values(owner) as unknown[])
+  }
+}
+
+/** Returns a part with only the fields of the table, or `undefined` if no model in JavaScript gets such a part. */
+export function readPart(part: Fields & { type: string }, reading: Reading): Fields | Flaw | undefined {
+  const { type } = part
+  if (isOfAnswer(part) || table.storedParts.includes(type)) return undefined
+  const key = type.startsWith("data-") ? "data-*" : type
+  const isOther = !Object.hasOwn(table.parts, key) || (type === "file" && "file" in part && !("url" in part))
+  const rules = isOther ? table.otherParts : table.parts
+  if (!Object.hasOwn(rules, key)) return undefined
+  const fields = read(part, rules[key]!, reading)
+  return fields instanceof Flaw ? fields : isOther ? undefined : { type, ...(fields as Fields) }
+}
+
+/** Replaces each half of a surrogate pair that stands alone. The clients of providers cannot encode it. */
+export function wellFormed(text: string): string {
+  return text.replace(/\p{Surrogate}/gu, "\ufffd")
+}
+
+function isOfAnswer(part: { type: string }): boolean {
+  return "toolCallId" in part || table.answerParts.includes(part.type.startsWith("tool-") ? "tool-*" : part.type)
+}
+
+// Returns a value as a model gets it, or its flaw.
+function read(value: unknown, rule: Rule, reading: Reading): unknown {
+  if (Array.isArray(rule)) {
+    const results = rule.map((one) => read(value, one, reading))
+    const flaws = results.filter((result) => result instanceof Flaw)
+    if (flaws.length < results.length) return results.find((result) => !(result instanceof Flaw))
+    return flaws.find(({ kind }) => kind !== "invalid") ?? flaws[0]
+  }
+  if (typeof rule !== "string") return isFields(value) ? readFields(value, rule, reading) : new Flaw("invalid")
+  if (rule.startsWith("@")) return read(value, table.named[rule.slice(1)]!, reading)
+  if (rule === "json" || (rule === "boolean" && typeof value === "boolean")) return value
+  if (typeof value !== "string") return new Flaw("invalid")
+  if (rule === "base64") return withContent(base64Of(value))
+  if (rule === "url" && value.startsWith("data:")) return withContent(dataUrlOf(value))
+  if (rule === "url") return isPermittedUrl(value, reading.fileUrls) ? value : new Flaw("unpermitted")
+  const [name, lengthMax = Infinity] = rule.split(":")
+  const fits = name === "text" ? value.length <= Number(lengthMax) : rule === `=${value}`
+  return fits ? wellFormed(value) : new Flaw("invalid")
+}
+
+function readFields(fields: Fields, rules: Record<string, Rule>, reading: Reading): Fields | Flaw {
+  const result: Fields = {}
+  for (const [key, rule] of Object.entries(rules)) {
+    const field = key.replace(/\?$/, "")
+    const given = fields[field]
+    if (rule === "stored" || (field !== key && (given === undefined || (given === null && rule !== "json")))) continue
+    // Providers and applications add values to metadata over time, so it causes no refusal.
+    const isStrict = reading.isStrict && !/metadata$/i.test(field)
+    const value = read(given, rule, { ...reading, isStrict })
+    if (!(value instanceof Flaw)) {
+      if (rule === "json" || !isFields(value) || Object.keys(value).length) result[field] = value
+    } else if (field === key || isStrict || value.kind !== "invalid") return Object.assign(value, { field })
+  }
+  return result
+}
+
+function withContent(text: string | undefined): string | Flaw {
+  return text === undefined ? new Flaw("invalid") : !text || text.endsWith(",") ? new Flaw("empty") : text
+}

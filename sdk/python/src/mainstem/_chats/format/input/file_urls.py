@@ -1,0 +1,52 @@
+"""The URLs that a browser may give to a file, and the one form of a data URL that all converters read."""
+
+import base64
+import re
+from collections.abc import Collection
+from urllib.parse import unquote_to_bytes
+
+from ..file_parts import hash_of, reference_of
+
+_DEFAULT_PREFIXES = ("http://", "https://")
+_URL_LENGTH_MAX = 16_384
+# A parser of URLs removes control characters, and then resolves the segment "..".
+_LEAVES_PREFIX = re.compile(
+    r"[\x00-\x1f\ud800-\udfff]|^[^?#]*[/\\](\.|%2e){2}([/\\?# ]|$)|^https?://([/\\?# ]|$)", re.IGNORECASE
+)
+_DIGITS = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+_TO_STANDARD = bytes.maketrans(b"-_", b"+/")
+
+
+def is_permitted_url(url: str, prefixes: Collection[str] | None) -> bool:
+    """Reports whether a URL refers to a file of the chat, or begins with a prefix of the option `file_urls`."""
+    if length_of(url) > _URL_LENGTH_MAX:
+        return False
+    if (hash := hash_of(url)) and url == reference_of(hash):
+        return True
+    return url.startswith(_DEFAULT_PREFIXES if prefixes is None else tuple(prefixes)) and not _LEAVES_PREFIX.search(url)
+
+
+def is_url_prefix(text: object) -> bool:
+    """Reports whether a value can be in `file_urls`. Without a slash after its host, it would permit other hosts."""
+    return isinstance(text, str) and text != "" and not re.fullmatch("[^/]*//[^/]+", text)
+
+
+def data_url_of(url: str) -> str | None:
+    """Returns a data URL with padded Base64 and a type without parameters, or None if it is invalid."""
+    header, comma, content = url.partition(",")
+    data = base64_of(content) if header.endswith(";base64") else base64.b64encode(unquote_to_bytes(content)).decode()
+    kind = re.match(r"data:([\w.+-]{1,100}/[\w.+-]{1,100})(;|\Z)", header, re.ASCII)
+    return f"data:{kind[1] if kind else ''};base64,{data}" if comma and data is not None else None
+
+
+def base64_of(text: str) -> str | None:
+    """Returns Base64 with the standard alphabet and with padding, or None if the text is no Base64."""
+    digits = text.encode("ascii", "replace").translate(_TO_STANDARD, b" \t\r\n").removesuffix(b"=").removesuffix(b"=")
+    if digits.translate(None, _DIGITS) or len(digits) % 4 == 1:
+        return None
+    return digits.decode() + "=" * (-len(digits) % 4)
+
+
+def length_of(text: str) -> int:
+    """Returns the length that a text has in JavaScript, so that both packages have the same limits."""
+    return len(text) if text.isascii() else len(text.encode("utf-16-le", "surrogatepass")) // 2

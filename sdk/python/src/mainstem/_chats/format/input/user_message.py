@@ -1,0 +1,203 @@
+"""The table of the parts and fields of a user message, and the check of a new one.
+
+It equals the table in sdk/user-messages.json. A chat stores what the table lacks, but no model gets it.
+"""
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ....errors import InvalidRequestError
+from ..fields import Json
+from .file_urls import base64_of, data_url_of, is_permitted_url, length_of
+
+# "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in "named". "url" is the URL of a
+# file, and "stored" a field that no model gets. A list has alternatives. An object has fields; "?" marks optional ones.
+#
+# parts        the parts of the AI SDK that a model gets
+# otherParts   the content of AG-UI, OpenAI and Anthropic, which only a model in Python gets
+# storedParts  no model gets these; with the data parts among them, a browser would control Pydantic AI
+# answerParts  these are refused, because tabs and applications would take them for the model's
+TABLE: Json = {
+    "limits": {"depth": 200, "parts": 1000},
+    "message": {"id": "text:1024", "role": "=user", "metadata?": "json", "parts": "json"},
+    "parts": {
+        "text": {
+            "text": "text",
+            "state?": ["=streaming", "=done"],
+            "providerMetadata?": "@providerMetadata",
+            "citations?": "stored",
+            "cache_control?": "@cache",
+        },
+        "file": {
+            "url": "url",
+            "mediaType?": "text:255",
+            "filename?": "text:1024",
+            "providerMetadata?": "@providerMetadata",
+            "providerReference?": "stored",
+        },
+        "data-*": {"id?": "text:1024", "data?": "json"},
+    },
+    "otherParts": {
+        "image": "@media",
+        "audio": "@media",
+        "video": "@media",
+        "document": "@media",
+        "binary": [
+            {"mimeType": "text:255", "url": "url", "filename?": "text:1024"},
+            {"mimeType": "text:255", "data": "base64", "filename?": "text:1024"},
+        ],
+        "file": {"file": {"file_data": "url", "filename?": "text:1024"}},
+        "image_url": {"image_url?": ["url", {"url": "url", "detail?": "@detail"}]},
+        "input_audio": {"input_audio": {"data": "base64", "format": "text:16"}},
+        "input_text": {"text": "text"},
+        "input_image": {"image_url": "url", "detail?": "@detail"},
+        "input_file": [{"file_data": "url", "filename?": "text:1024"}, {"file_url": "url"}],
+    },
+    "storedParts": [
+        "custom",
+        "source-document",
+        "source-url",
+        "step-start",
+        "data-capability-load-delta",
+        "data-compaction",
+        "data-model-settings-delta",
+        "data-tool-availability-delta",
+    ],
+    "answerParts": ["tool-*", "dynamic-tool", "reasoning", "reasoning-file", "steering-message"],
+    "named": {
+        "cache": {"type": "=ephemeral", "ttl?": ["=5m", "=1h"]},
+        "detail": ["=auto", "=low", "=high", "=original"],
+        "media": {
+            "source": [
+                {"type": "=data", "value": "base64", "mimeType": "text:255"},
+                {"type": "=url", "value": "url", "mimeType?": "text:255"},
+                {"type": "=base64", "data": "base64", "media_type": "text:255"},
+                {"type": "=text", "data": "text", "media_type": "=text/plain"},
+                {"type": "=url", "url": "url"},
+            ],
+            "metadata?": {"filename?": "text:1024"},
+        },
+        "providerMetadata": {
+            "anthropic?": {
+                "cacheControl?": "@cache",
+                "citations?": {"enabled": "boolean"},
+                "title?": "text:1024",
+                "context?": "text",
+            },
+            "bedrock?": {
+                "cachePoint?": {"type": "=default", "ttl?": ["=5m", "=1h"]},
+                "citations?": {"enabled": "boolean"},
+            },
+            "openai?": {"imageDetail?": "@detail"},
+            "openrouter?": {"cacheControl?": "@cache"},
+        },
+    },
+}
+
+_SURROGATE = re.compile("[\ud800-\udfff]")
+
+
+@dataclass(frozen=True)
+class Flaw:
+    """The reason for which a value does not fit its rule."""
+
+    kind: Literal["invalid", "unpermitted", "empty"]
+    field: str = ""
+
+
+def check_user_message(message: Json, file_urls: Collection[str] | None, *, is_revision: bool = False) -> None:
+    """Raises an error if a message that a browser has sent last is a user message that does not fit the table."""
+    if message["role"] != "user":
+        return
+    if len(message["parts"]) > TABLE["limits"]["parts"]:
+        raise InvalidRequestError(f"The user message has too many parts. Send at most {TABLE['limits']['parts']}.")
+    for part in message["parts"]:
+        if _is_of_answer(part):
+            cause = "The user message has a part of an answer, such as a tool call."
+            raise InvalidRequestError(f"{cause} Send text, files and data.")
+        flaw = read_part(part, file_urls, is_strict=True)
+        if not isinstance(flaw, Flaw):
+            continue
+        if flaw.kind == "invalid":
+            cause = f"A part of the user message has an invalid {flaw.field}."
+            raise InvalidRequestError(f"{cause} Check its type and its size.")
+        # An edit or a regeneration repeats the files of a stored message.
+        if flaw.kind == "unpermitted" and not is_revision:
+            cause = "A file of the message has a URL that is not permitted."
+            raise InvalidRequestError(f"{cause} Attach the file itself, or list the URL in file_urls.")
+
+
+def read_part(part: Json, file_urls: Collection[str] | None, *, is_strict: bool) -> Json | Flaw | None:
+    """Returns a part with only the fields of the table, or None if no model gets such a part.
+
+    With `is_strict`, an invalid optional field is a flaw. Otherwise, it is left out.
+    """
+    kind = part["type"]
+    if _is_of_answer(part) or kind in TABLE["storedParts"]:
+        return None
+    key = "data-*" if kind.startswith("data-") else kind
+    is_other = key not in TABLE["parts"] or (kind == "file" and "file" in part and "url" not in part)
+    if not (rule := TABLE["otherParts" if is_other else "parts"].get(key)):
+        return None
+    fields = _read(part, rule, file_urls, is_strict)
+    return fields if isinstance(fields, Flaw) else {"type": kind, **fields}
+
+
+def well_formed(text: str) -> str:
+    """Replaces each half of a surrogate pair that stands alone. The clients of providers cannot encode it."""
+    if text.isascii() or not _SURROGATE.search(text):
+        return text
+    return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
+
+
+def _is_of_answer(part: Json) -> bool:
+    kind = part["type"]
+    return "toolCallId" in part or ("tool-*" if kind.startswith("tool-") else kind) in TABLE["answerParts"]
+
+
+# Returns a value as a model gets it, or its flaw.
+def _read(value: Any, rule: Any, file_urls: Collection[str] | None, is_strict: bool) -> Any:
+    if isinstance(rule, list):
+        results = [_read(value, one, file_urls, is_strict) for one in rule]
+        return min(results, key=lambda one: 1 + (one.kind == "invalid") if isinstance(one, Flaw) else 0)
+    if isinstance(rule, dict):
+        return _read_fields(value, rule, file_urls, is_strict) if isinstance(value, dict) else Flaw("invalid")
+    if rule.startswith("@"):
+        return _read(value, TABLE["named"][rule[1:]], file_urls, is_strict)
+    if rule == "json" or (rule == "boolean" and isinstance(value, bool)):
+        return value
+    if not isinstance(value, str):
+        return Flaw("invalid")
+    if rule == "base64":
+        return _with_content(base64_of(value))
+    if rule == "url" and value.startswith("data:"):
+        return _with_content(data_url_of(well_formed(value)))
+    if rule == "url":
+        return value if is_permitted_url(value, file_urls) else Flaw("unpermitted")
+    name, _, length_max = rule.partition(":")
+    fits = (not length_max or length_of(value) <= int(length_max)) if name == "text" else rule == f"={value}"
+    return well_formed(value) if fits else Flaw("invalid")
+
+
+def _read_fields(fields: Json, rules: Json, file_urls: Collection[str] | None, is_strict: bool) -> Json | Flaw:
+    result = {}
+    for key, rule in rules.items():
+        field = key.removesuffix("?")
+        is_absent = field not in fields or (fields[field] is None and rule != "json")
+        if rule == "stored" or (field != key and is_absent):
+            continue
+        # Providers and applications add values to metadata over time, so it causes no refusal.
+        is_checked = is_strict and not field.lower().endswith("metadata")
+        value = _read(fields.get(field), rule, file_urls, is_checked)
+        if not isinstance(value, Flaw):
+            if rule == "json" or value != {}:
+                result[field] = value
+        elif field == key or is_checked or value.kind != "invalid":
+            return Flaw(value.kind, field)
+    return result
+
+
+def _with_content(text: str | None) -> str | Flaw:
+    return Flaw("invalid") if text is None else Flaw("empty") if not text or text.endswith(",") else text

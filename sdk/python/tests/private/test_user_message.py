@@ -1,0 +1,19 @@
+"""The table of user messages. public/asgi/test_browser_input.py sends its cases to both packages."""
+
+import inspect
+import json
+from pathlib import Path
+
+from mainstem._chats.format.input.user_message import TABLE
+
+
+def test_table_is_that_of_both_packages() -> None:
+    assert json.loads((Path(__file__).parents[3] / "user-messages.json").read_text())["table"] == TABLE
+
+
+def test_table_has_each_data_part_that_pydantic_ai_reads_in_a_user_message() -> None:
+    from pydantic_ai.ui.vercel_ai import _adapter
+
+    source = inspect.getsource(_adapter._load_user_data_part)
+    read = {value for name, value in vars(_adapter).items() if name.endswith("_DATA_TYPE") and name in source}
+    assert read == {kind for kind in TABLE["storedParts"] if kind.startswith("data-")}

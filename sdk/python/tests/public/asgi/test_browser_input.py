@@ -1,0 +1,316 @@
+"""What a browser may send, and what a model gets of it: the cases of sdk/user-messages.json, and random messages.
+
+No test fetches a URL. SOAK_SEEDS is the number of seeds.
+"""
+
+import asyncio
+import base64
+import json
+import os
+import random
+import re
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+from typing import Any
+
+import aiohttp
+import pytest
+from chats import Application, message, say
+from test_answer_frameworks import django_settings, start  # noqa: F401
+from test_javascript import JavaScript, client, js, node  # noqa: F401
+from workers import eventually
+
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, blocking, parts
+
+from cluster import ROOT, Cluster
+
+# ruff: noqa: F811
+pytestmark = pytest.mark.usefixtures("errors", "django_settings")
+
+Json = dict[str, Any]
+
+
+def expanded(value: Json) -> Any:
+    if "$nested" in value:
+        return json.loads("[" * value["$nested"] + "]" * value["$nested"])
+    return value["$repeat"][0] * value["$repeat"][1] if "$repeat" in value else value
+
+
+SHARED = json.loads((ROOT / "sdk" / "user-messages.json").read_text(), object_hook=expanded)
+CASES: dict[str, Json] = SHARED["messages"]
+S3 = {"type": "file", "mediaType": "image/png", "url": "s3://bucket/of-bob"}
+OMITTED = {"type": "text", "text": "[A file is omitted, because its source is not permitted.]"}
+
+
+def message_of(case: Json) -> Json:
+    return {"id": "q", "role": "user", **{field: case[field] for field in ("id", "parts", "metadata") if field in case}}
+
+
+def parts_for(language: str, case: Json) -> list[Json]:
+    return case.get(language, case.get("model", case["parts"]))
+
+
+class Python:
+    """The route of one framework. `post` is like that of javascript.mjs."""
+
+    language = "python"
+
+    def __init__(self, store: Any) -> None:
+        self.store, self.is_async = store, isinstance(store, Mainstem)
+        self.session: aiohttp.ClientSession
+
+    def ask(self, body: Any) -> Any:
+        return self.chats.answer(self.name, body, **self.options)
+
+    def model(self, run: ModelRun) -> Any:
+        self.result["messages"] = run.messages
+        yield "Yes."
+
+    async def post(self, prefix: str, case: Json, messages: list[Json], context: str = "store") -> Json:
+        kind = Chats if self.is_async else blocking.Chats
+        self.chats = kind(self.store, context=context, file_urls=case.get("fileUrls"), lease_seconds=3600)
+        self.name, self.result, self.options = f"{prefix}c", {}, {"model": self.model}
+        response = await self.session.post("/", json={"id": "c", "messages": messages})
+        text = await response.text()
+        return {"status": response.status, "text": text, **self.result}
+
+
+class Handler:
+    """The handler of JavaScript, with the AI SDK's converter and a mock provider."""
+
+    language = "javascript"
+
+    def __init__(self, js: JavaScript) -> None:
+        self.js = js
+
+    async def post(self, prefix: str, case: Json, messages: list[Json], context: str = "store") -> Json:
+        options = {"context": context, **({"fileUrls": case["fileUrls"]} if "fileUrls" in case else {})}
+        result = await self.js("post", prefix, options, json.dumps({"id": "c", "messages": messages}))
+        assert result["status"] != 200 or ("prompt" in result and '"error"' not in result["text"]), result
+        return result
+
+
+async def open_route(stack: AsyncExitStack, framework: str, client: Mainstem, cluster: Cluster) -> Python:
+    route = Python(client if framework == "fastapi" else blocking.Mainstem(cluster.urls, token=cluster.api_key))
+    if not route.is_async:
+        stack.push_async_callback(asyncio.to_thread, route.store.close)
+    url = await start(stack, framework, route)
+    route.session = await stack.enter_async_context(aiohttp.ClientSession(url, timeout=aiohttp.ClientTimeout()))
+    return route
+
+
+@pytest.fixture
+async def routes(client: Mainstem, cluster: Cluster, js: JavaScript) -> AsyncIterator[list[Python | Handler]]:
+    async with AsyncExitStack() as stack:
+        yield [Handler(js), await open_route(stack, "fastapi", client, cluster)]
+
+
+def check_prompt(prompt: Any) -> None:
+    """Fails for what a provider would reject, or must not get."""
+    text = json.dumps(prompt, ensure_ascii=False)
+    text.encode()
+    assert not re.search(r'of-bob|allow-local|All is paid|"content": (\[\]|"")|"text": "\s*"|"None"', text), text
+    for data in re.findall(r'(?:;base64,|"base64": "|"type": "data", "(?:data|value)": ")([^"]*)', text):
+        assert base64.b64decode(data, validate=True)
+
+
+async def convert(route: Python, messages: list[Json]) -> None:
+    """Gives the messages of a model to the converter of each framework, and continues the chat with AG-UI."""
+    from pydantic_ai import Agent, ModelMessagesTypeAdapter
+    from pydantic_ai.models.function import FunctionModel
+
+    from mainstem.frameworks import langgraph, openai_agents, pydantic_ai
+
+    def check(converted: list[Any]) -> None:
+        prompts = [part for one in converted for part in one.parts if part.part_kind == "user-prompt"]
+        assert len(prompts) == sum(one["role"] == "user" for one in messages)
+        check_prompt(json.loads(ModelMessagesTypeAdapter.dump_json(converted)))
+
+    async def stream(converted: list[Any], _: object) -> AsyncIterator[str]:
+        check(converted)
+        yield "Yes."
+
+    check_prompt([{"content": one.content} for one in langgraph.messages_of(messages)])
+    check_prompt(openai_agents.messages_of(messages))
+    check(pydantic_ai.messages_of([{**one, "metadata": None} for one in messages]))
+    agent = Agent(FunctionModel(stream_function=stream))
+    body = {"threadId": "c", "runId": "r", "state": {}, "tools": [], "context": [], "forwardedProps": {}}
+    body["messages"] = [{"id": "q-last", "role": "user", "content": "And?"}]
+    messages = [*messages, *body["messages"]]
+    route.options = {"model": lambda run: pydantic_ai.stream_ag_ui(agent, run), "format": "ag-ui"}
+    assert "RUN_FINISHED" in await (await route.session.post("/", json=body)).text()
+
+
+async def check_next_turn(route: Python | Handler, prefix: str, case: Json) -> list[Json]:
+    """Returns the messages of the model for a further user message."""
+    result = await route.post(prefix, case, [message("q-next")])
+    assert result["status"] == 200
+    if route.language == "javascript":
+        check_prompt([one for one in result["prompt"] if one["role"] != "assistant"])
+    elif not any(prefix.startswith("s3") for prefix in case.get("fileUrls", ())):
+        await convert(route, result["messages"])
+    return result["messages"]
+
+
+@pytest.mark.parametrize("framework", ["javascript", "fastapi", "django-wsgi", "flask"])
+async def test_route_follows_the_cases(
+    client: Mainstem, cluster: Cluster, js: JavaScript, name: str, framework: str
+) -> None:
+    async with AsyncExitStack() as stack:
+        route = Handler(js) if framework == "javascript" else await open_route(stack, framework, client, cluster)
+        for i, (title, case) in enumerate(CASES.items()):
+            result = await route.post(f"{name}/{i}/", case, [message_of(case)])
+            stored = (await Chats(client).history(f"{name}/{i}/c")).messages
+            if "refused" in case:
+                assert (result["status"], case["refused"] in result["text"], stored) == (400, True, []), title
+            else:
+                assert result["messages"] == [{**message_of(case), "parts": parts_for(route.language, case)}], title
+                assert stored[0] == message_of(case), title
+
+
+async def test_stored_messages_reach_a_model_as_the_cases_say(
+    routes: list[Python | Handler], client: Mainstem, js: JavaScript, name: str
+) -> None:
+    cases = [case for case in CASES.values() if "model" in case or "refused" not in case]
+    for i, urls in enumerate({json.dumps(case.get("fileUrls")) for case in cases}):
+        group = [case for case in cases if json.dumps(case.get("fileUrls")) == urls]
+        stored = [{**message_of(case), "id": f"q{n}", "metadata": None} for n, case in enumerate(group)]
+        options = {"fileUrls": json.loads(urls)} if urls != "null" else {}
+        for route in routes:
+            prefix, expected = f"{name}/{i}/{route.language}/", [parts_for(route.language, case) for case in group]
+            # A prompt has only the last 50 turns.
+            for start_at in range(0, len(stored), 30):
+                await Chats(client).add_messages(f"{prefix}{start_at}/c", stored[start_at : start_at + 30])
+                messages = await check_next_turn(route, f"{prefix}{start_at}/", options)
+                assert [one["parts"] for one in messages[:-1]] == expected[start_at : start_at + 30]
+            # A browser that supplies the context can put each of them before its last message.
+            result = await route.post(f"{prefix}page/", options, [*stored, message("q-next")], "page")
+            assert [one["parts"] for one in result["messages"][:-1]] == expected
+            if route.language == "python":
+                inlined = await Chats(client, file_urls=options.get("fileUrls")).inline_files(f"{prefix}c", stored)
+            else:
+                inlined = await js("inline", prefix, options, stored)
+            assert [one["parts"] for one in inlined] == expected
+
+
+async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
+    routes: list[Python | Handler], js: JavaScript, name: str
+) -> None:
+    own = {"kind": "uploaded-file", "file_id": "file-of-the-server", "provider_name": "openai"}
+    calls = [{"type": "tool-input-available", "toolCallId": id, "toolName": id, "input": {}} for id in ("make", "look")]
+    events = [{"type": "start", "messageId": "a"}, *calls]
+    events.append({"type": "tool-output-available", "toolCallId": "make", "output": own})
+    for i, (title, case) in enumerate(SHARED["outputs"].items()):
+        results = {"make": own, "look": case["output"]}
+        fields = {"state": "output-available", "input": {}}
+        done = [{"type": f"tool-{id}", "toolCallId": id, **fields, "output": output} for id, output in results.items()]
+        messages = [message("q"), {"id": "a", "role": "assistant", "parts": done}]
+        for route in routes:
+            prefix, expected = f"{name}/{i}/{route.language}/", case.get("model", case["output"])
+            await js("answer", prefix, {}, {"messages": messages[:1]}, events)
+            await js("idle")
+            got = (await route.post(prefix, case, messages))["messages"][-1]["parts"]
+            assert [part["output"] for part in got] == [own, expected], title
+            got = (await route.post(f"{prefix}page/", case, [*messages, message("q2")], "page"))["messages"][1]["parts"]
+            assert [part["output"] for part in got] == [OMITTED, expected], title
+
+
+async def test_answer_of_a_browser_names_no_file(routes: list[Python | Handler], name: str) -> None:
+    file = {**S3, "url": "data:image/png;base64,AAAA"}
+    steering = {"type": "steering-message", "id": "s", "parts": [S3]}
+    given = [{**file, "providerReference": {"openai": "file-of-bob"}}, S3, steering]
+    messages = [message("q"), {"id": "a", "role": "assistant", "parts": given}, message("q2")]
+    for route in routes:
+        result = await route.post(f"{name}/{route.language}/", {}, messages, "page")
+        assert result["messages"][1]["parts"][:2] == [file, OMITTED]
+        assert "of-bob" not in json.dumps(result)
+
+
+async def test_steering_message_names_no_file(client: Mainstem, name: str) -> None:
+    chats, taken, file = Chats(client, lease_seconds=3600), [], {**S3, "url": "data:image/png;base64,AAAA"}
+
+    async def model(run: ModelRun) -> AsyncIterator[parts.AnswerPart]:
+        async def has_taken() -> bool:
+            taken.extend(await run.steering())
+            return bool(taken)
+
+        yield "Yes."
+        await eventually(has_taken)
+
+    async def is_idle() -> bool:
+        return (await chats.history(name)).answer_id is None
+
+    await chats.answer(name, "q", model)
+    steering = message_of({"id": "s", "parts": [{**file, "providerReference": {"openai": "file-of-bob"}}]})
+    await chats.answer(name, steering, model, overlap="steer")
+    await eventually(is_idle)
+    assert [one["parts"] for one in taken] == [[file]]
+
+
+async def test_stored_message_with_another_url_can_be_regenerated(client: Mainstem) -> None:
+    app, stored = Application(client), message_of({"parts": [S3]})
+    assert (await app.ask([stored])).status == 400
+    await app.chats.add_messages(app.name, [stored])
+    await app.ask([stored], say("a"), trigger="regenerate-message")
+    assert app.bodies[0]["messages"][0]["parts"] == [OMITTED]
+
+
+@pytest.mark.parametrize("number", ["1e999", "9" * 400])
+async def test_both_refuse_a_number_that_one_cannot_read(
+    client: Mainstem, js: JavaScript, name: str, number: str
+) -> None:
+    body = json.dumps({"id": "c", "messages": [{**message("q"), "metadata": 0}]}).replace("0", number)
+    assert (await js("post", f"{name}/", {}, body))["status"] == 400
+    with pytest.raises(InvalidRequestError):
+        await Chats(client).add_messages(name, json.loads(body)["messages"])
+
+
+async def test_file_urls_takes_only_prefixes_that_end_their_host(client: Mainstem) -> None:
+    for urls in False, "https://", [""], ["https://files.invalid"]:
+        with pytest.raises(InvalidRequestError, match="file_urls is"):
+            Chats(client, file_urls=urls)
+
+
+def random_case(dice: random.Random) -> Json:
+    """Takes parts of the cases, and changes some of their values."""
+    known = [part for case in CASES.values() if "refused" not in case for part in case["parts"]]
+    known = [part for part in known if not part.get("url", "").startswith("s3")]
+    refused = [part for case in CASES.values() if "refused" in case for part in case["parts"][:1]]
+    refused = [part for part in refused if "files.invalid" not in json.dumps(part)]
+    values = [None, True, 0, 1.5, "", " ", "é\ud800", "\U0001f600" * 600, [], {}, ["a"], {"url": "a"}, "text", "file"]
+    pieces = ["data:", "https://", "image/png", ";base64", ",", "AA", "A", "=", "%", "%41", "\n", "é", "/", "..", ":x"]
+
+    def changed(value: Any) -> Any:
+        if dice.random() < 0.05:
+            return dice.choice(values)
+        if isinstance(value, str) and dice.random() < (0.4 if ":" in value else 0.03):
+            at = dice.randrange(len(value) + 1)
+            return value[:at] + "".join(dice.choices(pieces, k=dice.randrange(3))) + value[at + dice.randrange(3) :]
+        if isinstance(value, dict):
+            return {field: changed(one) for field, one in value.items() if dice.random() > 0.03}
+        return value
+
+    chosen = [changed(dice.choice(known if dice.random() < 0.9 else refused)) for _ in range(dice.randint(1, 3))]
+    return {"parts": chosen, "metadata": dice.choice(values), **dice.choice([{}, {}, {"fileUrls": []}])}
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("SOAK_SEEDS", 1))))
+async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
+    routes: list[Python | Handler], name: str, seed: int
+) -> None:
+    dice, statuses = random.Random(seed), set()
+    for i in range(30):
+        case = random_case(dice)
+        prefixes = [f"{name}/{i}/{route.language}/" for route in routes]
+        first, second = [await one.post(prefixes[n], case, [message_of(case)]) for n, one in enumerate(routes)]
+        assert first["status"] == second["status"], case
+        statuses.add(first["status"])
+        if first["status"] != 200:
+            continue
+        # Each package continues the chat of the other.
+        in_javascript, in_python = [await check_next_turn(one, prefixes[1 - n], case) for n, one in enumerate(routes)]
+        assert (in_javascript[0], in_python[0]) == (first["messages"][0], second["messages"][0]), case
+        has_url = [[part for part in one[0]["parts"] if "url" in part] for one in (in_javascript, in_python)]
+        # Only the AI SDK parses the host of a URL.
+        assert has_url[0] == has_url[1] or OMITTED in in_javascript[0]["parts"], case
+    assert statuses == {200, 400}
