@@ -111,7 +111,7 @@ async def deploy(open_page: Callable[..., Page]) -> AsyncIterator[Deploy]:
 
     async def deploy(agent: str, idempotent: list[str] | None = None, more: str = "") -> Servers:
         def change(code: str) -> str:
-            return code.replace("body, model, format", "body, runs, format") + GRAPHS.get(agent, "") + more
+            return code.replace("request, model, format", "request, runs, format") + GRAPHS.get(agent, "") + more
 
         made.append(Servers(open_page(agent.split()[0], change), idempotent or []))
         await made[-1].start()
@@ -510,7 +510,7 @@ builder.add_edge(START, "route").add_edge("tools", "route")
 
 async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]) -> None:
     jobs: list[tuple[str, str]] = []
-    page = open_page("langgraph", lambda code: code.replace("body, model, format", "body, job=send, format"))
+    page = open_page("langgraph", lambda code: code.replace("request, model, format", "request, job=send, format"))
     page.names["send"], model = lambda *job: jobs.append(job), Servers(page, []).model
     asked = page.ask("use search")
     await eventually(lambda: jobs)
@@ -526,7 +526,7 @@ async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]
 
 async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None:
     code = RUNS.replace('"runs/chat/"', 'f"runs/{current_user()}/", deadline_seconds=7200')
-    page = open_page("pydantic-ai", lambda guide: guide.replace("body, model", "body, runs") + code)
+    page = open_page("pydantic-ai", lambda guide: guide.replace("request, model", "request, runs") + code)
     async with page.names["runs"]:
         await page.ask("use search")
         assert await page.texts() == ["use search", "Wait. output-available It rains."]

@@ -229,7 +229,7 @@ async def test_steering(open_page: Open, framework: str) -> None:
 @pytest.mark.parametrize("failures", [0, 2])
 async def test_job_runs_the_same_model(open_page: Open, framework: str, failures: int) -> None:
     jobs: list[tuple[str, str]] = []
-    page = open_page(framework, lambda code: code.replace("body, model, format", "body, job=send, format"))
+    page = open_page(framework, lambda code: code.replace("request, model, format", "request, job=send, format"))
     page.names["send"] = lambda *job: jobs.append(job)
     stream_ag_ui = getattr(page.names.get("pydantic_ai"), "stream_ag_ui", None)
     model = (lambda run: stream_ag_ui(page.names["agent"], run)) if page.is_ag_ui else page.names["model"]
