@@ -73,6 +73,8 @@ export const answerTimes = {
   closeMs: 250,
   /** A stopped source can be silent for this time before it is cancelled, because it can be running `onAbort`. */
   cancelMs: 5000,
+  /** A tool that goes on after a stop gets this time for its result. The next answer waits for it, and a beat more. */
+  resultMs: 5000,
   /** A model that does not need the log starts without it after this time. */
   logWaitMs: 1000,
   /** A user who has the whole answer waits this long for the store, so that the next request finds the answer ended. */

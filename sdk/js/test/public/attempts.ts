@@ -7,14 +7,19 @@ import {
   createChats,
   createRuns,
   type GenerateRun,
+  Mainstem,
   type Runs,
   type RunsOptions,
 } from "../../src/adapters/ai-sdk.ts"
-import type { ConnectionOptions, Mainstem } from "../../src/index.ts"
-import { connect } from "./cluster.ts"
+import type { ConnectionOptions } from "../../src/index.ts"
+import { apiKey, connect, urls } from "./cluster.ts"
 import { message, summary, switchable } from "./pages.ts"
 import { readableOf, unlessAborted } from "./streams.ts"
 import { aborted, all, deferred, unique, until } from "./support.ts"
+
+/** The package that a server runs. */
+export const today = { createChats, createRuns, Mainstem }
+export type Package = typeof today
 
 export class Server {
   readonly errors: unknown[] = []
@@ -28,10 +33,11 @@ export class Server {
   /** The server freezes before the first request for which this returns `true`. */
   freezesAt: ((request: string, init: RequestInit) => boolean) | undefined
   isFrozen = false
+  isLeaving = false
   readonly #thawed = deferred()
   readonly #work: Promise<unknown>[] = []
 
-  constructor(site: Site, generate: GenerateRun, options: ChatsOptions, own: Partial<RunsOptions>) {
+  constructor(site: Site, generate: GenerateRun, options: ChatsOptions, own: Partial<RunsOptions>, sdk = today) {
     const send: typeof fetch = async (url, init = {}) => {
       const body =
         init.body instanceof ArrayBuffer ? Buffer.from(init.body).toString() : ((init.body as string | null) ?? "")
@@ -45,15 +51,21 @@ export class Server {
       onError: (error: unknown) => this.errors.push(error),
       waitUntil: (done: Promise<unknown>) => this.#work.push(done),
     }
-    const mainstem = connect({ ...site.connection, fetch: send, sharedRequests: false })
-    this.chats = createChats(mainstem, {
+    const mainstem = new sdk.Mainstem({
+      url: urls,
+      token: apiKey,
+      ...site.connection,
+      fetch: send,
+      sharedRequests: false,
+    })
+    this.chats = sdk.createChats(mainstem, {
       history: true,
       leaseSeconds: 120,
       prefix: site.prefix,
       ...background,
       ...options,
     })
-    this.runs = createRuns(this.chats, generate, {
+    this.runs = sdk.createRuns(this.chats, generate, {
       folder: site.folder,
       onAttempt: (info) => site.attempts.push(info),
       ...own,
@@ -64,6 +76,11 @@ export class Server {
     this.isFrozen = true
     this.freezesAt = undefined
     this.routes.fail()
+  }
+
+  handOver(graceSeconds: number): Promise<void> {
+    this.isLeaving = true
+    return this.runs.handOver({ graceSeconds })
   }
 
   /** Lets the server go on, and waits until it has no run. */
@@ -101,8 +118,8 @@ export class Site {
     this.chats = createChats(this.mainstem, { history: true, prefix: this.prefix })
   }
 
-  add(generate: GenerateRun, options: ChatsOptions = {}, own: Partial<RunsOptions> = {}): Server {
-    const server = new Server(this, generate, options, own)
+  add(generate: GenerateRun, options: ChatsOptions = {}, own: Partial<RunsOptions> = {}, sdk = today): Server {
+    const server = new Server(this, generate, options, own, sdk)
     this.servers.push(server)
     return server
   }
@@ -116,12 +133,17 @@ export class Site {
 
   /** Sends a user message without a tab, and returns the ID of its run. */
   async ask(server: Server, text = "q", overlap?: "wait" | "steer"): Promise<string> {
-    const body = { id: this.id, messages: [message(text)], mainstem: { answerId: unique() }, tone: "dry" }
+    const answerId = unique()
+    await this.post(server, { messages: [message(text)], mainstem: { answerId }, tone: "dry" }, overlap)
+    return answerId
+  }
+
+  async post(server: Server, fields: object, overlap?: "wait" | "steer"): Promise<void> {
+    const body = { id: this.id, ...fields }
     const request = new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
     const response = await server.chats.handle(request, server.runs, { data: { user: "ann" }, overlap })
     if (!response.ok) throw new Error(`${response.status} ${await response.text()}`)
     await response.body!.cancel()
-    return body.mainstem.answerId
   }
 
   leases() {

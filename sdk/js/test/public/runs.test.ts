@@ -424,7 +424,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       await site.ask(server)
       for (const attempt of [1, 2]) {
         await until("the attempt", () => site.attempts.length === attempt - 1)
-        await server.runs.handOver()
+        await server.runs.handOver({ graceSeconds: 0 })
         server = await site.start(generate, {}, { maxAttempts: 2 })
       }
       assert.deepEqual([Object.values((await site.ended()).outcomes!), site.attempts.length], [["failed"], 1])
@@ -731,7 +731,8 @@ describe("a repetition", { concurrency: 4, timeout }, () => {
         const content = JSON.stringify(messages).includes("did 1") ? "summary" : "early summary"
         return stepNumber ? {} : { messages: [{ role: "user", content }] }
       }
-      assert.deepEqual((await resume(site, { prepareStep, calls: 1 })).prompts, ["summary", "summary,did 2"])
+      const { prompts } = await resume(site, { prepareStep, calls: 1 })
+      assert.deepEqual(prompts, ["early summary,did 1", "early summary,did 1,did 2"])
     }),
   )
 })
@@ -744,7 +745,7 @@ describe("the hand-over", { concurrency: 4, timeout }, () => {
       const [first, gate] = [await site.start(worker.generate), worker.at("text 2")]
       await site.ask(first)
       await gate.reached
-      await first.runs.handOver({ graceSeconds: 600 })
+      await first.runs.handOver({ graceSeconds: 0 })
       assert.deepEqual(
         [
           (await site.leases()).map(({ close_reason }) => close_reason),

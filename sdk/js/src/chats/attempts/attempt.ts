@@ -10,7 +10,8 @@ import {
   UnavailableError,
   WrongUrlError,
 } from "../../errors.ts"
-import { noop } from "../../streams.ts"
+import { noop, sleep } from "../../streams.ts"
+import { times } from "../../times.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
 import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
@@ -32,7 +33,7 @@ export interface Held extends Taken {
 
 type Settings = CreateOptions & LeaseOptions
 
-const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], isComplete: false }
+const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], notes: new Map(), isComplete: false }
 // The folders whose function has got the warning about its tools.
 const warned = new WeakSet<Leases>()
 
@@ -86,7 +87,9 @@ export class LeasedAttempt implements Attempt {
     this.#chat = chat
     this.#delivery = delivery
     this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, {
-      onIdle: () => this.#leaveIfDue(),
+      isLeaving: () => !!this.#handOver,
+      leave: () => this.#leave(),
+      onRest: () => this.#leaveIfDue(),
       onUnprepared: () => this.#warnOfUnprepared(),
     })
   }
@@ -125,7 +128,7 @@ export class LeasedAttempt implements Attempt {
     this.#leaveIfDue()
   }
 
-  /** Leaves the run as soon as it has no running call, and at the latest after the grace. */
+  /** Leaves the run when its loop asks for another step, and at the latest after the grace. */
   handOver(graceMs: number): void {
     if (this.#state === "ended" || this.#handOver) return
     const expire = () => {
@@ -189,7 +192,13 @@ export class LeasedAttempt implements Attempt {
 
   #leaveIfDue(): void {
     if (!this.#handOver || this.#state !== "entered" || this.#delivery.recording.hasEnded) return
-    if (this.#handOver.isOverdue || !this.steps.hasRunningCall) this.#leave()
+    if (this.#handOver.isOverdue || !this.steps.hasBegun) return this.#leave()
+    // A loop that is complete ends at once. Another one is waiting for its model.
+    const { rest } = this.steps
+    if (rest === undefined) return
+    void sleep(times.momentMs).then(() => {
+      if (this.steps.rest === rest && !this.#delivery.recording.hasEnded) this.#leave()
+    })
   }
 
   #jobOf({ options }: Chat, { request, continues, storesFiles }: Turn, overlap: Overlap, { incarnation }: Writer): Job {

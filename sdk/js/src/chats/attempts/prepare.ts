@@ -1,45 +1,73 @@
 // `run.prepare` for an attempt: the options with which `streamText` keeps the order of steps.ts.
-import type { ToolSet } from "ai"
+import type { StopCondition, ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
-import type { Prepared, PrepareOptions } from "../run/prepare.ts"
-import { Repetition } from "./repetition.ts"
+import { type Execute, type Prepared, type PrepareOptions, withExecute } from "../run/prepare.ts"
+import { Position, type StepOptions } from "./position.ts"
+import { modelOf, Repetition } from "./repetition.ts"
 import type { Steps } from "./steps.ts"
-
-type Execute = (input: unknown, options: { toolCallId: string }) => unknown
 
 export async function prepare<T extends ToolSet>(
   steps: Steps,
   { tools, messages, abortSignal }: Prepared<T>,
-  { idempotent = [], prepareStep }: PrepareOptions<T>,
+  own: PrepareOptions<T>,
   onError: (error: unknown) => void,
 ): Promise<Prepared<T>> {
-  steps.isPrepared = true
+  const toolOf = (call: Call) =>
+    Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
+  const waits = (call: Call) => !!toolOf(call)?.execute
+  await steps.onPrepare(waits)
   const repetition = new Repetition(steps, messages, onError)
-  for (const call of steps.kept.interrupted) {
-    const tool = Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
+  const { interrupted, unstarted } = steps.kept
+  for (const call of [...interrupted, ...unstarted]) {
+    const tool = toolOf(call)
     // A tool without execute runs in the browser, so the end of a server has not interrupted it.
-    if (tool && (!tool.execute || idempotent.includes(call.toolName))) await repetition.add(call, tool).catch(onError)
+    const isSafe = !tool?.execute || unstarted.includes(call) || own.idempotent?.includes(call.toolName)
+    if (tool && isSafe) await repetition.add(call, tool).catch(onError)
   }
   const start = async (call: Call) => {
     repetition.check(call)
     await steps.start(call.toolCallId)
   }
-  // The own function does not count the step of the repetition, so its settings for the first step reach the model.
-  let hidden = 0
+  const position = new Position(steps, tools, own)
+  let isComplete = false
+  const stopWhen: StopCondition<T> = async (loop) => {
+    await steps.settle()
+    return isComplete || position.stops(loop.steps)
+  }
+  const prepareStep: Prepared<T>["prepareStep"] = async (step) => {
+    await steps.settle()
+    await position.noteLast(step.steps)
+    if (!(await steps.onStep(waits, step.steps.length > position.hidden))) return lastStep(step)
+    const merged = repetition.merge(step.messages)
+    const repeating = repetition.takeStep(step)
+    if (repeating) {
+      position.hidden = 1
+      return { ...(await position.settingsOfRepetition(step)), ...repeating }
+    }
+    // A server can die between the last result and the end of the loop.
+    isComplete = !step.steps.length && (await position.stops([]))
+    if (isComplete) {
+      steps.onLastStep()
+      return lastStep(step)
+    }
+    return {
+      ...(merged && { messages: merged }),
+      ...(await position.settings({ ...step, messages: merged ?? step.messages })),
+    }
+  }
   return {
     tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start)])) as T,
     messages,
     abortSignal,
-    prepareStep: async (step) => {
-      await steps.settle()
-      const merged = repetition.merge(step.messages)
-      const counted = { steps: step.steps.slice(hidden), stepNumber: step.stepNumber - hidden }
-      const own = await prepareStep?.({ ...step, ...(hidden > 0 && counted), messages: merged ?? step.messages })
-      const repeating = repetition.takeStep(step)
-      if (repeating) hidden = 1
-      return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repeating }
-    },
+    prepareStep,
+    ...(own.stopWhen && { stopWhen }),
   }
+}
+
+// Returns the settings with which the loop ends without a call of its model. A steering message then keeps waiting.
+function lastStep<T extends ToolSet>({ model, messages, experimental_steeringMessages: steering }: StepOptions<T>) {
+  const earlier = messages.slice(0, messages.length - (steering?.length ?? 0))
+  return { model: modelOf([], model), messages: earlier, toolChoice: "auto" as const }
 }
 
 // The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function
@@ -56,8 +84,7 @@ function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) =>
     return outputOf(execute(input, options))
   }
   const value = Object.prototype.toString.call(tool.execute) === "[object AsyncGeneratorFunction]" ? streaming : plain
-  const properties = { ...Object.getOwnPropertyDescriptors(tool), execute: { value, enumerable: true, writable: true } }
-  return Object.create(Object.getPrototypeOf(tool) as object, properties) as ToolSet[string]
+  return withExecute(tool, value)
 }
 
 async function outputOf(result: unknown): Promise<unknown> {

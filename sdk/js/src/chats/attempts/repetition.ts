@@ -7,7 +7,7 @@
 // A call whose tool does not start again keeps its error, unless it is denied or waits for the user or the browser.
 import { asSchema, isDeepEqualData, type LanguageModel, type ModelMessage, type ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
-import { unknownText } from "../format/results.ts"
+import { unknownText, unstartedText } from "../format/results.ts"
 import type { Steps } from "./steps.ts"
 
 type Part = Exclude<ModelMessage["content"], string>[number]
@@ -75,8 +75,7 @@ export class Repetition {
     this.#due = this.#calls
     this.#position = messages.length
     this.#steps.onRepetition()
-    const isOld = typeof model === "object" && model.specificationVersion === "v2"
-    return { model: modelOf(this.#calls, isOld), messages, toolChoice: "auto" }
+    return { model: modelOf(this.#calls, model), messages, toolChoice: "auto" }
   }
 
   /**
@@ -120,7 +119,7 @@ function isErrorOf({ toolCallId }: Call, part: Part): boolean {
     part.type === "tool-result" &&
     part.toolCallId === toolCallId &&
     part.output.type === "error-text" &&
-    part.output.value === unknownText
+    [unknownText, unstartedText].includes(part.output.value)
   )
 }
 
@@ -144,8 +143,10 @@ function hasInput({ input }: Call, value: unknown): boolean {
   return isDeepEqualData(JSON.parse(JSON.stringify({ input: value })), { input })
 }
 
-// Version 5 of the AI SDK takes only the old specification, and the later ones warn of it.
-function modelOf(calls: Call[], isOld: boolean): LanguageModel {
+/** Returns a model that makes these calls in place of `own`. Without a call, it ends the loop. */
+export function modelOf(calls: Call[], own: LanguageModel): LanguageModel {
+  // Version 5 of the AI SDK takes only the old specification, and the later ones warn of it.
+  const isOld = typeof own === "object" && own.specificationVersion === "v2"
   const end = isOld
     ? { finishReason: "tool-calls", usage: { inputTokens: 0, outputTokens: 0, totalTokens: 0 } }
     : { finishReason: { unified: "tool-calls" }, usage: { inputTokens: { total: 0 }, outputTokens: { total: 0 } } }

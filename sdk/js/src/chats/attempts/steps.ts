@@ -5,48 +5,66 @@ import type { UIMessage, UIMessageChunk } from "ai"
 import type { Delivery } from "../../adapters/delivery.ts"
 import { hasEffect } from "../../adapters/effects.ts"
 import { InvalidRequestError } from "../../errors.ts"
-import { noop, within } from "../../streams.ts"
+import { noop, sleep, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import { replay } from "../format/messages.ts"
-import { type Call, endedCallOf, type InterruptedCall, type Kept } from "../format/progress.ts"
-import { nameOf, toolsOf, unknownText } from "../format/results.ts"
+import { type Call, endedCallOf, type InterruptedCall, type Kept, type StepNote } from "../format/progress.ts"
+import { approvedOf, nameOf, unknownText, unstartedText } from "../format/results.ts"
+import type { StartRecord } from "../format/starts.ts"
 import type { StepOrder } from "../run/attempt-interface.ts"
+import { Boundaries } from "./boundaries.ts"
 
-const savedRecord = { mainstem: "saved" } as unknown as UIMessageChunk
+type OwnRecord = StartRecord | { mainstem: "saved" } | ({ mainstem: "step"; number: number } & StepNote)
 
 /** Returns the calls of a message that its user has approved, and that have no result. */
 export function approvedCalls(message: UIMessage | undefined): Call[] {
-  return toolsOf(message)
-    .filter(({ state, approval }) => state === "approval-responded" && approval?.approved)
-    .map((part) => {
-      const { toolCallId, input, providerExecuted, type } = part
-      return {
-        toolCallId,
-        toolName: nameOf(part),
-        input,
-        providerExecuted,
-        dynamic: type === "dynamic-tool" || undefined,
-      }
-    })
+  return approvedOf(message).map((part) => {
+    const { toolCallId, input, providerExecuted, type } = part
+    return {
+      toolCallId,
+      toolName: nameOf(part),
+      input,
+      providerExecuted,
+      dynamic: type === "dynamic-tool" || undefined,
+    }
+  })
 }
 
 interface Owner {
-  /** Is called after each stored event that leaves no call running. */
-  onIdle: () => void
+  /** Reports whether a hand-over has begun. */
+  isLeaving: () => boolean
+  leave: () => void
+  /** Is called when the source may have come to rest between two steps. */
+  onRest: () => void
   /** Is called for each result of a tool that a framework has run, and that `prepare` has not got. */
   onUnprepared: () => void
 }
 
 export class Steps implements StepOrder {
-  /** The tools wait for the store by themselves. */
-  isPrepared = false
+  /** The function of the application has been called. */
+  hasBegun = false
   readonly kept: Kept
   readonly #delivery: Delivery<UIMessageChunk>
   readonly #owner: Owner
+  readonly #boundaries = new Boundaries()
+  // The tools wait for the store by themselves.
+  #isPrepared = false
+  // Reports whether the tool of a call waits. It exists if the loop of the AI SDK asks here for each step.
+  #waits: ((call: Call) => boolean) | undefined
+  // The approved calls of the continued message that are not held yet.
+  #approved: Call[] = []
+  readonly #held = new Set<string>()
+  // A tool has started in the current step.
+  #hasStartedTool = false
+  #drained: Promise<void> | undefined
+  // Where the answer so far begins.
+  #origin: { id: string; earlier: UIMessage | undefined } | undefined
+  // The next step only ends the loop.
+  #isLastStep = false
   // A framework runs the tools.
   #isOfFramework = false
-  // The interrupted calls for which the stream has no result yet.
+  // The calls of earlier attempts for which the stream has no result yet.
   readonly #unknown: Map<string, Call>
   // Those of them that the AI SDK gets again, until it has decided.
   readonly #reopened = new Map<string, Call>()
@@ -61,20 +79,21 @@ export class Steps implements StepOrder {
   #hasStart: boolean
   // The step that repeats calls, which continues the last kept step. It is due until its first call arrives.
   #repetition: "due" | "running" | undefined
-  // The number of events so far, and whether the last one is on its way to the store.
-  readonly #pump = { count: 0, isBusy: false }
+  // The number of events so far, whether the last one is on its way to the store, and whether its step goes on.
+  readonly #pump = { count: 0, isBusy: false, isInStep: false }
 
   constructor(delivery: Delivery<UIMessageChunk>, kept: Kept, owner: Owner) {
     this.kept = kept
     this.#delivery = delivery
     this.#owner = owner
-    this.#unknown = new Map(kept.interrupted.map((call) => [call.toolCallId, call]))
+    this.#unknown = new Map([...kept.interrupted, ...kept.unstarted].map((call) => [call.toolCallId, call]))
     this.#hasStart = kept.events.some(({ type }) => type === "start")
     delivery.recording.signal.addEventListener("abort", () => this.#wake())
   }
 
-  get hasRunningCall(): boolean {
-    return this.#calls.size > 0
+  /** The number of events so far, if a source without `prepareStep` has ended a step and has begun no other one. */
+  get rest(): number | undefined {
+    return !this.#waits && !this.#calls.size && this.#boundaries.isAtRest ? this.#pump.count : undefined
   }
 
   get interrupted(): InterruptedCall[] {
@@ -82,13 +101,20 @@ export class Steps implements StepOrder {
   }
 
   async messagesAfter(messages: UIMessage[], runId: string, continues: string | undefined): Promise<UIMessage[]> {
-    const results = this.kept.interrupted.map((call) => this.#repeated.get(call.toolCallId) ?? unknownResult(call))
-    const events = [...this.kept.events, ...results]
-    if (events.every(({ type }) => type === "start")) return messages
     const earlier = messages.at(-1)?.id === continues ? messages.at(-1) : undefined
-    const id = continues ?? events.find((event) => event.type === "start")?.messageId ?? runId
-    const answer = await replay(id, earlier, events, noop)
+    const id = continues ?? this.kept.events.find((event) => event.type === "start")?.messageId ?? runId
+    this.#origin = { id, earlier }
+    const answer = await this.answer()
     return answer?.parts.length ? [...messages.slice(0, earlier && -1), answer] : messages
+  }
+
+  /** Returns the answer of the earlier attempts, with the results of the repeated calls. */
+  async answer(): Promise<UIMessage | undefined> {
+    const open = [...this.kept.interrupted, ...this.kept.unstarted]
+    const results = open.map((call) => this.#repeated.get(call.toolCallId) ?? this.#errorOf(call))
+    const events = [...this.kept.events, ...results]
+    if (events.every(({ type }) => type === "start")) return undefined
+    return replay(this.#origin!.id, this.#origin!.earlier, events, noop)
   }
 
   /**
@@ -96,7 +122,9 @@ export class Steps implements StepOrder {
    * have.
    */
   async begin(last: UIMessage | undefined): Promise<void> {
-    const approved = approvedCalls(last).map(({ toolCallId }) => toolCallId)
+    this.hasBegun = true
+    this.#approved = approvedCalls(last)
+    const approved = this.#approved.map(({ toolCallId }) => toolCallId)
     if (!approved.length) return
     for (const id of approved) this.#calls.set(id, "passed")
     if (!this.#hasStart) await this.#delivery.add({ type: "start", messageId: last!.id })
@@ -113,8 +141,43 @@ export class Steps implements StepOrder {
   }
 
   async save(): Promise<void> {
-    await this.#delivery.add(savedRecord)
+    await this.#add({ mainstem: "saved" })
     await this.#flush()
+    this.#boundaries.onSave()
+    this.#owner.onRest()
+  }
+
+  /** Adds a note about a step. It reaches the store with the next call. */
+  note(note: StepNote & { number: number }): Promise<void> {
+    return this.#add({ mainstem: "step", ...note })
+  }
+
+  /** Takes note that some tools wait for the store, and holds their approved calls. */
+  async onPrepare(waits: (call: Call) => boolean): Promise<void> {
+    this.#isPrepared = true
+    const calls = this.#approved
+      .splice(0)
+      .filter((call) => waits(call) && this.#calls.get(call.toolCallId) === "stored")
+    for (const { toolCallId } of calls) await this.#add({ mainstem: "held", toolCallId })
+    if (calls.length) await this.#flush().catch(noop)
+  }
+
+  /** Is called when the loop asks for a step. It returns `false` if the attempt has ended, or leaves the run now. */
+  async onStep(waits: (call: Call) => boolean, followsStep: boolean): Promise<boolean> {
+    this.#waits = waits
+    // A step in which no tool has run stays only with the record "saved".
+    if (followsStep && !this.#hasStartedTool) {
+      await this.#drain()
+      if (!this.#pump.isInStep) await this.save().catch(noop)
+    }
+    this.#hasStartedTool = false
+    if (this.#owner.isLeaving()) this.#owner.leave()
+    return !this.#delivery.recording.signal.aborted
+  }
+
+  /** Takes note that the next step only ends the loop. */
+  onLastStep(): void {
+    this.#isLastStep = true
   }
 
   /** Waits until a tool may start. It throws if the attempt has ended. */
@@ -122,7 +185,14 @@ export class Steps implements StepOrder {
     this.#unstarted.delete(toolCallId)
     const isStored = await this.#waitFor(() => this.#calls.get(toolCallId) === "stored")
     this.#throwIfEnded()
-    if (isStored) return void this.#calls.set(toolCallId, "started")
+    if (isStored) {
+      this.#calls.set(toolCallId, "started")
+      this.#hasStartedTool = true
+      // The record keeps the call of the model, so it must follow all events of that call.
+      if (this.#held.delete(toolCallId)) await this.#drain()
+      await this.#add({ mainstem: "started", toolCallId })
+      return this.#flush()
+    }
     const remedy = "Return the result of streamText, or all its chunks, from the function of the run."
     throw new InvalidRequestError(
       `The answer has no event for the tool call ${toolCallId}, so the tool has not run. ${remedy}`,
@@ -167,26 +237,51 @@ export class Steps implements StepOrder {
       this.#pump.count++
       if (!pulled.done && this.#skips(pulled.value)) continue
       const event = pulled.done ? undefined : this.#withKeptError(pulled.value)
+      if (event && (await this.#leavesBefore(event))) return
       this.#followRepetition(event)
       yield* this.#errorsBefore(event)
       if (!event) return
       yield* this.#pass(event)
       if (!hasEffect(event)) continue
+      // The start of its tool stores a held call.
+      if (event.type === "tool-input-available" && this.#held.has(event.toolCallId)) {
+        this.#calls.set(event.toolCallId, "stored")
+        this.#wake()
+        continue
+      }
       const isStored = await this.#store(event).then(() => true, noop)
       // A generator would now run the tool. A framework still has to call its callbacks.
-      if (!isStored && !this.isPrepared) return
+      if (!isStored && !this.#isPrepared) return
     }
+  }
+
+  // Without `prepareStep`, only the first event of a step shows that the loop goes on.
+  async #leavesBefore(event: UIMessageChunk): Promise<boolean> {
+    const followsStep = this.#boundaries.add(event)
+    if (!followsStep || this.#waits || !this.#owner.isLeaving()) return false
+    if (event.type === "start-step") await this.save().catch(noop)
+    else if (this.#calls.size) return false
+    this.#owner.leave()
+    // A framework still has to call its callbacks.
+    return !this.#isOfFramework
+  }
+
+  #errorOf({ toolCallId, dynamic, providerExecuted }: Call): UIMessageChunk {
+    const isUnstarted = this.kept.unstarted.some((call) => call.toolCallId === toolCallId)
+    const errorText = isUnstarted ? unstartedText : unknownText
+    return { type: "tool-output-error", toolCallId, errorText, dynamic, providerExecuted }
   }
 
   #withKeptError(event: UIMessageChunk): UIMessageChunk {
     const isError =
       event.type === "tool-output-error" || (event.type === "tool-input-error" && this.#repetition !== undefined)
     const call = isError && this.#unstarted.get(event.toolCallId)
-    return call ? unknownResult(call) : event
+    return call ? this.#errorOf(call) : event
   }
 
   // The stream already has the step and the calls of the repetition. A step that ends before them is the application's.
   #skips({ type }: UIMessageChunk): boolean {
+    if (this.#isLastStep && type === "start-step") return !(this.#isLastStep = false)
     if (!this.#repetition) return false
     if (type === "tool-input-available" || type === "tool-input-error") this.#repetition = "running"
     return (
@@ -215,7 +310,7 @@ export class Steps implements StepOrder {
     const asked = event?.type === "tool-approval-request" && !event.isAutomatic ? event.toolCallId : undefined
     const isHandled = event && this.#unknown.delete(asked ?? endedCallOf(event) ?? "")
     if (isHandled || /^(start$|data-|tool-output-available)/.test(event?.type ?? "")) return []
-    const errors = [...this.#unknown.values()].map(unknownResult)
+    const errors = [...this.#unknown.values()].map((call) => this.#errorOf(call))
     this.#unknown.clear()
     return errors
   }
@@ -225,14 +320,26 @@ export class Steps implements StepOrder {
       this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
     const isOwnResult = event.type === "tool-output-available" && !event.providerExecuted
-    if (isOwnResult && this.#isOfFramework && !this.isPrepared) this.#owner.onUnprepared()
+    if (isOwnResult && this.#isOfFramework && !this.#isPrepared) this.#owner.onUnprepared()
     if (event.type === "reset-step")
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
+    if (event.type === "start-step") this.#held.clear()
+    if (event.type === "start-step" || event.type === "finish-step") this.#pump.isInStep = event.type === "start-step"
+    if (this.#holds(event)) {
+      this.#held.add(event.toolCallId)
+      return [{ mainstem: "held", toolCallId: event.toolCallId } as unknown as UIMessageChunk, event]
+    }
     if (event.type !== "start") return [event]
     const isFirst = !this.#hasStart
     const { messageMetadata } = event
     this.#hasStart = true
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
+  }
+
+  // No tool runs for an invalid call.
+  #holds(event: UIMessageChunk): event is UIMessageChunk & { toolCallId: string } {
+    if (!this.#waits) return false
+    return event.type === "tool-input-error" || (event.type === "tool-input-available" && this.#waits(event))
   }
 
   async #store(event: UIMessageChunk): Promise<void> {
@@ -245,8 +352,24 @@ export class Steps implements StepOrder {
     if (approved !== undefined) this.#calls.set(approved, "stored")
     this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
     this.#wake()
-    if (!this.hasRunningCall) this.#owner.onIdle()
+    this.#owner.onRest()
     this.#throwIfEnded()
+  }
+
+  #add(record: OwnRecord): Promise<void> {
+    return this.#delivery.add(record as unknown as UIMessageChunk)
+  }
+
+  // Waits until the events that the framework has ready have passed. Tools that start together share the wait.
+  #drain(): Promise<void> {
+    const drain = async () => {
+      for (let count; count !== this.#pump.count || this.#pump.isBusy; await sleep(0)) {
+        if (this.#delivery.recording.hasEnded) break
+        count = this.#pump.count
+      }
+      this.#drained = undefined
+    }
+    return (this.#drained ??= Promise.resolve().then(drain))
   }
 
   async #flush(): Promise<void> {
@@ -280,8 +403,4 @@ export class Steps implements StepOrder {
     for (const wake of this.#waiters) wake()
     this.#waiters.clear()
   }
-}
-
-function unknownResult({ toolCallId, dynamic, providerExecuted }: Call): UIMessageChunk {
-  return { type: "tool-output-error", toolCallId, errorText: unknownText, dynamic, providerExecuted }
 }

@@ -121,7 +121,8 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
       writerOptions(chat, runId, id.number, epoch, job.deadline),
     )
     try {
-      const record = { mainstem: "attempt", number: id.number, cause, kept: kept.events.length }
+      const held = kept.unstarted.length ? kept.unstarted.map(({ toolCallId }) => toolCallId) : undefined
+      const record = { mainstem: "attempt", number: id.number, cause, kept: kept.events.length, held }
       await append(writer, [record, ...kept.events], {
         "If-Match": `"${offset}"`,
         ...labelHeaders({ attempt: `${id.number}` }),

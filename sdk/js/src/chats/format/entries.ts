@@ -27,4 +27,13 @@ export type Step =
       /** The first entry of the messages that its model has got from the store, if there are older ones. */
       window?: number | undefined
     }
-  | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[]; attempts?: number }
+  | {
+      type: "end"
+      outcome: Outcome
+      messageId: string
+      events: unknown[]
+      steered?: string[]
+      attempts?: number
+      /** A tool goes on after the stop. The writer replaces this entry when it has the result. */
+      running?: true | undefined
+    }

@@ -3,12 +3,17 @@ import { incompleteText } from "../../adapters/texts.ts"
 import type { Outcome } from "./entries.ts"
 import { isFields, typeOf } from "./fields.ts"
 import { KeptEvents, type RunEvent } from "./kept-events.ts"
+import { type Late, settleCalls } from "./open-calls.ts"
 import { controlOf, isAttempt } from "./records.ts"
+import { Starts } from "./starts.ts"
 
 /** The events that the end of a run keeps. */
 export class Events {
   /** The number of the last attempt. */
   attempts = 1
+  /** What the writer knows of its tools after a stop. */
+  late: Late | undefined
+  readonly #starts = new Starts()
   // A run in another format has begun, and is not complete.
   #lacksEnd = false
   readonly #kept = new KeptEvents()
@@ -22,7 +27,15 @@ export class Events {
     const control = controlOf(record)
     if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
     if (isAttempt(record) && typeof record.number === "number") this.attempts = record.number
+    this.#starts.add(record)
     this.#kept.add(record)
+  }
+
+  /** Returns the fields of an end with this outcome. */
+  endOf(outcome: Outcome): { events: unknown[]; running?: true } {
+    if (outcome === "finished") return { events: this.list }
+    const { events, isRunning } = settleCalls(this.list, this.#starts, this.late)
+    return { events, ...(isRunning && (outcome === "stopped" || this.late) && { running: true }) }
   }
 
   ofType(...types: string[]): Record<string, unknown>[] {

@@ -15,11 +15,22 @@ export interface InterruptedCall {
 
 export type Call = InterruptedCall & { dynamic?: boolean | undefined; providerExecuted?: boolean | undefined }
 
+/** What the events of a step do not show. The records "step" have it, and an attempt does not copy them. */
+export interface StepNote {
+  usage?: unknown
+  finishReason?: string
+  model?: { provider: string; modelId: string }
+  /** `prepareStep` has returned a setting that holds for the later steps. */
+  carries?: boolean
+}
+
 export interface Kept {
   events: UIMessageChunk[]
   interrupted: Call[]
   /** The calls without a result whose tools have never started. */
   unstarted: Call[]
+  /** By the number of the step, from 0. */
+  notes: Map<number, StepNote>
   /** The attempt only ends the run, without the model. */
   isComplete: boolean
 }
@@ -31,6 +42,7 @@ export class Progress {
   /** The number of the last attempt. */
   number = 1
   readonly #copies = new Copies()
+  readonly #notes = new Map<number, StepNote>()
   readonly #starts = new Starts()
   // The calls that the provider runs within a call of the model.
   readonly #ofProvider = new Set<string | undefined>()
@@ -50,6 +62,10 @@ export class Progress {
     }
     const [first, ...copy] = this.#copies.add(record)
     this.#starts.add(first)
+    if (controlOf(first) === "step") {
+      const { number, ...note } = first as StepNote & { number: number }
+      this.#notes.set(number, { ...this.#notes.get(number), ...note })
+    }
     if (isAttempt(first)) {
       this.#finished = new KeptEvents()
       this.#unfinished = []
@@ -71,14 +87,16 @@ export class Progress {
     const whole = new Set(finished.filter(isWholeInput).map(callIdOf))
     const isHalf = (event: UIMessageChunk) => event.type.startsWith("tool-input-") && !whole.has(callIdOf(event))
     const events = [...start, ...finished.filter((event) => !isHalf(event))]
+    const notes = this.#notes
     if (events.some(({ type }) => endTypes.includes(type)))
-      return { events, interrupted: [], unstarted: [], isComplete: true }
+      return { events, interrupted: [], unstarted: [], notes, isComplete: true }
     const { running, waits } = callsOf(events, this.#hasEvents ? approved : [])
     const isHeld = ({ toolCallId }: Call) => this.#starts.held.has(toolCallId)
     return {
       events: [...events, ...endsOfOpenText(events)],
       interrupted: running.filter((call) => !isHeld(call)),
       unstarted: running.filter(isHeld),
+      notes,
       isComplete: waits,
     }
   }
@@ -163,7 +181,9 @@ function callsOf(events: UIMessageChunk[], approved: Call[]): { running: Call[];
     if (ended !== undefined) calls.delete(ended)
   }
   const open = [...calls.values()]
-  return { running: open.filter(({ waits }) => !waits).map(({ call }) => call), waits: open.some(({ waits }) => waits) }
+  // A provider can send the result of its own tool in a later step.
+  const running = open.filter(({ call, step, waits }) => !waits && !(call.providerExecuted && step >= 0))
+  return { running: running.map(({ call }) => call), waits: open.some(({ waits }) => waits) }
 }
 
 function isStart({ type }: UIMessageChunk): boolean {

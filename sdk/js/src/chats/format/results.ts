@@ -17,6 +17,11 @@ export function toolsOf(message: UIMessage | undefined): ToolPart[] {
   return message?.parts.filter((part) => "toolCallId" in part) ?? []
 }
 
+/** Returns the calls of a message that its user has approved, and that have no result. */
+export function approvedOf(message: UIMessage | undefined): ToolPart[] {
+  return toolsOf(message).filter(({ state, approval }) => state === "approval-responded" && approval?.approved)
+}
+
 export function nameOf(call: ToolPart): string {
   return call.type === "dynamic-tool" ? call.toolName : call.type.slice("tool-".length)
 }

@@ -13,14 +13,18 @@ export interface StartRecord {
 export class Starts {
   /** The calls of the last step whose tools have certainly not started. */
   held = new Set<string>()
+  /** Those that have the record "started". */
+  readonly started = new Set<string>()
 
   add(record: unknown): void {
     const control = controlOf(record)
     const { toolCallId } = (record ?? {}) as StartRecord
     if (control === "held") this.held.add(toolCallId)
-    else if (control === "started") this.held.delete(toolCallId)
-    else if (control === "attempt") this.held = new Set((record as AttemptRecord).held)
+    else if (control === "started") {
+      this.held.delete(toolCallId)
+      this.started.add(toolCallId)
+    } else if (control === "attempt") this.held = new Set((record as AttemptRecord).held)
     // A later step can use the same IDs.
-    else if (typeOf(record) === "start-step") this.held.clear()
+    else if (typeOf(record) === "start-step") for (const ids of [this.held, this.started]) ids.clear()
   }
 }

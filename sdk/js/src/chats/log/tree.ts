@@ -1,7 +1,10 @@
 // The branches of a log. Each entry names its parent, so a reader follows one branch backwards and skips the others.
 import type { UIMessage } from "ai"
 import { ConflictError, GoneError, ignore } from "../../errors.ts"
+import { noop } from "../../streams.ts"
 import type { Outcome, Step } from "../format/entries.ts"
+import { build } from "../format/messages.ts"
+import { toolsOf } from "../format/results.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "./log.ts"
 
@@ -142,6 +145,20 @@ export async function waitingEntries(log: Log, waiting: { entry: number }[] = []
 
 export async function messagesOf(log: Log, waiting?: { entry: number }[]): Promise<UIMessage[]> {
   return (await waitingEntries(log, waiting)).map(({ message }) => message)
+}
+
+/**
+ * Returns the steering messages that were sent before the last answer ended with a request for approval. Their senders
+ * could not see it, so they wait for the decision. Call it only while no run is going on.
+ */
+export async function behindApproval(log: Log): Promise<string[]> {
+  const { waiting = [], head = -1 } = log.state
+  const early = waiting.filter(({ asks, entry }) => asks === "steer" && entry < head)
+  const [node] = early.length ? await lastNodes(log, 1) : []
+  if (node?.steps.at(-1)?.type !== "end" || node.outcome !== "finished" || (await deletedIds(log)).has(node.id))
+    return []
+  const asks = toolsOf(await build(node.id, node.steps, noop)).some(({ state }) => state === "approval-requested")
+  return asks ? early.map(({ id }) => id) : []
 }
 
 export function dropWaiting({ state }: Log, ids: string[]): void {

@@ -52,11 +52,14 @@ export async function* forAsker(
   let rewinder: Rewinder | undefined
   for await (const record of records) {
     const mainstem = controlOf(record)
-    if (mainstem !== undefined) {
+    // Each step has these records, and `onData` should not get a chunk for them.
+    if (mainstem === "held" || mainstem === "started" || mainstem === "step") {
+      yield { type: "message-metadata", messageMetadata: null }
+    } else if (mainstem !== undefined) {
       rewinder ??= new Rewinder(continues)
       yield { type: "data-mainstem", data: null, transient: true, mainstem } as UIMessageChunk
     }
-    const chunks = rewinder ? await rewinder.add(record) : [record]
+    const chunks = rewinder ? await rewinder.add(record) : mainstem === undefined ? [record] : []
     if (!chunks) return yield restartChunk
     yield* chunks
   }

@@ -4,13 +4,15 @@ import type { Recording } from "../../adapters/recording.ts"
 import { guarded, report, throwToHandler } from "../../adapters/shared.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
+import { withoutCutReferences } from "../format/cut-step.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
 import { permittedMessage, withPermittedResults } from "../format/input/model-input.ts"
 import type { InterruptedCall } from "../format/progress.ts"
-import { withUnknownOutcomes } from "../format/results.ts"
+import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import type { Attempt } from "./attempt-interface.ts"
+import type { LateResults } from "./late-results.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
 import { sourceOf, withFewerPreviews, withoutFiles } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
@@ -66,6 +68,7 @@ interface Parts {
   chat: Chat
   turn: Turn
   steering: SteeringMessages
+  late: LateResults
   pass: PassOptions
   recording: Recording<UIMessageChunk>
   attempt: Attempt | undefined
@@ -87,14 +90,14 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
   onCall()
   const answer = await generate(signal, messages, run)
   const isOfFramework = "toUIMessageStream" in answer
-  const source = pullerOf(isOfFramework ? answer.toUIMessageStream() : answer)
+  const source = parts.late.follow(pullerOf(isOfFramework ? answer.toUIMessageStream() : answer))
   const whole = turn.withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
   return withFewerPreviews(attempt?.steps.follow(whole, isOfFramework) ?? whole, onCall)
 }
 
 // Returns the messages and the run for `generate`.
 async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
-  const { chat, turn, steering, pass, recording, attempt, data } = parts
+  const { chat, turn, steering, late, pass, recording, attempt, data } = parts
   const { id, request, continues, context = new Context(chat, request.messages) } = turn
   const { files, options } = chat
   const steps = attempt?.steps
@@ -107,12 +110,15 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
         : context.messages.map((one) => withPermittedResults(one, fileUrls))
     const all = (await steps?.messagesAfter(earlier, id, continues)) ?? earlier
     const messages = all.map((message) => permittedMessage(message, fileUrls))
-    const repaired = omitEmptySteps(denyEarlierApprovals(messages)).map(withUnknownOutcomes)
+    const whole = messages.map((message, i) => (i < messages.length - 1 ? withoutCutReferences(message) : message))
+    const repaired = omitEmptySteps(denyEarlierApprovals(whole)).map(withUnknownOutcomes)
     return files.inline(repaired, files.room(), recording.signal)
   }
   // A discarded steering message can be the only thing to which the model has to respond, so the first step needs it.
-  if (attempt?.taken) await steering.load()
+  // So does a message that has waited for an approval.
+  if (attempt?.taken || turn.hasSteering) await steering.load()
   let messages = await prompt()
+  late.approved = approvedOf(messages.at(-1)).map(({ toolCallId }) => toolCallId)
   await steps?.begin(messages.at(-1))
   const run: ModelRun = {
     answerId: id,
@@ -138,7 +144,8 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
       // A call that was repeated meanwhile has a result in place of its error.
       const load = () => (steps?.interrupted.length ? prompt() : messages)
       const plain = await plainOptions(load, recording.signal, more)
-      return attempt ? attempt.prepare(plain, more) : plain
+      const prepared = attempt ? await attempt.prepare(plain, more) : plain
+      return { ...prepared, tools: late.watch(prepared.tools) }
     },
   }
   return [messages, run]

@@ -1,5 +1,12 @@
 // `run.prepare` for each run: the options for `streamText`. An attempt adds the wait of the tools for the store.
-import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
+import {
+  convertToModelMessages,
+  type ModelMessage,
+  type PrepareStepFunction,
+  type StopCondition,
+  type ToolSet,
+  type UIMessage,
+} from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { nameOf, type ToolPart } from "../format/results.ts"
 
@@ -12,6 +19,8 @@ export interface PrepareOptions<T extends ToolSet> {
   idempotent?: readonly (keyof T & string)[]
   /** Your own function of this name. The result has one that first waits until the store has the last step. */
   prepareStep?: PrepareStepFunction<NoInfer<T>>
+  /** Your conditions for the end of the loop. The result has one that gives them the steps of all attempts. */
+  stopWhen?: StopCondition<NoInfer<T>> | StopCondition<NoInfer<T>>[]
 }
 
 /** Options for `streamText`. */
@@ -20,7 +29,11 @@ export interface Prepared<T extends ToolSet> {
   messages: ModelMessage[]
   abortSignal: AbortSignal
   prepareStep: PrepareStepFunction<T>
+  /** It exists only if you have passed it. */
+  stopWhen?: StopCondition<T> | StopCondition<T>[]
 }
+
+export type Execute = (input: unknown, options: { toolCallId: string }) => unknown
 
 /**
  * Returns the options for a run that cannot continue. It calls `load` for the messages after it has checked the tools.
@@ -28,15 +41,39 @@ export interface Prepared<T extends ToolSet> {
 export async function plainOptions<T extends ToolSet>(
   load: () => UIMessage[] | Promise<UIMessage[]>,
   abortSignal: AbortSignal,
-  { tools = {} as T, idempotent = [], prepareStep }: PrepareOptions<T>,
+  { tools = {} as T, idempotent = [], prepareStep, stopWhen }: PrepareOptions<T>,
 ): Promise<Prepared<T>> {
   const unknown = idempotent.find((name) => !tools[name]?.execute)
   if (unknown !== undefined) {
     throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
   }
-  const stored = (await load()).map((message) => withoutMalformedInput(message, tools))
-  const messages = await convertToModelMessages(stored, { tools })
-  return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
+  const messages = await modelMessagesOf(await load(), tools)
+  return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined), ...(stopWhen && { stopWhen }) }
+}
+
+/** Returns the messages as the loop of the AI SDK has given them to the model. */
+export async function modelMessagesOf(messages: UIMessage[], tools: ToolSet): Promise<ModelMessage[]> {
+  const stored = messages.map((message) => withoutMalformedInput(message, tools))
+  return (await convertToModelMessages(stored, { tools })).map(withDenials)
+}
+
+// The loop tells the model that a call is denied, but the conversion makes an error of the tool from it. Each such
+// error directly follows its decision.
+function withDenials(message: ModelMessage): ModelMessage {
+  if (message.role !== "tool") return message
+  const content = message.content.map((part, i) => {
+    const decision = message.content[i - 1]
+    const isDenied = decision?.type === "tool-approval-response" && !decision.approved && !decision.providerExecuted
+    if (!isDenied || part.type !== "tool-result") return part
+    return { ...part, output: { type: "execution-denied" as const, reason: decision.reason } }
+  })
+  return { ...message, content }
+}
+
+/** Returns a tool with another function. It keeps the getters and the class of the tool. */
+export function withExecute(tool: ToolSet[string], value: Execute): ToolSet[string] {
+  const properties = { ...Object.getOwnPropertyDescriptors(tool), execute: { value, enumerable: true, writable: true } }
+  return Object.create(Object.getPrototypeOf(tool) as object, properties) as ToolSet[string]
 }
 
 // Within one call of `streamText`, the provider gets an empty object for an input that is no JSON. Some refuse a text.

@@ -18,6 +18,7 @@ import type { ChatRequest } from "../format/request.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
 import type { Attempt } from "./attempt-interface.ts"
+import { LateResults } from "./late-results.ts"
 import { addRun, type LocalRun, removeRun, runsOf } from "./local-runs.ts"
 import { callModel, type Generate } from "./model-call.ts"
 import { lazily, sourceOf } from "./sources.ts"
@@ -74,7 +75,8 @@ export class Run implements LocalRun {
   #outcome: Outcome | undefined
   // When the model was started, or has returned its last chunk.
   #heardAt: number | undefined
-  readonly #steps = { waits: deferred(), done: deferred() }
+  readonly #steps = { waits: deferred(), ended: deferred(), done: deferred() }
+  readonly #late = new LateResults()
   // The stream of the run, or its entry in the log, was missing after its writer had failed.
   #isGone = false
   readonly #steering: SteeringMessages
@@ -153,7 +155,7 @@ export class Run implements LocalRun {
   async settled(): Promise<void> {
     await this.logged().catch(noop)
     // A model that is starting can read the history itself.
-    if (this.#state === "ending" && !this.isStarting) await this.#steps.done.promise
+    if (this.#state === "ending" && !this.isStarting) await this.#steps.ended.promise
   }
 
   /** Waits for the log, starts the model, and leaves the rest to the background. */
@@ -315,6 +317,7 @@ export class Run implements LocalRun {
       chat: this.chat,
       turn: this.turn,
       steering: this.#steering,
+      late: this.#late,
       pass: { isLogged: () => recording.opened.catch(noop).then(() => this.isRunning), signal: this.modelEnd.signal },
       recording,
       attempt,
@@ -355,7 +358,7 @@ export class Run implements LocalRun {
         // Without room for the will, the stream is still open. The next user message would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
-      if (!this.refusal) await this.addEnd(this.#outcome ?? "finished")
+      if (!this.refusal) await this.#addEndWithResults(this.#outcome ?? "finished")
     } catch (error) {
       if (this.turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
@@ -364,15 +367,28 @@ export class Run implements LocalRun {
       this.#moveTo("ended")
       removeRun(this.chat, this)
       if (this.attempt) await this.attempt.end()
+      this.#steps.ended.resolve()
       this.#steps.done.resolve()
     }
   }
 
-  protected async addEnd(outcome: Outcome): Promise<void> {
+  // The log gets the end at once, and again when a tool that goes on has its result.
+  async #addEndWithResults(outcome: Outcome): Promise<void> {
+    const { events, isLogged } = this.turn
+    const late = (events.late = this.#late.state)
+    await this.addEnd(outcome)
+    if (!late.isRunning || !isLogged || !events.endOf(outcome).running) return
+    this.#steps.ended.resolve()
+    events.late = await this.#late.settle()
+    await this.addEnd(outcome, true)
+  }
+
+  /** `isLater`: the chat can have changed since this run has last seen it. */
+  protected async addEnd(outcome: Outcome, isLater = false): Promise<void> {
     const { turn } = this
     if (!turn.isLogged) return
     const { signal, failure } = this.delivery.recording
-    const isGone = this.#isGone || this.delivery.recording.isGone
+    const isGone = isLater || this.#isGone || this.delivery.recording.isGone
     // The user has only the events of the stream.
     if (this.#options.storedOnly && signal.aborted) await turn.endAsStored(failure ? undefined : outcome, isGone)
     else await turn.end(outcome, isGone)

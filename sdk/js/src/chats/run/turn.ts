@@ -2,7 +2,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
-import { answerTimes } from "../../times.ts"
+import { answerTimes, times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import type { Outcome, Step } from "../format/entries.ts"
 import { Events } from "../format/events.ts"
@@ -18,6 +18,7 @@ import type { Log } from "../log/log.ts"
 import { findRun, place } from "../log/placement.ts"
 import {
   addWaiting,
+  behindApproval,
   checkRoomToWait,
   dropWaiting,
   isSame,
@@ -73,6 +74,8 @@ export class Turn {
   // The log can have the start, although the try seems to have failed.
   #hasSentStart = false
   #idleSince: number | undefined
+  // When the request has first found that a tool of the last run goes on.
+  #toolSeenAt: number | undefined
   #messageId: string | undefined
 
   constructor(chat: Chat, request: ChatRequest, overlap: Overlap, attempt?: OfAttempt) {
@@ -112,6 +115,11 @@ export class Turn {
     return !!this.#log
   }
 
+  /** A steering message was waiting at the start of the run. */
+  get hasSteering(): boolean {
+    return !!this.#log?.state.waiting?.some(({ asks }) => asks === "steer")
+  }
+
   /** The log did not exist before the start of the run. */
   get hasCreatedLog(): boolean {
     return this.isLogged && this.offset === undefined
@@ -135,6 +143,14 @@ export class Turn {
 
   /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
   async enter(created: Promise<unknown>): Promise<Entrance> {
+    let entrance
+    while ((entrance = await this.#tryToEnter(created)) === "early")
+      await this.chat.waitForChange(this.offset, times.beatMs)
+    return entrance
+  }
+
+  // "early": the model would miss a result of the last run.
+  async #tryToEnter(created: Promise<unknown>): Promise<Entrance | "early"> {
     const { log, entrance } = await this.chat.change(async (log) => {
       const isDeleted = this.isDeleted(log)
       this.offset = log.offset ?? this.offset
@@ -150,7 +166,12 @@ export class Turn {
       }
       // An earlier try has succeeded without a response.
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
+      const [rollBack, { head }] = [log.mark(), log.state]
       const entrance = await this.addRun(log)
+      if (entrance === "running" && (await this.#awaitsResult(log, head))) {
+        rollBack()
+        return { log, entrance: "early" as const }
+      }
       this.#hasSentStart ||= entrance === "running"
       return { log, entrance }
     })
@@ -196,6 +217,7 @@ export class Turn {
   async endAsStored(outcome: Outcome | undefined, mayBeDeleted: boolean): Promise<void> {
     const stored = await this.chat.runs.read(this.id)
     if (!stored.outcome) return
+    stored.events.late = this.events.late
     await this.#end(stored.events, outcome ?? stored.outcome, mayBeDeleted || stored.outcome === "lost")
   }
 
@@ -225,7 +247,9 @@ export class Turn {
       const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
       if (end?.type !== "end") return
       if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
-      if (end.outcome === outcome && JSON.stringify(end.events) === JSON.stringify(events.list)) return
+      const own = events.endOf(outcome)
+      const isSameEnd = end.outcome === outcome && end.running === own.running
+      if (isSameEnd && JSON.stringify(end.events) === JSON.stringify(own.events)) return
       log.state.head = end.parent
     }
     await addEnd(log, events, outcome)
@@ -249,6 +273,15 @@ export class Turn {
   async #end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
     const end = (log: Log) => (log.state.run?.id === this.id ? this.addEnd(log, events, outcome) : undefined)
     await this.chat.change(end, mayBeDeleted ? undefined : this.#log).catch(ignore(NotFoundError))
+  }
+
+  // `head` is that of the stored log. With the context of the browser, the model would not get the result anyway.
+  async #awaitsResult(log: Log, head: number | undefined): Promise<boolean> {
+    if (this.chat.options.context !== "store" || head === undefined) return false
+    const end = log.added.findLast(({ type }) => type === "end") ?? (await log.get(head).catch(ignore(GoneError)))
+    if (end?.type !== "end" || !end.running) return false
+    this.#toolSeenAt ??= performance.now()
+    return performance.now() - this.#toolSeenAt < answerTimes.resultMs + times.beatMs
   }
 
   // Has no result if the request still has to be placed.
@@ -290,17 +323,24 @@ export class Turn {
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
     const message = this.request.messages.at(-1)!
     const isIdle = await this.chat.runs.end(log)
+    const undecided = isIdle ? await behindApproval(log) : []
+    const asksNow = ({ id, asks }: { id: string; asks?: string }) => !!asks && !undecided.includes(id)
+    if (undecided.includes(message.id)) {
+      // The run of the approval takes the message.
+      delete log.state.waiting!.find(({ id }) => id === message.id)!.run
+      return "late"
+    }
     if (!log.state.waiting?.some(({ id }) => id === message.id)) {
       // The run has taken the user message as a part of its answer, or a later request has taken it along.
       if (this.#hasWaited) return "late"
-      if (isIdle && !log.state.waiting?.some(({ asks }) => asks)) return undefined
+      if (isIdle && !log.state.waiting?.some(asksNow)) return undefined
       if (await hasRecent(log, message)) return undefined
       await checkRoomToWait(log, message, pageBytesOf(this.chat.options))
       addWaiting(log, message, asks)
       if (this.#attempt) log.state.waiting!.at(-1)!.run = this.id
     }
     const index = log.state.waiting!.findIndex(({ id }) => id === message.id)
-    const earlier = log.state.waiting!.slice(0, index).filter(({ asks }) => asks).length
+    const earlier = log.state.waiting!.slice(0, index).filter(asksNow).length
     this.#idleSince = isIdle ? (this.#idleSince ?? performance.now()) : undefined
     if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * answerTimes.precedenceMs)
       return "waiting"

@@ -4,6 +4,7 @@
 import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import { withoutCutReferences } from "../format/cut-step.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
 import { permittedSteps } from "../format/input/model-input.ts"
 import { sizeOf } from "../format/sizes.ts"
@@ -185,8 +186,9 @@ function upToUserMessage(nodes: Node[], count: number): Node[] {
 
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
   const messages = []
-  for (const { id, steps } of nodes) {
-    messages.push(await build(id, permittedSteps(steps, chat.options.fileUrls), (error) => report(error, chat.options)))
+  for (const { id, steps, outcome = "finished" } of nodes) {
+    const message = await build(id, permittedSteps(steps, chat.options.fileUrls), (error) => report(error, chat.options))
+    messages.push(message && outcome !== "finished" ? withoutCutReferences(message, true) : message)
   }
   return messages.filter((message) => !!message).reverse()
 }

@@ -9,6 +9,7 @@ import type { Log } from "../log/log.ts"
 import { checkMetadata, metadataRows, setMetadata } from "../log/metadata.ts"
 import { checkTitle } from "../log/summary.ts"
 import {
+  behindApproval,
   addDeleted,
   addWaiting,
   deletedIds,
@@ -185,6 +186,7 @@ export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Pro
     if (time) page.times = { ...page.times, [message.id]: time }
   }
   if (isAnswering) return { ...page, isAnswering, answerId: run!.id, ...(waiting.length && { waiting }) }
+  if ((await behindApproval(log)).length) return { ...page, waiting }
   return { ...page, messages: settleEarlierTools([...page.messages, ...waiting]) }
 }
 

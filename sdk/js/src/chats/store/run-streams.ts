@@ -202,7 +202,8 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
   // A tab offers the other versions at a message. Without one, the user could not return to them.
   const opening = stored?.isVersion && !beginsMessage(events.list) ? [{ type: "start", messageId }] : []
   const details = { ...(steered.length && { steered }), ...(events.attempts > 1 && { attempts: events.attempts }) }
-  log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...details })
+  const end = events.endOf(outcome)
+  log.extend({ type: "end", outcome, messageId, ...end, events: [...opening, ...end.events], ...details })
   dropWaiting(log, steered)
   if (log.state.run?.id === start.id) log.state.run.entry = undefined
 }

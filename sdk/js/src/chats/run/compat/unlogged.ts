@@ -75,8 +75,8 @@ export class UnloggedRun extends Run {
   }
 
   /** Adds the whole turn if it could not enter the log while it was running. */
-  protected override async addEnd(outcome: Outcome): Promise<void> {
-    if (this.turn.isLogged) return super.addEnd(outcome)
+  protected override async addEnd(outcome: Outcome, isLater?: boolean): Promise<void> {
+    if (this.turn.isLogged) return super.addEnd(outcome, isLater)
     const { failure } = this.delivery.recording
     if (!this.chat.options.history || (failure && !isUnreachable(failure) && !lacksRoom(failure))) return
     await persist(() => this.chat.change((log) => this.#addTurn(log, outcome)))

@@ -167,7 +167,9 @@ def is_complete(events: list[Json]) -> bool:
 
 def interrupted_ids(events: list[Json], approved: list[str]) -> list[str]:
     """Returns the calls without a result that wait for no user. `approved` are those of the continued message."""
-    return [] if has_end(events) else [*_calls_of(events, approved).running]
+    # A provider can send the result of its own tool in a later step.
+    deferred = {one.get("toolCallId") for one in events if one["type"] in CALLS and one.get("providerExecuted")}
+    return [] if has_end(events) else [id for id in _calls_of(events, approved).running if id not in deferred]
 
 
 def _calls_of(events: list[Json], approved: list[str]) -> Calls:

@@ -1,0 +1,67 @@
+// The steps of earlier attempts, in the form that the AI SDK gives to `prepareStep` and `stopWhen`.
+import type { ModelMessage, StepResult, ToolSet, UIMessage } from "ai"
+import type { StepNote } from "../format/progress.ts"
+import { nameOf } from "../format/results.ts"
+import { modelMessagesOf } from "../run/prepare.ts"
+
+type Part = UIMessage["parts"][number]
+type Content = { type: string; text?: string; dynamic?: boolean | undefined } & Record<string, unknown>
+
+/** Returns the parts of each call of the model among the last `count` steps of an answer. */
+export function callsOfModel(answer: UIMessage | undefined, count: number): Part[][] {
+  const steps: Part[][] = []
+  for (const part of answer?.parts ?? []) {
+    if (part.type === "step-start") steps.push([])
+    else if ("toolCallId" in part || /^(text|reasoning|custom)$|file$/.test(part.type)) steps.at(-1)?.push(part)
+  }
+  return steps.slice(Math.max(0, steps.length - count)).filter((parts) => parts.length)
+}
+
+export async function stepResultOf<T extends ToolSet>(
+  parts: Part[],
+  stepNumber: number,
+  { usage = noUsage(), finishReason, model }: StepNote,
+  tools: T,
+): Promise<StepResult<T>> {
+  const content = parts.flatMap(contentOf)
+  const ofType = (type: string) => content.filter((part) => part.type === type)
+  const textOf = (type: string) => ofType(type).reduce((sum, { text }) => sum + text, "")
+  const [toolCalls, toolResults] = [ofType("tool-call"), ofType("tool-result")]
+  const messages: ModelMessage[] = await modelMessagesOf([{ id: "", role: "assistant", parts }], tools)
+  return {
+    stepNumber,
+    model: model ?? { provider: "", modelId: "" },
+    content,
+    text: textOf("text"),
+    reasoning: ofType("reasoning"),
+    reasoningText: textOf("reasoning") || undefined,
+    files: [],
+    sources: [],
+    toolCalls,
+    staticToolCalls: toolCalls.filter(({ dynamic }) => !dynamic),
+    dynamicToolCalls: toolCalls.filter(({ dynamic }) => dynamic),
+    toolResults,
+    staticToolResults: toolResults.filter(({ dynamic }) => !dynamic),
+    dynamicToolResults: toolResults.filter(({ dynamic }) => dynamic),
+    finishReason: finishReason ?? (toolCalls.length ? "tool-calls" : "stop"),
+    usage,
+    performance: { stepTimeMs: 0, responseTimeMs: 0, toolExecutionMs: {} },
+    request: {},
+    response: { id: "", timestamp: new Date(), modelId: model?.modelId ?? "", messages },
+  } as unknown as StepResult<T>
+}
+
+function contentOf(part: Part): Content[] {
+  if (part.type === "text" || part.type === "reasoning") return [{ type: part.type, text: part.text }]
+  if (!("toolCallId" in part)) return []
+  const { toolCallId, input, providerExecuted } = part
+  const call = { toolCallId, toolName: nameOf(part), input, providerExecuted, dynamic: part.type === "dynamic-tool" }
+  const content: Content[] = [{ type: "tool-call", ...call }]
+  if (part.state === "output-available") content.push({ type: "tool-result", ...call, output: part.output })
+  if (part.state === "output-error") content.push({ type: "tool-error", ...call, error: new Error(part.errorText) })
+  return content
+}
+
+function noUsage(): unknown {
+  return { inputTokens: 0, outputTokens: 0, totalTokens: 0, inputTokenDetails: {}, outputTokenDetails: {} }
+}

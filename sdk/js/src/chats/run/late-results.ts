@@ -1,0 +1,92 @@
+// The results of tools that go on after a stop. The AI SDK drops them with its abort, and the model would run the tool
+// again.
+import type { ToolSet, UIMessageChunk } from "ai"
+import { noop, within } from "../../streams.ts"
+import { answerTimes } from "../../times.ts"
+import type { Puller } from "../../writer.ts"
+import type { Late } from "../format/open-calls.ts"
+import { endedCallOf } from "../format/progress.ts"
+import { type Execute, withExecute } from "./prepare.ts"
+
+export class LateResults {
+  /** The approved calls of the message that the run continues. */
+  approved: string[] = []
+  // The results of the current step. A stop can also catch one between its tool and the stream.
+  readonly #results = new Map<string, UIMessageChunk>()
+  readonly #work = new Set<Promise<unknown>>()
+
+  get state(): Late {
+    return { results: [...this.#results.values()], approved: this.approved, isRunning: this.#work.size > 0 }
+  }
+
+  /** Waits for the running tools, but not for long. It returns the final state. */
+  async settle(): Promise<Late> {
+    await within(answerTimes.resultMs, Promise.all(this.#work))
+    return { ...this.state, isRunning: false }
+  }
+
+  /** Returns tools that report their results here. An error is none, because the abort can have caused it. */
+  watch<T extends ToolSet>(tools: T): T {
+    const watched = Object.entries(tools).map(([name, tool]) => {
+      const execute = tool.execute?.bind(tool) as Execute | undefined
+      if (!execute) return [name, tool]
+      const reporting: Execute = (input, options) => {
+        const result = execute(input, options)
+        const keep = (output: unknown) => {
+          const { toolCallId } = options
+          const dynamic = tool.type === "dynamic" || undefined
+          this.#results.set(toolCallId, { type: "tool-output-available", toolCallId, output: output ?? null, dynamic })
+        }
+        if (Symbol.asyncIterator in Object(result)) return this.#outputs(result as AsyncIterable<unknown>, keep)
+        const output = Promise.resolve(result)
+        this.#add(output.then(keep))
+        return output
+      }
+      return [name, withExecute(tool, reporting)]
+    })
+    return Object.fromEntries(watched) as T
+  }
+
+  /** Returns the same chunks. A generator runs its tool while its next chunk is due. */
+  follow({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+    const open = new Set<string>()
+    let isFirst = true
+    const note = (chunk: UIMessageChunk | undefined) => {
+      if (!chunk || chunk.type === "start-step" || chunk.type === "abort") open.clear()
+      if (chunk?.type === "start-step") this.#results.clear()
+      if (chunk?.type === "tool-approval-request" && !chunk.isAutomatic) open.delete(chunk.toolCallId)
+      if (chunk?.type === "tool-input-available") {
+        open.add(chunk.toolCallId)
+        this.#results.delete(chunk.toolCallId)
+      }
+      const ended = chunk && endedCallOf(chunk)
+      if (ended !== undefined && open.delete(ended) && chunk!.type === "tool-output-available")
+        this.#results.set(ended, { ...chunk! })
+    }
+    const pull: typeof next = () => {
+      if (isFirst) for (const id of this.approved) open.add(id)
+      isFirst = false
+      const pulled = next().then((result) => (note(result.done ? undefined : result.value), result))
+      if (open.size) this.#add(pulled)
+      return pulled
+    }
+    return { next: pull, cancel }
+  }
+
+  async *#outputs(outputs: AsyncIterable<unknown>, keep: (output: unknown) => void): AsyncGenerator<unknown, void> {
+    let end: () => void = noop
+    this.#add(new Promise<void>((resolve) => (end = resolve)))
+    try {
+      let last
+      for await (last of outputs) yield last
+      keep(last)
+    } finally {
+      end()
+    }
+  }
+
+  #add(work: Promise<unknown>): void {
+    const done: Promise<unknown> = work.catch(noop).then(() => this.#work.delete(done))
+    this.#work.add(done)
+  }
+}

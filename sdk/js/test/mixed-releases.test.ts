@@ -1,0 +1,70 @@
+// Each deploy has servers of the previous release and of today, which continue each other's runs.
+import assert from "node:assert/strict"
+import { execFileSync } from "node:child_process"
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { after, before, describe, it } from "node:test"
+import { type Package, today, withSite } from "./public/attempts.ts"
+import { type Script, ScriptedAgent } from "./public/scripts.ts"
+import { timeout } from "./public/support.ts"
+
+const release = "82e47314"
+const root = join(import.meta.dirname, "../../..")
+// The release restores neither the number of a step nor a call that has not started.
+const script: Script = { steps: [["reasoning", "look"], ["text", "pay"], ["refund"], ["text"]] }
+const cases = [
+  ["hand-over", "tool call_1_1_1"],
+  ["crash", "tool call_1_0_1"],
+  ["crash", "tool call_1_2_0"],
+] as const
+
+describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
+  let directory: string
+  let old: Package
+
+  before(async () => {
+    directory = mkdtempSync(join(tmpdir(), "mainstem-release-"))
+    const archive = join(directory, "source.tar")
+    execFileSync("git", ["archive", "-o", archive, `${release}:sdk/js`, "src", "package.json"], { cwd: root })
+    execFileSync("tar", ["-xf", archive], { cwd: directory })
+    symlinkSync(join(root, "sdk/js/node_modules"), join(directory, "node_modules"))
+    assert.match(readFileSync(join(directory, "package.json"), "utf8"), /"version": "0.3.0"/)
+    old = (await import(join(directory, "src/adapters/ai-sdk.ts"))) as Package
+  })
+  after(() => rmSync(directory, { recursive: true, force: true }))
+
+  for (const isUpgrade of [true, false]) {
+    for (const [fault, point] of cases) {
+      it(
+        `continue a run of ${isUpgrade ? "0.3.0" : "today"} after a ${fault} in ${point}`,
+        withSite(async (site) => {
+          const [agent, oracle] = [new ScriptedAgent("anthropic", script), new ScriptedAgent("anthropic", script)]
+          const [first, second] = (isUpgrade ? [old, today] : [today, old]).map((sdk) =>
+            site.add(agent.generate, { context: "store" }, {}, sdk),
+          )
+          const gate = agent.at(point)
+          const history = agent.converse(site)
+          await gate.reached
+          const left = fault === "crash" ? site.crash(first!) : first!.handOver(600)
+          if (fault === "hand-over") gate.open()
+          await left
+          await second!.runs.start()
+          const { messages, outcomes } = await history
+          assert.deepEqual([outcomes, second!.errors, site.attempts.length], [undefined, [], 1])
+          assert.deepEqual((await second!.chats.history(site.id)).messages, messages)
+
+          const cut = fault === "crash" ? point.replace("tool ", "") : ""
+          const isRepeated = cut === "call_1_0_1"
+          oracle.interrupted = isRepeated ? [] : [cut]
+          await oracle.alone()
+          const distinct = ({ provider }: ScriptedAgent) => [
+            ...new Set(provider.prompts.map((prompt) => JSON.stringify((prompt as { messages: unknown }).messages))),
+          ]
+          assert.deepEqual(distinct(agent), distinct(oracle))
+          assert.deepEqual(agent.ledger, [...(isRepeated ? [cut] : []), ...oracle.ledger])
+        }),
+      )
+    }
+  }
+})

@@ -1,0 +1,107 @@
+// Each call of the model gets what the AI SDK alone would give it, whatever happens to the server. docs/guides/deploys.md
+// lists the exceptions. SOAK_SEEDS adds random scripts, and tries each fault at each point.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import { type Site, withSite } from "./attempts.ts"
+import type { ProviderName } from "./providers.ts"
+import { type Script, ScriptedAgent, scriptOf } from "./scripts.ts"
+import { range, timeout, until } from "./support.ts"
+
+type Fault = "hand-over" | "hand-over without grace" | "crash" | "crash before"
+
+const seeds = Number(process.env.SOAK_SEEDS ?? 0)
+const options = { context: "store" } as const
+
+const scripts: [ProviderName, Script][] = [
+  [
+    "anthropic",
+    {
+      steps: [["reasoning", "search", "shoot", "wipe"], ["invalid"], ["look", "refund"], ["search", "text"]],
+      forces: true,
+      carries: true,
+    },
+  ],
+  [
+    "openai",
+    { steps: [["reasoning", "search", "look", "fail"], ["pay", "shoot"], ["text"]], stop: "count", isSequential: true },
+  ],
+  ...range(1, seeds + 1).map((seed): [ProviderName, Script] => [
+    seed % 2 ? "anthropic" : "openai",
+    scriptOf(seed * 7919),
+  ]),
+]
+
+// The faults of the first two scripts that run without SOAK_SEEDS.
+const usual = [
+  [
+    "hand-over model 0 2",
+    "hand-over without grace model 0 5",
+    "crash tool call_1_0_4",
+    "crash model 2 2",
+    "crash tool call_1_2_0",
+    "hand-over tool call_1_2_1",
+  ],
+  ["crash tool call_1_0_2", "hand-over tool call_1_1_0", 'crash before "type":"finish"'],
+]
+
+/** Runs the script with a fault. For "crash before", the point is a text in a request to the store. */
+async function disturb(site: Site, agent: ScriptedAgent, fault: Fault, point: string) {
+  const first = site.add(agent.generate, options)
+  const gate = agent.at(point)
+  if (fault === "crash before") first.freezesAt = (request) => request.includes(point)
+  const second = site.add(agent.generate, options)
+  const history = agent.converse(site)
+  await (fault === "crash before" ? until("the freeze", () => first.isFrozen) : gate.reached)
+  if (fault.startsWith("crash")) await site.crash(first)
+  else {
+    const left = first.handOver(fault === "hand-over" ? 600 : 0)
+    if (fault === "hand-over") gate.open()
+    await left
+  }
+  await second.runs.start()
+  assert.deepEqual([(await history).outcomes, second.errors, agent.provider.refusals], [undefined, [], []])
+}
+
+async function compare(site: Site, [name, script]: [ProviderName, Script], fault: Fault, point: string) {
+  const [agent, oracle] = [new ScriptedAgent(name, script), new ScriptedAgent(name, script)]
+  await disturb(site, agent, fault, point)
+  const interrupted = site.attempts.flatMap((attempt) => attempt.interrupted)
+  const repeated = interrupted.filter(({ toolCallId }) => agent.ledger.filter((id) => id === toolCallId).length > 1)
+  oracle.interrupted = interrupted.filter((call) => !repeated.includes(call)).map(({ toolCallId }) => toolCallId)
+  await oracle.alone()
+
+  // Only an unfinished call of the model is made again.
+  const prompts = agent.provider.prompts.map((prompt) => JSON.stringify(prompt))
+  const again = fault === "hand-over" ? -1 : prompts.findIndex((prompt, i) => prompt === prompts[i - 1])
+  assert.deepEqual(
+    agent.provider.prompts.filter((_, i) => i !== again),
+    oracle.provider.prompts,
+  )
+  assert.deepEqual(agent.ledger.sort(), [...oracle.ledger, ...repeated.map(({ toolCallId }) => toolCallId)].sort())
+  assert.ok(repeated.every(({ toolName }) => toolName === "look"))
+  if (fault === "hand-over" || point.startsWith("model")) assert.deepEqual(interrupted, [])
+}
+
+for (const [index, [name, script]] of scripts.entries()) {
+  const { points, ledger } = await new ScriptedAgent(name, script).alone()
+  const kinds: Fault[] = ["hand-over", "hand-over without grace", "crash"]
+  const requests = ['"type":"finish"', ...(ledger.length ? ['"mainstem":"started"'] : [])]
+  const faults = [
+    ...points.flatMap((point) => kinds.map((fault) => [fault, point] as const)),
+    ...requests.map((point) => ["crash before", point] as const),
+  ].filter(([fault, point]) => seeds || usual[index]!.includes(`${fault} ${point}`))
+
+  describe(`the prompts of script ${index} with ${name}`, { concurrency: 4, timeout }, () => {
+    for (const [fault, point] of faults) {
+      // The list of differences has these: the tokens of a step that a crash has cut, and a call beside an approval.
+      const besideApproval = script.isSequential && script.steps.flat().includes("refund")
+      const isExact =
+        fault === "hand-over" || point.startsWith("model") || !(script.stop === "tokens" || besideApproval)
+      const test = (site: Site) =>
+        isExact
+          ? compare(site, [name, script], fault, point)
+          : disturb(site, new ScriptedAgent(name, script), fault, point)
+      it(`are those of the AI SDK alone after a ${fault} ${point}`, withSite(test))
+    }
+  })
+}
