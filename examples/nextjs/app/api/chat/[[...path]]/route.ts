@@ -16,7 +16,7 @@ async function handle(request: NextRequest) {
   })
   return chats.handle(request, async (abortSignal, messages) => streamText({
     model, tools, abortSignal,
-    messages: await convertToModelMessages(messages),
+    messages: await convertToModelMessages(messages, { tools }),
     toolApproval: { pay: "user-approval" },
     stopWhen: stepCountIs(3),
   }))
