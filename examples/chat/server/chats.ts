@@ -41,9 +41,12 @@ export function runsWith(mainstem: Mainstem, model: LanguageModel) {
   const agent: GenerateRun = async (_signal, _messages, run) =>
     streamText({
       model,
-      ...(await run.prepare({ tools: { sendEmail, research }, idempotent: ["research"] })),
+      ...(await run.prepare({
+        tools: { sendEmail, research },
+        idempotent: ["research"],
+        stopWhen: stepCountIs(10),
+      })),
       toolApproval: { sendEmail: "user-approval" },
-      stopWhen: stepCountIs(10),
       experimental_steering: run.steer(experimental_createSteering()),
     })
   return createRuns(createChats(mainstem, options), agent, {

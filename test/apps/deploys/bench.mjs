@@ -53,7 +53,7 @@ const world = await new World().listen()
 const fleets = await Promise.all([undefined, withoutRuns].map(async (edit) => new Fleet(await buildGuide(edit), world, env, ports).listen()))
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-// Returns the time from the signal to the next call of the model, for each run. One server runs before and after.
+// Returns the time from the kill or the release to the next call of the model, for each run. One server runs before and after.
 async function delays(kind, signal) {
   const [fleet, ids] = [fleets[0], Array.from({ length: runs }, () => crypto.randomUUID())]
   for (const id of ids) world.limits.set(id, 2)
@@ -62,8 +62,11 @@ async function delays(kind, signal) {
   const [old, { name }] = [fleet.servers[0], await fleet.start(kind)]
   const start = performance.now()
   const ended = Promise.allSettled([fleet.signal(old, signal), ...responses.map((response) => response.text())])
+  // A hand-over releases a run when its step has ended. The tool of this step takes no time.
+  if (signal === "SIGTERM") await sleep(1000).then(() => ids.forEach((id) => world.limits.set(id, 3)))
+  const startOf = (id) => (signal === "SIGTERM" ? world.toolCalls.findLast(({ chat }) => chat === id).at : start)
   await until("the next attempts", () => ids.every((id) => world.lastCall(id).server === name))
-  const times = ids.map((id) => world.lastCall(id).at - start)
+  const times = ids.map((id) => world.lastCall(id).at - startOf(id))
   world.limits.clear()
   await until("the last steps", () => ids.every((id) => world.lastCall(id).step === steps))
   await Promise.all([ended, sleep(1000)])
@@ -106,7 +109,7 @@ for (const [kind, language] of [["javascript", "JavaScript"], ["python", "Python
 const section = `${title}
 
 The servers of [Survive a deploy](guides/deploys.md) use one node. One server has ${runs} runs, and gets a signal while their models
-are writing. The delay ends when a second server calls the model again. The lease is ${leaseMs / 1000} seconds.
+are writing. The delay begins with the kill, or with the end of their steps. It ends when a second server calls the model again. The lease is ${leaseMs / 1000} seconds.
 \`make bench-deploys\` measures only this section. It ran on ${new Date().toISOString().slice(0, 10)} with ${rounds} rounds, on ${availableParallelism()} processors with a load average of ${loadAtStart.toFixed(1)}.
 
 | language | event | median | longest | target |

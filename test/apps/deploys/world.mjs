@@ -12,7 +12,7 @@ export const textOf = (step) => (step < steps ? `This is step ${step}.` : "All i
 export class World extends EventEmitter {
   // Each has the server, the chat, the step, the time, and the results that the model has got.
   modelCalls = []
-  // Each has the server, the chat, the step, the name, the user, the key and the result.
+  // Each has the server, the chat, the step, the name, the user, the key, the result and the time.
   toolCalls = []
   // The model of a chat pauses in the middle of this step.
   limits = new Map()
@@ -59,7 +59,7 @@ export class World extends EventEmitter {
   }
 
   async #tool(server, input, response) {
-    const call = { ...input, server, result: `result ${this.toolCalls.length}`, isHeld: false }
+    const call = { ...input, server, result: `result ${this.toolCalls.length}`, isHeld: false, at: performance.now() }
     this.toolCalls.push(call)
     this.emit("tool", call) // A listener can hold the call.
     await sleep(this.toolMs())
