@@ -152,7 +152,7 @@ describe("a steering message that comes too late for its step", { timeout }, () 
       const tab = new SharedChat({ id: site.id, fetch: site.fetch })
       const close = tab.subscribe(() => {})
       const part = await until("the approval", () => tab.state.messages[1]?.parts.find((part) => "approval" in part))
-      await tab.approve(part.approval!.id, true).finally(close)
+      await tab.approve((part as { approval: { id: string } }).approval.id, true).finally(close)
       await until("the second call", () => provider.prompts.length > 1)
       assert.deepEqual([(await site.ended()).texts, paid], [["q", "output-available (hurry) done"], [1]])
     }),

@@ -230,9 +230,10 @@ export class Steps implements StepOrder {
   }
 
   async *#events(next: Puller<UIMessageChunk>["next"]): AsyncGenerator<UIMessageChunk, void> {
-    for (;;) {
+    for (let ahead: ReturnType<typeof next> | undefined; ;) {
       this.#pump.isBusy = false
-      const pulled = await next()
+      const pulled = await (ahead ?? next())
+      ahead = undefined
       this.#pump.isBusy = true
       this.#pump.count++
       if (!pulled.done && this.#skips(pulled.value)) continue
@@ -241,7 +242,12 @@ export class Steps implements StepOrder {
       this.#followRepetition(event)
       yield* this.#errorsBefore(event)
       if (!event) return
+      // A user can respond at once. If the response of the model is whole, the same append therefore keeps the request.
+      if (event.type === "tool-approval-request" && !event.isAutomatic && this.#held.has(event.toolCallId))
+        ahead = next()
+      const isLast = !!ahead && (await endsStep(ahead))
       yield* this.#pass(event)
+      if (isLast) await this.#add({ mainstem: "saved" })
       if (!hasEffect(event)) continue
       // The start of its tool stores a held call.
       if (event.type === "tool-input-available" && this.#held.has(event.toolCallId)) {
@@ -403,4 +409,14 @@ export class Steps implements StepOrder {
     for (const wake of this.#waiters) wake()
     this.#waiters.clear()
   }
+}
+
+// Reports whether the event that a source has ready is the end of its step.
+async function endsStep(pulled: ReturnType<Puller<UIMessageChunk>["next"]>): Promise<boolean> {
+  let type: string | undefined
+  await within(
+    times.momentMs,
+    pulled.then((result) => (type = result.done ? undefined : result.value.type), noop),
+  )
+  return type === "finish-step"
 }

@@ -52,8 +52,8 @@ export async function* forAsker(
   let rewinder: Rewinder | undefined
   for await (const record of records) {
     const mainstem = controlOf(record)
-    // Each step has these records, and `onData` should not get a chunk for them.
-    if (mainstem === "held" || mainstem === "started" || mainstem === "step") {
+    // Ordinary steps have these records, and `onData` should not get a chunk for them.
+    if (["held", "started", "step", "saved"].includes(mainstem ?? "")) {
       yield { type: "message-metadata", messageMetadata: null }
     } else if (mainstem !== undefined) {
       rewinder ??= new Rewinder(continues)
