@@ -16,7 +16,7 @@ const scripts: [ProviderName, Script][] = [
   [
     "anthropic",
     {
-      steps: [["reasoning", "search", "shoot", "wipe"], ["invalid"], ["look", "refund"], ["search", "text"]],
+      steps: [["reasoning", "search", "shoot", "wipe"], ["invalid"], ["refund", "look"], ["search", "text"]],
       forces: true,
       carries: true,
     },
@@ -38,8 +38,8 @@ const usual = [
     "hand-over without grace model 0 5",
     "crash tool call_1_0_4",
     "crash model 2 2",
-    "crash tool call_1_2_0",
-    "hand-over tool call_1_2_1",
+    "crash tool call_1_2_1",
+    "hand-over tool call_1_2_0",
   ],
   ["crash tool call_1_0_2", "hand-over tool call_1_1_0", 'crash before "type":"finish"'],
 ]

@@ -54,7 +54,21 @@ export async function plainOptions<T extends ToolSet>(
 /** Returns the messages as the loop of the AI SDK has given them to the model. */
 export async function modelMessagesOf(messages: UIMessage[], tools: ToolSet): Promise<ModelMessage[]> {
   const stored = messages.map((message) => withoutMalformedInput(message, tools))
-  return (await convertToModelMessages(stored, { tools })).map(withDenials)
+  const converted = (await convertToModelMessages(stored, { tools })).map(withDenials)
+  return converted.map((message, i) => withDecidedLast(message, converted[i - 1]))
+}
+
+// The loop has the results of the calls that wait for their user only after those of the other calls.
+function withDecidedLast(message: ModelMessage, calls: ModelMessage | undefined): ModelMessage {
+  if (message.role !== "tool" || calls?.role !== "assistant" || typeof calls.content === "string") return message
+  const asked = calls.content.flatMap((part) =>
+    part.type === "tool-approval-request" && !part.isAutomatic ? part.toolCallId : [],
+  )
+  const rankOf = (part: (typeof message.content)[number]) =>
+    part.type === "tool-result" && asked.includes(part.toolCallId)
+      ? 1 + Number(part.output.type === "execution-denied")
+      : 0
+  return { ...message, content: [...message.content].sort((a, b) => rankOf(a) - rankOf(b)) }
 }
 
 // The loop tells the model that a call is denied, but the conversion makes an error of the tool from it. Each such

@@ -187,7 +187,9 @@ function upToUserMessage(nodes: Node[], count: number): Node[] {
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
   const messages = []
   for (const { id, steps, outcome = "finished" } of nodes) {
-    const message = await build(id, permittedSteps(steps, chat.options.fileUrls), (error) => report(error, chat.options))
+    const message = await build(id, permittedSteps(steps, chat.options.fileUrls), (error) =>
+      report(error, chat.options),
+    )
     messages.push(message && outcome !== "finished" ? withoutCutReferences(message, true) : message)
   }
   return messages.filter((message) => !!message).reverse()
