@@ -132,7 +132,7 @@ export function checkUserMessage(message: UIMessage, fileUrls: Reading["fileUrls
     if (!(flaw instanceof Flaw)) continue
     if (flaw.kind === "invalid") {
       throw new InvalidRequestError(
-        `A part of the user message has an invalid ${flaw.field}. Check its type and its size.`,
+        `A part of the user message has an invalid ${flaw.field}. Send its type, such as a string, within its limit.`,
       )
     }
     // An edit or a regeneration repeats the files of a stored message.

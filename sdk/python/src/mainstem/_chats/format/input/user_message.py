@@ -122,7 +122,7 @@ def check_user_message(message: Json, file_urls: Collection[str] | None, *, is_r
             continue
         if flaw.kind == "invalid":
             cause = f"A part of the user message has an invalid {flaw.field}."
-            raise InvalidRequestError(f"{cause} Check its type and its size.")
+            raise InvalidRequestError(f"{cause} Send its type, such as a string, within its limit.")
         # An edit or a regeneration repeats the files of a stored message.
         if flaw.kind == "unpermitted" and not is_revision:
             cause = "A file of the message has a URL that is not permitted."
