@@ -34,8 +34,11 @@ export function checkContainers(json: string, bytesMax: number): void {
 
 /** Returns the bytes of a value as JSON, but at least `containerBytes` for each of its objects and lists. */
 export function sizeOf(value: object): number {
-  const text = JSON.stringify(value)
-  return Math.max(new TextEncoder().encode(text).length, containersIn(text) * containerBytes)
+  return sizeOfJson(JSON.stringify(value))
+}
+
+export function sizeOfJson(json: string): number {
+  return Math.max(new TextEncoder().encode(json).length, containersIn(json) * containerBytes)
 }
 
 function tooLarge(text: string): Error {

@@ -14,7 +14,7 @@ import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
 import type { Step } from "../format/entries.ts"
-import { sizeOf } from "../format/sizes.ts"
+import { sizeOf, sizeOfJson } from "../format/sizes.ts"
 import { EntryCache } from "./cache.ts"
 
 /** The whole metadata of a message. `at` is the length of the log before its last change. */
@@ -147,11 +147,12 @@ export class Log {
     if (entry.type !== "large") return entry as Entry
     const texts = []
     for (const piece of [...entry.pieces].reverse()) texts.push(((await this.#get(piece)) as { text: string }).text)
-    const whole = parse(texts.reverse().join(""))
+    const json = texts.reverse().join("")
+    const whole = parse(json)
     if (!whole || !isWhole(whole)) throw this.#damaged(number)
     for (const piece of entry.pieces) this.#cache.delete(piece)
     this.#cache.trim()
-    this.#cache.set(number, whole, sizeOf(whole))
+    this.#cache.set(number, whole, sizeOfJson(json))
     return whole
   }
 
@@ -303,7 +304,9 @@ export class Log {
   #keep({ messages, index = 0, before }: Page<StoredEntry>): void {
     this.#cache.trim()
     for (const [i, entry] of messages.entries()) {
-      if (!this.#has(index + i)) this.#cache.set(index + i, entry, sizeOf(entry))
+      if (this.#has(index + i)) continue
+      const isPiece = entry?.type === "piece" && typeof entry.text === "string"
+      this.#cache.set(index + i, entry, isPiece ? entry.text.length : sizeOf(entry))
     }
     this.#lastRead = { index, before }
   }

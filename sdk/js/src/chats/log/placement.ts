@@ -7,6 +7,7 @@ import { build } from "../format/messages.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
 import { resultsOf, toolsOf } from "../format/results.ts"
+import { sizeOf } from "../format/sizes.ts"
 import { permittedResults } from "./browser-input.ts"
 import type { Log } from "./log.ts"
 import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
@@ -35,6 +36,9 @@ interface Later extends Pick<Node, "id" | "role" | "steered"> {
 
 // A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
 const recentMessages = 16
+// Among large messages, the search ends earlier, but not within the last two turns.
+const recentBytes = 4 * 1024 * 1024
+const recentMessagesMin = 4
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
 export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
@@ -73,11 +77,11 @@ export async function findRun(log: Log, { messages }: ChatRequest, id: string): 
     return index >= 0 ? steps.slice(index, index + 2) : undefined
   }
   let fork: number | undefined
-  let count = 0
+  const endsRecent = recentCounter()
   for await (const node of nodesFrom(log, log.state.head)) {
     if (runIn(node)) return runIn(node)
     if (node.id === messages.at(-1)?.id) fork ??= node.parent ?? -1
-    if (++count >= recentMessages) break
+    if (endsRecent(node)) break
   }
   if (fork !== undefined) {
     for await (const leaf of otherLeaves(log, fork)) {
@@ -88,6 +92,16 @@ export async function findRun(log: Log, { messages }: ChatRequest, id: string): 
     }
   }
   return log.state.run?.id === id ? [] : undefined
+}
+
+// Returns a function that takes messages, newest first, and reports whether one is the last of the recent ones.
+function recentCounter(): (node: Node) => boolean {
+  let count = 0
+  let bytes = 0
+  return ({ steps }) => {
+    bytes += sizeOf(steps)
+    return ++count >= (bytes < recentBytes ? recentMessages : recentMessagesMin)
+  }
 }
 
 function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Later[], hasSeenAll?: boolean): Placement {
@@ -116,13 +130,14 @@ async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
     return index >= 0 && (isEdit || isSame(node, messages[index]!)) ? index : -1
   }
   const match: Match = { index: -1, later: [] }
+  const endsRecent = recentCounter()
   for await (const node of nodesFrom(log, log.state.head)) {
     match.index = indexOf(node)
     if (match.index >= 0) match.node = node
     if (match.node) break
     const { id, role, steered, steps } = node
     match.later.push({ id, role, steered, isShown: isShown(node), isMessage: steps[0]!.type === "message" })
-    if (match.later.length >= recentMessages && messages.length === 1 && isNewUserMessage(request)) break
+    if (messages.length === 1 && isNewUserMessage(request) && endsRecent(node)) break
   }
   if (match.index >= messages.length - (isNewUserMessage(request) ? 2 : 1)) return match
 

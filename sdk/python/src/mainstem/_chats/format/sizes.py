@@ -45,7 +45,10 @@ def check_containers(body: bytes, bytes_max: int) -> None:
 
 def size_of(value: object) -> int:
     """Returns the bytes of a value as JSON, but at least 32 for each of its objects and lists."""
-    data = _encoder.encode(value).encode(errors="backslashreplace")
+    return size_of_json(_encoder.encode(value).encode(errors="backslashreplace"))
+
+
+def size_of_json(data: bytes) -> int:
     return max(len(data), _containers_in(data) * _CONTAINER_BYTES)
 
 

@@ -12,8 +12,8 @@ from ..._labels import label_headers
 from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
-from ..format.fields import Json, present
-from ..format.sizes import size_of
+from ..format.fields import Json, present, type_of
+from ..format.sizes import size_of, size_of_json
 from . import DamagedError
 from .cache import EntryCache
 
@@ -95,8 +95,8 @@ class Log:
             for piece in entry["pieces"]:
                 self._cache.delete(piece)
             self._cache.trim()
-            entry = decode("".join(reversed(texts)).encode())
-            self._cache.set(number, entry, size_of(entry))
+            entry = decode(data := "".join(reversed(texts)).encode())
+            self._cache.set(number, entry, size_of_json(data))
         return entry
 
     async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
@@ -250,7 +250,8 @@ class Log:
         self._cache.trim()
         for number, entry in enumerate(entries, first):
             if not self._has(number):
-                self._cache.set(number, entry, size_of(entry))
+                is_piece = type_of(entry) == "piece"
+                self._cache.set(number, entry, len(entry["text"]) if is_piece else size_of(entry))
 
     async def _create(self, body: bytes, headers: dict[str, str], ttl_seconds: int | None) -> str | None:
         try:

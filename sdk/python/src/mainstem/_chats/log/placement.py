@@ -8,10 +8,11 @@ from ..format.messages import build
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
 from ..format.results import approved_of, results_of, tools_of
+from ..format.sizes import size_of
 from .browser_input import permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
-from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves, recent_nodes
+from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
 # "placed" needs an answer. "late" is a request whose user message is stored and answered. "stale" would hide messages
 # or repeat an approval. "unpermitted" has the result of a tool that is not the browser's own.
@@ -19,6 +20,21 @@ Placement = Literal["placed", "late", "stale", "unpermitted"]
 
 # A request with only a new user message has nothing to search for. These messages show whether it is a repetition.
 RECENT_MESSAGES = 16
+# Among large messages, the search ends earlier, but not within the last two turns.
+_RECENT_BYTES = 4 * 2**20
+_RECENT_MESSAGES_MIN = 4
+
+
+class _Recent:
+    """Counts messages, newest first."""
+
+    def __init__(self) -> None:
+        self._count = self._bytes = 0
+
+    def ends_with(self, node: Node) -> bool:
+        self._count += 1
+        self._bytes += size_of(node.steps)
+        return self._count >= (RECENT_MESSAGES if self._bytes < _RECENT_BYTES else _RECENT_MESSAGES_MIN)
 
 
 @dataclass(frozen=True)
@@ -91,12 +107,14 @@ async def find_run(log: Log, request: ChatRequest, id: str) -> list[Json] | None
         starts = (i for i, step in enumerate(node.steps) if step["type"] == "run" and step["id"] == id)
         return next((node.steps[i : i + 2] for i in starts), None)
 
-    fork = None
-    async for node in recent_nodes(log, RECENT_MESSAGES):
+    fork, recent = None, _Recent()
+    async for node in nodes_from(log, log.head):
         if run := run_in(node):
             return run
         if fork is None and node.id == request.messages[-1]["id"]:
             fork = -1 if node.parent is None else node.parent
+        if recent.ends_with(node):
+            break
     if fork is not None:
         async for leaf in other_leaves(log, fork):
             async for node in nodes_from(log, leaf):
@@ -194,7 +212,7 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
         is_edit = index == len(messages) - 1 and node.role == messages[index]["role"] == "user"
         return index if index >= 0 and (is_edit or node.is_same(messages[index])) else -1
 
-    match = _Match()
+    match, recent = _Match(), _Recent()
     async for node in nodes_from(log, log.head):
         if index_of(node) >= 0:
             match.node, match.index = node, index_of(node)
@@ -202,7 +220,7 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
         match.later.append(
             _Later(node.id, node.role, node.steered, _is_shown(node), node.steps[0]["type"] == "message")
         )
-        if len(match.later) >= RECENT_MESSAGES and len(messages) == 1 and request.is_new_user_message:
+        if len(messages) == 1 and request.is_new_user_message and recent.ends_with(node):
             break
     if match.index >= len(messages) - (2 if request.is_new_user_message else 1):
         return match
