@@ -1,9 +1,11 @@
 """The cost of one user: the bytes of requests, contexts and pages, and the live reads of polls."""
 
 import asyncio
+import gc
 import json
 import logging
 import uuid
+import weakref
 from collections.abc import AsyncIterator
 from typing import Any
 from urllib.parse import unquote, urlencode
@@ -154,6 +156,24 @@ async def test_large_request_is_refused(connect: Connect, options: Any, question
     assert (call.status, call.headers["mainstem-reason"]) == (413, "BODY_TOO_LARGE")
     assert limit in call.body.decode()
     assert not (await user.chats.list(user.folder)).chats
+
+
+async def test_large_runs_are_freed_although_they_have_few_objects(connect: Connect) -> None:
+    user, runs, thresholds = User(connect()), [], gc.get_threshold()
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        runs.append(weakref.ref(run))
+        yield "a"
+
+    gc.set_threshold(0)
+    try:
+        for i in range(4):
+            # The field counts as almost 32 MiB.
+            body = {"messages": [message(f"q{i}")], "more": "[" * (2**20 - 100)}
+            await user.ask(json.dumps(body).encode(), model)
+    finally:
+        gc.set_threshold(*thresholds)
+    assert runs[0]() is None
 
 
 async def test_messages_that_wait_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:

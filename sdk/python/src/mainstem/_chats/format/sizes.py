@@ -45,7 +45,11 @@ def check_containers(body: bytes, bytes_max: int) -> None:
 
 def size_of(value: object) -> int:
     """Returns the bytes of a value as JSON, but at least 32 for each of its objects and lists."""
-    return size_of_json(_encoder.encode(value).encode(errors="backslashreplace"))
+    try:
+        return size_of_json(_encoder.encode(value).encode(errors="backslashreplace"))
+    except (ValueError, RecursionError):
+        # No reader of a chat can use such a value, and a size must not hide the error that says so.
+        return 0
 
 
 def size_of_json(data: bytes) -> int:

@@ -41,6 +41,8 @@ class Log:
         """The end of the stored log, or None if it does not exist."""
         self.length = (page.index or 0) + len(page.messages) if page else 0
         """The number of the next entry."""
+        self.seen_bytes = 0
+        """The size of the entries that were added, or read after the first request."""
         self._mainstem = mainstem
         self._name = name
         # The entries of the first read, and the added ones.
@@ -96,7 +98,7 @@ class Log:
                 self._cache.delete(piece)
             self._cache.trim()
             entry = decode(data := "".join(reversed(texts)).encode())
-            self._cache.set(number, entry, size_of_json(data))
+            self._keep(number, entry, size_of_json(data))
         return entry
 
     async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
@@ -145,6 +147,7 @@ class Log:
             entry = {**entry, "time": now}
         entry = present(entry)
         data = encode(entry)
+        self.seen_bytes += size_of_json(data)
         if len(text := data.decode()) > _ENTRY_LENGTH_MAX:
             texts = (text[i : i + _ENTRY_LENGTH_MAX] for i in range(0, len(text), _ENTRY_LENGTH_MAX))
             pieces = [self._push(encode({"type": "piece", "text": piece})) for piece in texts]
@@ -251,7 +254,11 @@ class Log:
         for number, entry in enumerate(entries, first):
             if not self._has(number):
                 is_piece = type_of(entry) == "piece"
-                self._cache.set(number, entry, len(entry["text"]) if is_piece else size_of(entry))
+                self._keep(number, entry, len(entry["text"]) if is_piece else size_of(entry))
+
+    def _keep(self, number: int, entry: Json, size: int) -> None:
+        self._cache.set(number, entry, size)
+        self.seen_bytes += size
 
     async def _create(self, body: bytes, headers: dict[str, str], ttl_seconds: int | None) -> str | None:
         try:

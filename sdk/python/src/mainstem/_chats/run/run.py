@@ -30,6 +30,7 @@ from ..log.log import Log
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
+from .garbage import note_garbage
 from .recording import Recording
 from .steering import Steering
 from .turn import Turn
@@ -237,6 +238,7 @@ class Run:
         finally:
             watching.cancel()
             self._move(State.ENDED)
+            note_garbage(self.turn.size)
 
     # The time in which a request waits for another run is no silence of its model.
     async def _until_end(self) -> None:
