@@ -7,7 +7,12 @@ import { experimental_createSteering, jsonSchema, type LanguageModel, stepCountI
 export const folderOf = (user: string) => path`users/${user}/`
 
 // The model gets its context from the store, so a page cannot change earlier messages. No file comes from a URL.
-const options = { history: { ttlSeconds: 90 * 86_400 }, context: "store", fileUrls: [] } as const
+const options = {
+  history: { ttlSeconds: 90 * 86_400 },
+  context: "store",
+  fileUrls: [],
+  maxContextBytes: 8 * 1024 * 1024,
+} as const
 
 export function chatsOf(mainstem: Mainstem, user: string) {
   return createChats(mainstem, { ...options, prefix: `${folderOf(user)}chats/` })

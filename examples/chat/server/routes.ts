@@ -60,7 +60,7 @@ export function createApp({ mainstem, impatient, runs, modelName, restart }: Opt
 
   // The page chooses what its message does during an answer, and `handle` checks the value.
   const overlap = (body: object) => (body as { overlap?: Overlap }).overlap ?? "wait"
-  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, runs, { overlap }))
+  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, runs, { overlap, maxBodyBytes: 8 * 1024 * 1024 }))
 
   if (restart) app.post("/api/restart", (c) => (setImmediate(restart), c.body(null, 204)))
 

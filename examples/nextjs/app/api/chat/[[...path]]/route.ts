@@ -13,12 +13,13 @@ async function handle(request: NextRequest) {
   const chats = createChats(mainstem, {
     prefix: path`users/${user}/chats/`,
     history: true, context: "store", fileUrls: [], waitUntil: after,
+    maxContextBytes: 8 * 1024 * 1024,
   })
   return chats.handle(request, async (abortSignal, messages) => streamText({
     model, tools, abortSignal,
     messages: await convertToModelMessages(messages, { tools }),
     toolApproval: { pay: "user-approval" },
     stopWhen: stepCountIs(3),
-  }))
+  }), { maxBodyBytes: 8 * 1024 * 1024 })
 }
 export { handle as GET, handle as POST, handle as PUT, handle as PATCH, handle as DELETE }
