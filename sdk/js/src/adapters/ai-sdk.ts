@@ -15,7 +15,7 @@ import {
 } from "../chats/format/options.ts"
 import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
 import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.ts"
-import { conflictOf, responseToSender, startRun } from "../chats/routes/answering.ts"
+import { answer, conflictOf, startRun } from "../chats/routes/answering.ts"
 import { areMessages } from "../chats/routes/request.ts"
 import { resume } from "../chats/routes/resume.ts"
 import { ChatScope } from "../chats/routes/scope.ts"
@@ -261,7 +261,7 @@ function answerMethods(scope: ChatScope, chats: () => Chats) {
       return runnerOf(generate)?.serve(request, respond) ?? respond(request)
     },
     async answer(chat, generate, { overlap, data } = {}) {
-      return responseToSender(scope, await startRun(scope, chat, answererOf(generate), { overlap, data }))
+      return answer(scope, chat, answererOf(generate), { overlap, data })
     },
     async start(chat, generate, { overlap, data } = {}) {
       const run = await startRun(scope, chat, answererOf(generate), { overlap, data, storedOnly: true })

@@ -87,7 +87,8 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
       const response = await chats.handle(requestOf(one), finish, { api: "/api/chat", maxBodyBytes: 256 * 1024 })
       const text = await response.text()
       await end()
-      const reason = response.headers.get("Mainstem-Reason") ?? /"type":"error".*"reason":"(\w+)"/.exec(text)?.[1]
+      const reason =
+        response.headers.get("Mainstem-Reason") ?? /"type":"error".*"mainstemReason":"(\w+)"/.exec(text)?.[1]
       const status = typeof one.status === "number" ? one.status : one.status?.javascript
       assert.deepEqual([response.status, reason], [status ?? reasons[one.reason!]!.javascript, one.reason], text)
       assert.ok(text.includes(one.says ?? ""), text)

@@ -8,6 +8,7 @@ import { backoffMs, times } from "../../times.ts"
 import { bytesOf, fileParameter, hashOf, partOf } from "../format/file-parts.ts"
 import { Expander } from "../format/known.ts"
 import { isAttempt } from "../format/records.ts"
+import { reasonHeader } from "../format/refusals.ts"
 import type { SharedChatOptions } from "./interface.ts"
 
 /** Sends a request to one route, with the headers and credentials of the tab. */
@@ -16,9 +17,14 @@ export type Send = (query: Record<string, string>, init?: RequestInit) => Promis
 /** The error for a response without success. */
 export interface StatusError extends Error {
   status: number
+  /** The header `Mainstem-Reason`. The refusals of an application, of a proxy and of version 0.3.0 have none. */
+  reason?: string | undefined
   /** The body of the response. */
   text: string
 }
+
+// The reasons after which a request can succeed as it is.
+const temporaryReasons = ["UNAVAILABLE", "BODY_INCOMPLETE"]
 
 type Options = Pick<SharedChatOptions, "api" | "headers" | "credentials" | "fetch">
 
@@ -68,7 +74,8 @@ export function checked(send: Send): Send {
     if (response.ok) return response
     const { status } = response
     const text = await response.text()
-    throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, text })
+    const reason = response.headers.get(reasonHeader) ?? undefined
+    throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, reason, text })
   }
 }
 
@@ -168,6 +175,9 @@ export async function* recordsOfRun(
     try {
       if (first) onError(undefined)
       for await (const record of first ?? ask(count)) {
+        // The JavaScript package sends this event where the Python package has a status.
+        const { mainstemReason: reason, errorText: text } = (record ?? {}) as Partial<Record<string, string>>
+        if (reason === "UNAVAILABLE") throw Object.assign(new Error(text), { reason, text })
         const mainstem = (record as { mainstem?: string } | null)?.mainstem
         // What follows in the first response is meant for a tab that cannot resume.
         if (first && answer && (mainstem === "attempt" || mainstem === "moved")) break
@@ -187,6 +197,7 @@ export async function* recordsOfRun(
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
     } catch (error) {
       if (signal.aborted) return
+      if (isMissingAnswer(error)) return yield { type: "error", errorText: (error as StatusError).text }
       if (!answer || isPermanent(error)) throw error
       onError(error as Error)
       await pause(failures++, signal)
@@ -240,10 +251,27 @@ export function withSilenceLimit(response: Response, onEnd: () => void = noop): 
 // Each other status is a decision of the application, such as a limit of its user, and the user must see it.
 function isUnreachable(error: unknown): boolean {
   const { status, statusCode = status } = (error ?? {}) as { status?: number; statusCode?: number }
+  const reason = reasonOf(error)
+  if (reason) return temporaryReasons.includes(reason)
   return statusCode === undefined ? error instanceof TypeError : [408, 502, 503, 504].includes(statusCode)
 }
 
 function isPermanent(error: unknown): boolean {
-  const { status = 500, name } = error as { status?: number; name?: string }
+  const { status = 500, name } = error as Partial<StatusError>
+  const reason = reasonOf(error)
+  if (reason) return !temporaryReasons.includes(reason)
   return (status < 500 && status !== 408 && status !== 429) || !!name?.startsWith("AI_")
+}
+
+// The JavaScript package ends the events with an error instead. Python's of 0.3.0 has only this text.
+function isMissingAnswer(error: unknown): boolean {
+  const { status, text } = error as Partial<StatusError>
+  const reason = reasonOf(error)
+  return reason ? reason === "ANSWER_NOT_FOUND" : status === 404 && !!text?.startsWith("The answer has expired")
+}
+
+// The error of an application's `fetch` can have a field `reason` with another meaning.
+function reasonOf(error: unknown): string | undefined {
+  const { reason, text } = (error ?? {}) as Partial<StatusError>
+  return text === undefined ? undefined : reason
 }

@@ -5,6 +5,7 @@ import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { ToolResult } from "../format/entries.ts"
 import { partOf } from "../format/file-parts.ts"
+import { retryParameter } from "../format/refusals.ts"
 import { answerHeader } from "../format/request.ts"
 import { withResults } from "../format/results.ts"
 import {
@@ -415,7 +416,9 @@ function routeOfAction({ login }: Action, signal: AbortSignal, chatId?: string):
   }
   return (query, init) => {
     const { headers, credentials } = login
-    return routeOf(urlOf(login, chatId), { headers, credentials, fetch: unlessEnded })(query, init)
+    // A POST says with its `answerId` that it is repeated.
+    const marked = chatId === undefined ? query : { ...query, [retryParameter]: "" }
+    return routeOf(urlOf(login, chatId), { headers, credentials, fetch: unlessEnded })(marked, init)
   }
 }
 
@@ -443,6 +446,6 @@ function dropFiles(change: Change): boolean {
 // The body of a refusal is a text for the user, unless a proxy or a framework has written it.
 function errorForUser(error: unknown): Error {
   if (!(error instanceof Error)) return new Error(String(error))
-  const { status, text } = error as Partial<StatusError>
-  return text && !/^\s*[<{]/.test(text) ? Object.assign(new Error(text), { status }) : error
+  const { status, reason, text } = error as Partial<StatusError>
+  return text && !/^\s*[<{]/.test(text) ? Object.assign(new Error(text), { status, reason }) : error
 }

@@ -4,6 +4,7 @@ import type { UIMessage } from "ai"
 import { sleep } from "../../streams.ts"
 import { answerTimes } from "../../times.ts"
 import type { ToolResult } from "../format/entries.ts"
+import { retryParameter } from "../format/refusals.ts"
 import { type ToolPart, toolsOf } from "../format/results.ts"
 import { needsResponse } from "./actions.ts"
 import { change, type Send, type StatusError } from "./backend.ts"
@@ -119,11 +120,12 @@ export class BrowserTools {
     let error: StatusError | undefined
     try {
       for (const { toolCallId } of calls)
-        await change(this.#send, {}, "PATCH", { claim: toolCallId, page: this.#tabId })
+        await change(this.#send, { [retryParameter]: "" }, "PATCH", { claim: toolCallId, page: this.#tabId })
     } catch (cause) {
       error = cause as StatusError
     }
-    const shown = error?.status === 409 ? undefined : error
+    const isTaken = error?.reason ? error.reason === "CONFLICT" : error?.status === 409
+    const shown = isTaken ? undefined : error
     if (!signal.aborted && (shown || this.error)) {
       this.error = shown
       this.#owner.onChange()

@@ -2,6 +2,8 @@
 import { incompleteText } from "../../adapters/texts.ts"
 
 export const reasonHeader = "Mainstem-Reason"
+/** With this parameter, the sender of a request says that it repeats the request after status 503. */
+export const retryParameter = "mainstem-retry"
 
 /** The status of each reason. Some differ in Python, because released programs rely on them. */
 export const statuses = {

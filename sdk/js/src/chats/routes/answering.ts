@@ -13,6 +13,7 @@ import type { Generate } from "../run/model-call.ts"
 import type { Run } from "../run/run.ts"
 import { refuse } from "./errors.ts"
 import { forAsker } from "./joining.ts"
+import { unlessDown } from "./outages.ts"
 import { optionsFor, requestOf } from "./request.ts"
 import { cutAt, responseOf, responseOfRun, withAnswerId } from "./responses.ts"
 import type { ChatScope } from "./scope.ts"
@@ -66,8 +67,19 @@ export function conflictOf({ refusal }: Run): string | undefined {
   return refusal === "blocked" ? blockedText : errorTextOf(refusal)
 }
 
-/** Returns the response for the tab that has sent the request. */
-export function responseToSender({ mainstem, options }: ChatScope, run: Run): Response {
+/** Starts the run of a request, and returns the response. A tab that has chosen the ID of the run repeats its request. */
+export async function answer(
+  scope: ChatScope,
+  body: string | ChatRequest,
+  answerer: Answerer,
+  more: StartOptions,
+): Promise<Response> {
+  const start = async () => responseToSender(scope, await startRun(scope, body, answerer, more))
+  const { id, mainstem } = (body ?? {}) as Partial<ChatRequest>
+  return mainstem?.answerId && id ? unlessDown(scope.chat(id), start()) : start()
+}
+
+function responseToSender({ mainstem, options }: ChatScope, run: Run): Response {
   const conflict = conflictOf(run)
   if (conflict) return refuse(reasons[run.refusal!] ?? "CONFLICT", conflict)
   const { attempt, request } = run

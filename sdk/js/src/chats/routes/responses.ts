@@ -143,14 +143,15 @@ async function* eventsOf(
   try {
     for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
   } catch (error) {
-    yield JSON.stringify({ type: "error", errorText: (error as Error).message, ...(hasReasons && reasonOf(error)) })
+    const mainstemReason = hasReasons ? reasonOf(error) : undefined
+    yield JSON.stringify({ type: "error", errorText: (error as Error).message, mainstemReason })
   }
   yield "[DONE]"
 }
 
 // The error of `forUser` has no status, but its cause has.
-function reasonOf(error: unknown): { reason: string } | undefined {
+function reasonOf(error: unknown): string | undefined {
   const { cause } = error as Error
-  if (cause instanceof NotFoundError) return { reason: "ANSWER_NOT_FOUND" }
-  return cause instanceof MainstemError ? { reason: failureOf(cause)[0] } : undefined
+  if (cause instanceof NotFoundError) return "ANSWER_NOT_FOUND"
+  return cause instanceof MainstemError ? failureOf(cause)[0] : undefined
 }

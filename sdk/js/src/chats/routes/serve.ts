@@ -12,9 +12,11 @@ import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
 import { describe, openBranch } from "../store/history.ts"
-import { type Answerer, responseToSender, startRun } from "./answering.ts"
+import { waitMsOf } from "../store/listing.ts"
+import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
 import { asksForFile, serveFile } from "./file-routes.ts"
+import { isRepeated, refusalIfDown, unlessDown } from "./outages.ts"
 import { optionsFor, requestOf } from "./request.ts"
 import { responseOfView } from "./responses.ts"
 import { responseOfChanges, responseOfEvents, responseOfOlder } from "./resume.ts"
@@ -77,7 +79,9 @@ export async function handle<M extends UIMessage>(
   try {
     if (segment && asksForFile(request)) {
       const id = idOf(segment)
-      return await guarded(scope.options, serveFile)(scope.chat(id), request, (file) => options.checkFile?.(file, id))
+      const check = (file: Blob) => options.checkFile?.(file, id)
+      const serveIt = () => guarded(scope.options, serveFile)(scope.chat(id), request, check)
+      return await promptly(scope, id, request, serveIt)
     }
     if (method === "POST" || method === "PATCH") {
       const body = await readBody(request, maxBodyBytes)
@@ -93,7 +97,34 @@ export async function handle<M extends UIMessage>(
 }
 
 /** Responds to a request at the path of one chat. */
-export async function serveChat({ scope, methods }: Served, chatId: string, request: Request): Promise<Response> {
+export function serveChat(served: Served, chatId: string, request: Request): Promise<Response> {
+  return promptly(served.scope, chatId, request, () => routeChat(served, chatId, request))
+}
+
+/** Responds to a request at the path of the list. */
+export function serveList(served: Served, request: Request): Promise<Response> {
+  return promptly(served.scope, undefined, request, () => routeList(served, request))
+}
+
+// Gives a request that its sender repeats a quick 503 during an outage. Each other request waits for the nodes.
+async function promptly(scope: ChatScope, id: string | undefined, request: Request, route: () => Promise<Response>) {
+  const { mainstem, options, prefix } = scope
+  const query = new URL(request.url).searchParams
+  const isPoll = request.method === "GET" && query.has("after")
+  if (!isPoll && !isRepeated(request)) return route()
+  let store, waitMs
+  try {
+    store = id === undefined ? { mainstem, options, logName: `${prefix}log` } : scope.chat(id)
+    waitMs = isPoll && query.get("after") ? waitMsOf(query, options) : 0
+  } catch (error) {
+    return responseOfMistake(error)
+  }
+  // A change that went on after its 503 could undo a later one.
+  const refusal = request.method === "PATCH" ? await refusalIfDown(store) : undefined
+  return refusal ?? unlessDown(store, route(), waitMs)
+}
+
+async function routeChat({ scope, methods }: Served, chatId: string, request: Request): Promise<Response> {
   const { options } = scope
   const { method } = request
   const query = new URL(request.url).searchParams
@@ -110,8 +141,7 @@ export async function serveChat({ scope, methods }: Served, chatId: string, requ
     .catch(responseOfMistake)
 }
 
-/** Responds to a request at the path of the list. */
-export async function serveList({ scope, methods }: Served, request: Request): Promise<Response> {
+async function routeList({ scope, methods }: Served, request: Request): Promise<Response> {
   needHistory(scope.options)
   const { method, signal } = request
   const query = new URL(request.url).searchParams
@@ -129,8 +159,8 @@ export async function serveList({ scope, methods }: Served, request: Request): P
 
 // Returns the function that responds to a GET of a tab. A GET without these parameters is a resume.
 function readOf(query: URLSearchParams, request: Request): ((chat: Chat) => Response | Promise<Response>) | undefined {
-  const answer = query.get("answer")
-  if (answer !== null) return (chat) => responseOfEvents(chat, answer, query.get("from") ?? "0", request)
+  const answerId = query.get("answer")
+  if (answerId !== null) return (chat) => responseOfEvents(chat, answerId, query.get("from") ?? "0", request)
   const before = query.get("before")
   if (before !== null) return (chat) => responseOfOlder(chat, before, request)
   const after = query.get("after")
@@ -154,7 +184,7 @@ async function ask<M extends UIMessage>(scope: ChatScope, text: string, answerer
   const overlap = typeof chosen === "function" ? chosen(body) : chosen
   const data: unknown =
     typeof options.data === "function" ? await (options.data as (body: ChatBody) => unknown)(body) : options.data
-  return responseToSender(scope, await startRun(scope, body, answerer, { overlap, data, respondsEarly: true }))
+  return answer(scope, body, answerer, { overlap, data, respondsEarly: true })
 }
 
 // Responds to a PATCH at the path of a chat.
