@@ -27,7 +27,6 @@ interface Case {
   reason?: string
   status?: number | { javascript?: number }
   says?: string
-  responds?: Record<string, string>
   only?: string
 }
 
@@ -92,8 +91,6 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
       const status = typeof one.status === "number" ? one.status : one.status?.javascript
       assert.deepEqual([response.status, reason], [status ?? reasons[one.reason!]!.javascript, one.reason], text)
       assert.ok(text.includes(one.says ?? ""), text)
-      for (const [header, value] of Object.entries(one.responds ?? {}))
-        assert.equal(response.headers.get(header), value)
     })
   }
 
@@ -111,5 +108,22 @@ describe("the specification of the routes", { concurrency: 8, timeout }, () => {
     }
     await end()
     assert.deepEqual((await chats.list()).chats.map(({ id }) => id).sort(), routes.ids.toSorted())
+  })
+
+  it("gives a download its name and its charset", async () => {
+    const { chats, end } = await prepare({})
+    const send = (request: string, more?: Partial<Case>) =>
+      chats.handle(requestOf({ store: "", request, ...more }), finish)
+    for (const [i, { type, filename, responds }] of routes.downloads.entries()) {
+      const url = `API/${i}/stream?mainstem-file`
+      const uploaded = await send(`PUT ${url}`, { text: "x", headers: { "Content-Type": type } })
+      const part = { type: "file", mediaType: "text/plain", filename, ...((await uploaded.json()) as { url: string }) }
+      await (
+        await send("POST API", { ask: { id: `${i}`, messages: [{ id: "q", role: "user", parts: [part] }] } })
+      ).text()
+      const { headers } = await send(`GET ${url}=${part.url.split(":")[1]}`)
+      for (const [header, value] of Object.entries(responds)) assert.equal(headers.get(header), expand(value))
+    }
+    await end()
   })
 })

@@ -5,7 +5,7 @@ import { isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
 import type { Chat } from "../store/chat.ts"
-import { binaryType, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
+import { binaryType, type FileInfo, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
 import { refuse, responseOfError, wrongMethod } from "./errors.ts"
 
 /** Gets an upload before it is stored, and can return the response that refuses it. */
@@ -28,8 +28,8 @@ export async function serveFile(chat: Chat, request: Request, check?: CheckFile)
   if (request.method !== "GET" && request.method !== "HEAD") return wrongMethod("GET, HEAD, PUT")
   const { url, signal } = request
   const hash = new URL(url).searchParams.get(fileParameter)!
-  const mediaType = /^[\da-f]{64}$/.test(hash) ? await chat.files.typeOf(hash) : undefined
-  const headers = mediaType && headersOf(hash, mediaType)
+  const info = /^[\da-f]{64}$/.test(hash) ? await chat.files.infoOf(hash) : undefined
+  const headers = info && headersOf(hash, info)
   if (headers && request.headers.get("If-None-Match")?.includes(hash))
     return new Response(null, { status: 304, headers })
   if (headers && request.method === "HEAD") return new Response(null, { headers })
@@ -68,7 +68,8 @@ async function upload({ files, options }: Chat, request: Request, check?: CheckF
     if (!file) return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
     const refusal = await check?.(file)
     if (refusal) return refusal
-    const url = await files.add(new Uint8Array(await file.arrayBuffer()), file.type, uploadSeconds)
+    const bytes = new Uint8Array(await file.arrayBuffer())
+    const url = await files.add(bytes, request.headers.get("Content-Type"), uploadSeconds)
     return Response.json({ url }, { headers: noStore })
   } catch (error) {
     if (!(error instanceof MainstemError)) throw error
@@ -99,12 +100,12 @@ async function bodyOf({ headers, body }: Request, files: Files): Promise<Blob | 
   return size < declared ? undefined : new Blob(chunks, { type: mediaTypeOf(headers.get("Content-Type")) })
 }
 
-function headersOf(hash: string, mediaType: string): Record<string, string> {
+function headersOf(hash: string, { mediaType, charset = "utf-8", name }: FileInfo): Record<string, string> {
   const isShown = shownType.test(mediaType)
   const type = isShown || namedTypes.includes(mediaType) ? mediaType : binaryType
   return {
-    "Content-Type": type === "text/plain" ? "text/plain; charset=utf-8" : type,
-    "Content-Disposition": isShown ? "inline" : "attachment",
+    "Content-Type": type === "text/plain" ? `text/plain; charset=${charset}` : type,
+    "Content-Disposition": (isShown ? "inline" : "attachment") + (name ? parametersOf(name) : ""),
     "Content-Security-Policy": "sandbox; default-src 'none'; media-src 'self'; style-src 'unsafe-inline'",
     "X-Content-Type-Options": "nosniff",
     "Cache-Control": "private, max-age=31536000, immutable",
@@ -113,6 +114,15 @@ function headersOf(hash: string, mediaType: string): Record<string, string> {
     ETag: `"${hash}"`,
     "Accept-Ranges": "bytes",
   }
+}
+
+// RFC 6266: `filename` is for clients that do not know `filename*`.
+function parametersOf(name: string): string {
+  const encoded = encodeURIComponent(name).replace(
+    /[!'()*]/g,
+    (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
+  )
+  return `; filename="${name.replace(/[^\w .()-]/gu, "_")}"; filename*=UTF-8''${encoded}`
 }
 
 // Safari plays audio and video only with ranges. A server may respond to each other form with the whole file.

@@ -26,6 +26,14 @@ interface Owner {
   readonly ttlSeconds: number | undefined
 }
 
+/** What the labels of a file say about it. */
+export interface FileInfo {
+  mediaType: string
+  charset: string | undefined
+  /** The name from the first message that refers to the file. */
+  name: string | undefined
+}
+
 /** What a model can still take. */
 export class Room {
   bytes: number
@@ -56,6 +64,9 @@ export const binaryType = "application/octet-stream"
 export const uploadSeconds = 900
 
 const filesMax = 100
+// The labels of a stream have at most 1 KiB. A longer name keeps its start, and its end with the extension.
+const nameStartLength = 100
+const nameEndLength = 20
 const daySeconds = 86_400
 // A close can replace a TTL, but cannot remove it.
 const foreverSeconds = 100 * 365 * 86_400
@@ -98,6 +109,7 @@ export class Files {
     this.checkSize(bytes.length)
     const { mainstem, options, logName, ttlSeconds } = this.#chat
     const mediaType = mediaTypeOf(contentType)
+    const charset = charsetOf(contentType)
     const hash = await hashOfFile(mediaType, bytes)
     const name = this.#nameOf(hash)
     if (await mainstem.info(name)) return referenceOf(hash)
@@ -107,7 +119,7 @@ export class Files {
       "Content-Type": binaryType,
       "Stream-TTL": `${Math.min(seconds ?? daySeconds + (ttlOf(options).ttlSeconds ?? 0), lifetime)}`,
       "Stream-TTL-After-Close": `${lifetime}`,
-      ...labelHeaders({ [fileLabel]: mediaType }),
+      ...labelHeaders({ [fileLabel]: mediaType, ...(charset && { charset }) }),
     }
     await this.#send(name, { method: "PUT", headers, body: bytes as Uint8Array<ArrayBuffer> }).catch(ignoreExisting)
     return referenceOf(hash)
@@ -133,10 +145,12 @@ export class Files {
     return extracted
   }
 
-  /** Returns the media type of a file, or `undefined` if the chat lacks the file. */
-  async typeOf(hash: string): Promise<string | undefined> {
+  /** Returns `undefined` if the chat lacks the file. */
+  async infoOf(hash: string): Promise<FileInfo | undefined> {
     const info = await this.#chat.mainstem.info(this.#nameOf(hash))
-    return info && mediaTypeOf(info.labels[fileLabel])
+    if (!info) return undefined
+    const { [fileLabel]: type, charset = "", name } = info.labels
+    return { mediaType: mediaTypeOf(type), charset: charsetOf(`;charset=${charset}`), name }
   }
 
   /**
@@ -158,8 +172,8 @@ export class Files {
     const hash = hashOf(url)
     if (!hash)
       throw new InvalidRequestError("The URL refers to no file of a chat. Pass one that begins with mainstem-file:.")
-    const [mediaType, bytes] = await Promise.all([this.typeOf(hash), this.bytesOf(hash)])
-    return mediaType && bytes ? new Blob([bytes], { type: mediaType }) : undefined
+    const [info, bytes] = await Promise.all([this.infoOf(hash), this.bytesOf(hash)])
+    return info && bytes ? new Blob([bytes], { type: info.mediaType }) : undefined
   }
 
   /** Throws unless the chat has all files of these messages, and a model can take those of each one. */
@@ -193,7 +207,7 @@ export class Files {
       }
       if (file && !urls.has(hash)) {
         // A server of 0.2.0 stores a reference, and does not keep its file.
-        if (!file.closed) await this.#close(hash).catch(unlessRefused)
+        if (!file.closed) await this.#close(hash, part).catch(unlessRefused)
         const bytes = await this.bytesOf(hash, signal)
         urls.set(hash, bytes && `data:${mediaTypeOf(file.labels?.[fileLabel])};base64,${toBase64(bytes)}`)
       }
@@ -208,10 +222,17 @@ export class Files {
     const owners = entries.flatMap((entry) =>
       "message" in entry ? [entry.message] : entry.type === "end" ? [{ parts: entry.events }] : [],
     )
-    const hashes = new Set(owners.flatMap(filesOf).map(({ hash }) => hash))
-    if (!hashes.size) return false
+    // The first part of each file remains.
+    const parts = new Map(
+      owners
+        .flatMap(filesOf)
+        .reverse()
+        .map(({ hash, part }) => [hash, part]),
+    )
+    if (!parts.size) return false
     for (const [hash, { closed }] of (await this.#list()).files) {
-      if (!closed && hashes.has(hash)) await this.#close(hash)
+      const part = parts.get(hash)
+      if (!closed && part) await this.#close(hash, part)
     }
     return true
   }
@@ -242,10 +263,10 @@ export class Files {
     }
   }
 
-  async #close(hash: string): Promise<void> {
-    await this.#send(this.#nameOf(hash), { method: "POST", headers: { "Stream-Closed": "true" } }).catch(
-      ignore(NotFoundError),
-    )
+  async #close(hash: string, part: FileUIPart): Promise<void> {
+    const name = filenameOf(part)
+    const headers = { "Stream-Closed": "true", ...labelHeaders(name ? { name } : undefined) }
+    await this.#send(this.#nameOf(hash), { method: "POST", headers }).catch(ignore(NotFoundError))
   }
 
   // Returns `false` if the token lacks the scopes for this.
@@ -297,6 +318,18 @@ export class Files {
 /** Returns a media type without parameters, which is safe in a header and in a data URL. */
 export function mediaTypeOf(contentType: string | null | undefined): string {
   return /^\s*([\w.+-]{1,100}\/[\w.+-]{1,100})\s*(;|$)/.exec(contentType ?? "")?.[1]!.toLowerCase() ?? binaryType
+}
+
+function charsetOf(contentType: string | null): string | undefined {
+  return /;\s*charset="?([\w.+-]{1,40})"?\s*(;|$)/i.exec(contentType ?? "")?.[1]!.toLowerCase()
+}
+
+// Replaces the separators of paths, and the characters that can hide an extension or are no text.
+function filenameOf({ filename }: FileUIPart): string {
+  if (typeof filename !== "string") return ""
+  const characters = [...filename.replace(/[/\\\p{Cc}\p{Cs}\u202a-\u202e\u2066-\u2069]/gu, "_")]
+  characters.splice(nameStartLength, characters.length - nameStartLength - nameEndLength)
+  return characters.join("")
 }
 
 // The hash covers the media type, so that a URL always has the same response.

@@ -193,10 +193,9 @@ async def test_cases(backend: Backend) -> None:
             response, text = await backend.send(await backend.prepare(ROUTES["stores"][case["store"]]), case)
         status = case["status"] if isinstance(case.get("status"), int) else case.get("status", {}).get("python")
         status = status or ROUTES["reasons"][case["reason"]]["python"]
-        headers = {"Mainstem-Reason": case.get("reason"), **case.get("responds", {})}
-        got = {header: response.headers.get(header) for header in headers}
-        if (response.status, got) != (status, headers) or case.get("says", "") not in text:
-            wrong[name] = f"{response.status} {got} {text[:200]}"
+        reason = response.headers.get("Mainstem-Reason")
+        if (response.status, reason) != (status, case.get("reason")) or case.get("says", "") not in text:
+            wrong[name] = f"{response.status} {reason} {text[:200]}"
 
     await asyncio.gather(*(check(name, case) for name, case in CASES.items()))
     assert not wrong, json.dumps(wrong, indent=1)
@@ -221,6 +220,21 @@ async def test_each_id_has_its_own_chat(backend: Backend) -> None:
     await asyncio.gather(*map(check, ROUTES["ids"]))
     _, listed = await backend.send(user, {"request": "GET API"})
     assert sorted(chat["id"] for chat in json.loads(listed)["chats"]) == sorted(ROUTES["ids"])
+
+
+async def test_download_has_its_name_and_its_charset(backend: Backend) -> None:
+    async def check(download: dict[str, Any]) -> None:
+        user, url = await backend.prepare({}), "API/c/stream?mainstem-file"
+        upload = {"request": f"PUT {url}", "text": "x", "headers": {"Content-Type": download["type"]}}
+        part = {"type": "file", "mediaType": "text/plain", **json.loads((await backend.send(user, upload))[1])}
+        part |= {field: download[field] for field in download.keys() & {"filename"}}
+        ask = {"messages": [{"id": "q", "role": "user", "parts": [part]}]}
+        await backend.send(user, {"request": "POST API", "ask": ask})
+        response, _ = await backend.send(user, {"request": f"GET {url}={part['url'].split(':')[1]}"})
+        for header, value in download["responds"].items():
+            assert response.headers[header] == expand(value)
+
+    await asyncio.gather(*map(check, ROUTES["downloads"]))
 
 
 @pytest.mark.parametrize("backend", ["django"], indirect=True)

@@ -9,7 +9,7 @@ from ...errors import MainstemError
 from ..format.fields import Json
 from ..format.file_parts import FILE_PARAMETER, files_of, show_files
 from ..store.chat import Chat
-from ..store.files import BINARY_TYPE
+from ..store.files import BINARY_TYPE, FileInfo
 from ..store.logger import logger
 from ..store.run_streams import lacks_room
 from .errors import refuse, wrong_method
@@ -30,10 +30,10 @@ async def serve_file(chat: Chat, request: Request) -> Reply:
     if request.method not in ("GET", "HEAD"):
         return wrong_method("GET, HEAD, PUT")
     hash = request.query[FILE_PARAMETER]
-    media_type = await chat.files.type_of(hash) if re.fullmatch("[0-9a-f]{64}", hash) else None
-    if not media_type:
+    info = await chat.files.info_of(hash) if re.fullmatch("[0-9a-f]{64}", hash) else None
+    if not info:
         return refuse("FILE_NOT_FOUND", _MISSING)
-    headers = _headers_of(hash, media_type)
+    headers = _headers_of(hash, info)
     if hash in header(request.headers, b"if-none-match"):
         return Reply(304, headers)
     if request.method == "HEAD":
@@ -101,12 +101,13 @@ async def _upload(chat: Chat, request: Request) -> Reply:
         return refuse("NO_ROOM_FOR_FILE", f"The store has no room for the file. {remedy}")
 
 
-def _headers_of(hash: str, media_type: str) -> Headers:
+def _headers_of(hash: str, info: FileInfo) -> Headers:
+    media_type = info.media_type
     is_shown = _SHOWN_TYPE.fullmatch(media_type)
     kind = media_type if is_shown or media_type in _NAMED_TYPES else BINARY_TYPE
     headers = {
-        "content-type": "text/plain; charset=utf-8" if kind == "text/plain" else kind,
-        "content-disposition": "inline" if is_shown else "attachment",
+        "content-type": f"text/plain; charset={info.charset or 'utf-8'}" if kind == "text/plain" else kind,
+        "content-disposition": ("inline" if is_shown else "attachment") + _parameters_of(info.name),
         "content-security-policy": "sandbox; default-src 'none'; media-src 'self'; style-src 'unsafe-inline'",
         "x-content-type-options": "nosniff",
         "cache-control": "private, max-age=31536000, immutable",
@@ -116,6 +117,14 @@ def _headers_of(hash: str, media_type: str) -> Headers:
         "accept-ranges": "bytes",
     }
     return [(name.encode(), value.encode()) for name, value in headers.items()]
+
+
+# RFC 6266: `filename` is for clients that do not know `filename*`.
+def _parameters_of(name: str | None) -> str:
+    if not name:
+        return ""
+    plain = re.sub(r"[^\w .()-]", "_", name, flags=re.ASCII)
+    return f"; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
 
 
 # Safari plays audio and video only with ranges. A server may respond to each other form with the whole file.

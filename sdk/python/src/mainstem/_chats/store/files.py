@@ -25,7 +25,7 @@ from ..._reader import StreamEntry
 from ..._tasks import both
 from ...errors import ConflictError, InvalidRequestError, NotFoundError
 from ...errors import PermissionError as DeniedError
-from ..format.fields import Json
+from ..format.fields import Json, present
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
 from ..format.options import Options
 from ..format.own_messages import notes_of
@@ -37,6 +37,9 @@ BINARY_TYPE = "application/octet-stream"
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
+# The labels of a stream have at most 1 KiB. A longer name keeps its start, and its end with the extension.
+_NAME_START_LENGTH = 100
+_NAME_END_LENGTH = 20
 # Each use of the log renews only the log. Its files live a quarter longer, and are renewed after an eighth of its TTL.
 _LIFETIME_FACTOR = 1.25
 _RENEWAL_FACTOR = 0.125
@@ -56,6 +59,16 @@ class StoredFile:
 
     data: bytes
     media_type: str
+
+
+@dataclass(frozen=True)
+class FileInfo:
+    """What the labels of a file say about it."""
+
+    media_type: str
+    charset: str | None
+    # The name from the first message that refers to the file.
+    name: str | None
 
 
 @dataclass
@@ -104,7 +117,7 @@ class Files:
         digest = hashlib.sha256(f"{media_type}\n".encode())
         digest.update(data)
         hash = digest.hexdigest()
-        if await self.type_of(hash):
+        if await self.info_of(hash):
             return reference_of(hash)
         log = await self._entry_of(self._log_name)
         lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
@@ -112,7 +125,7 @@ class Files:
             "Content-Type": BINARY_TYPE,
             "Stream-TTL": str(min(seconds or _times.FILE_SPARE_SECONDS + options.ttl_seconds, lifetime)),
             "Stream-TTL-After-Close": str(lifetime),
-            **label_headers({FILE_LABEL: media_type}),
+            **label_headers({FILE_LABEL: media_type, **present({"charset": _charset_of(content_type)})}),
         }
         try:
             await self._send("PUT", hash, headers, data)
@@ -134,10 +147,13 @@ class Files:
         entry = await self._entry_of(self._name_of(hash))
         return entry.size_bytes if entry else None
 
-    async def type_of(self, hash: str) -> str | None:
-        """Returns the media type of a file, or None if the chat lacks the file."""
+    async def info_of(self, hash: str) -> FileInfo | None:
+        """Returns None if the chat lacks the file."""
         info = await self._mainstem.info(self._name_of(hash))
-        return media_type_of(info.labels.get(FILE_LABEL, "")) if info else None
+        if not info:
+            return None
+        charset = _charset_of(f";charset={info.labels.get('charset', '')}")
+        return FileInfo(media_type_of(info.labels.get(FILE_LABEL, "")), charset, info.labels.get("name"))
 
     async def data_of(self, hash: str, part: range | None = None) -> bytes | None:
         """Returns the bytes of a file, or None if the chat lacks the file.
@@ -151,8 +167,8 @@ class Files:
     async def read(self, url: str) -> StoredFile | None:
         if not (hash := hash_of(url)):
             raise InvalidRequestError("The URL refers to no file of a chat. Pass one that begins with mainstem-file:.")
-        media_type, data = await both(self.type_of(hash), self.data_of(hash))
-        return StoredFile(data, media_type) if media_type and data is not None else None
+        info, data = await both(self.info_of(hash), self.data_of(hash))
+        return StoredFile(data, info.media_type) if info and data is not None else None
 
     async def check(self, messages: Iterable[Json]) -> None:
         """Raises an error unless the chat has all files of these messages, and a model can take those of each one."""
@@ -174,7 +190,7 @@ class Files:
         wanted, room = files_of(messages), self.room()
         stored = (await self._list())[1] if wanted else {}
         loaded: Loaded = {}
-        for _, hash in reversed(wanted):
+        for part, hash in reversed(wanted):
             if not (file := stored.get(hash)):
                 continue
             url = None
@@ -184,7 +200,7 @@ class Files:
                     continue
                 # A server of version 0.2.0 stores a reference, and does not keep its file.
                 if are_logged and not file.closed:
-                    await self._close(hash)
+                    await self._close(hash, part)
             loaded.setdefault(hash, (file.size_bytes, url))
         return loaded
 
@@ -194,13 +210,14 @@ class Files:
     async def keep(self, entries: list[Json]) -> bool:
         """Gives the files of new entries the lifetime of the history. Returns whether the entries refer to a file."""
         owners = (entry.get("message") or {"parts": entry.get("events", ())} for entry in entries)
-        hashes: set[str | None] = {hash for _, hash in files_of(owners)}
-        hashes.update(hash_of(note["file"]) for note in notes_of(entries) if "file" in note)
-        if not hashes:
+        parts: dict[str | None, Json] = {hash_of(note["file"]): {} for note in notes_of(entries) if "file" in note}
+        # The first part of each file remains.
+        parts.update((hash, part) for part, hash in reversed(files_of(owners)))
+        if not parts:
             return False
         for hash, file in (await self._list())[1].items():
-            if not file.closed and hash in hashes:
-                await self._close(hash)
+            if not file.closed and hash in parts:
+                await self._close(hash, parts[hash])
         return True
 
     @property
@@ -225,15 +242,16 @@ class Files:
                 break
         mortal = [hash for hash, seconds in kept.items() if is_due and seconds != _times.FOREVER_SECONDS]
         for start in range(0, len(mortal), _CONCURRENT_RENEWALS):
-            await asyncio.gather(*map(self.type_of, mortal[start : start + _CONCURRENT_RENEWALS]))
+            await asyncio.gather(*map(self.info_of, mortal[start : start + _CONCURRENT_RENEWALS]))
 
     async def _data_url(self, hash: str, file: StreamEntry) -> str | None:
         data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
         return None if data is None else f"data:{media_type};base64,{base64.b64encode(data).decode()}"
 
-    async def _close(self, hash: str) -> None:
+    async def _close(self, hash: str, part: Json) -> None:
+        labels = label_headers({"name": name}) if (name := _filename_of(part)) else {}
         with suppress(NotFoundError):
-            await self._send("POST", hash, {"Stream-Closed": "true"})
+            await self._send("POST", hash, {"Stream-Closed": "true", **labels})
 
     # Returns False if the token lacks the scopes for this.
     async def _set_lifetime(self, hash: str, seconds: int) -> bool:
@@ -291,6 +309,19 @@ def media_type_of(content_type: str) -> str:
     """Returns a media type without parameters, which is safe in a header and in a data URL."""
     match = re.match(r"\s*([\w.+-]{1,100}/[\w.+-]{1,100})\s*(;|$)", content_type, re.ASCII)
     return match[1].lower() if match else BINARY_TYPE
+
+
+def _charset_of(content_type: str) -> str | None:
+    match = re.search(r';\s*charset="?([\w.+-]{1,40})"?\s*(;|$)', content_type, re.ASCII | re.IGNORECASE)
+    return match[1].lower() if match else None
+
+
+# Replaces the separators of paths, and the characters that can hide an extension or are no text.
+def _filename_of(part: Json) -> str:
+    if not isinstance(name := part.get("filename"), str):
+        return ""
+    name = re.sub(r"[/\\\x00-\x1f\x7f-\x9f\ud800-\udfff\u202a-\u202e\u2066-\u2069]", "_", name)
+    return name[:_NAME_START_LENGTH] + name[_NAME_START_LENGTH:][-_NAME_END_LENGTH:]
 
 
 def _lifetime_of(log_ttl_seconds: int | None) -> int:
