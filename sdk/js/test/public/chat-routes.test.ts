@@ -61,7 +61,7 @@ async function prepare(store: Store) {
   if (store.messages) await chats.addMessages("c", routes.messages as UIMessage[])
   if (store.log) await mainstem.appendAll(`${prefix}c/log`, store.log, { create: true })
   if (store.isBlocked) await mainstem.deletePrefix(prefix, { blockSeconds: 3600 })
-  if (store.isAnswering) await chats.start(question("c", "q"), (signal) => streamOf(aborted(signal)))
+  if (store.isAnswering) await chats.start(question("c", "q"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
   const client = store.fails ? connect({ fetch: failing(store.fails), retrySeconds: 0 }) : mainstem
   async function end() {
     if (store.isAnswering) await chats.stop("c")
