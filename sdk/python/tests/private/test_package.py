@@ -62,10 +62,11 @@ def test_installs_outside_the_checkout(cluster: Cluster, name: str, tmp_path: Pa
 def test_needs_no_framework(tmp_path: Path) -> None:
     """An application can have any version of a framework, or none."""
     frameworks = ["agents", "anyio", "fastapi", "google", "langgraph", "pydantic", "starlette", "uvicorn"]
-    frameworks += ["claude_agent_sdk", "openai"]
+    frameworks += ["anthropic", "claude_agent_sdk", "openai"]
     # With None in sys.modules, an import fails.
     program = f"import sys; sys.modules.update(dict.fromkeys({frameworks})); import mainstem.asgi, mainstem.blocking"
-    run(sys.executable, "-c", f"{program}, mainstem.sessions", cwd=tmp_path)
+    converters = "mainstem.frameworks.anthropic, mainstem.frameworks.openai"
+    run(sys.executable, "-c", f"{program}, mainstem.sessions, {converters}", cwd=tmp_path)
     (line,) = re.findall(r"^dependencies = .*", (PACKAGE / "pyproject.toml").read_text(), re.MULTILINE)
     assert re.findall(r'"([\w-]+)', line) == ["aiohttp", "cryptography", "yarl"]
 

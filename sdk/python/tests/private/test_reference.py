@@ -11,7 +11,7 @@ from test_guides import JOBS, block_with
 
 from mainstem import Chats, Mainstem, ModelRun, Position, Runs, Writer, create_token, parts, path
 from mainstem.asgi import Resumable, RunningAnswer, answer_of, stoppable
-from mainstem.frameworks import langgraph, openai_agents, pydantic_ai
+from mainstem.frameworks import anthropic, langgraph, openai, openai_agents, pydantic_ai
 from mainstem.sessions import ClaudeSessionStore, OpenAISession
 
 from cluster import ROOT
@@ -48,6 +48,8 @@ def public_functions() -> dict[str, Callable[..., Any]]:
     for module in langgraph, openai_agents, pydantic_ai:
         for name in set(module.__all__) - {"messages_of"}:
             found[f"{module.__name__.split('.')[-1]}.{name}"] = getattr(module, name)
+    for one in anthropic.prompt_of, openai.input_of, openai.messages_of:
+        found[f"{one.__module__.split('.')[-1]}.{one.__name__}"] = one
     for one in [*get_args(parts.AnswerPart), parts.text_of, parts.decisions_of]:
         if one is not str:
             found[f"parts.{one.__name__}"] = one

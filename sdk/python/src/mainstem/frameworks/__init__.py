@@ -5,4 +5,5 @@
     await chats.answer(name, body, lambda run: pydantic_ai.stream(agent, run), format="ai-sdk")
 
 Each module has `messages_of`, which converts a history, and `stream`, which runs an agent and converts its events.
+The modules `openai` and `anthropic` only convert a history, for a plain client of a provider.
 """

@@ -16,6 +16,7 @@ from fastapi import FastAPI, Request
 from fastapi.responses import StreamingResponse
 from fastapi.sse import EventSourceResponse
 from openai import AsyncOpenAI
+from providers import Provider
 from workers import eventually
 
 from mainstem import Chats, Mainstem, blocking, parts, path
@@ -108,6 +109,17 @@ async def test_model_of_openai_gets_the_stored_chat(client: Mainstem, start: Cal
         await server.until_stored(["Oslo?", "It rains."])
         await server.ask("Rome?")
     assert prompts[1] == [("user", "Oslo?"), ("assistant", "It rains."), ("user", "Rome?")]
+
+
+async def test_model_of_anthropic_gets_the_stored_chat(client: Mainstem) -> None:
+    from anthropic import AsyncAnthropic
+
+    async with Provider() as provider, AsyncAnthropic(base_url=provider.url, api_key="dummy") as anthropic:
+        server = Server(client, block_with("anthropic"), anthropic=anthropic)
+        text = text_of(await server.ask("Oslo?"))
+        await server.until_stored(["Oslo?", "The script has ended. [0_0]"])
+        await server.ask("Rome?")
+    assert [one["content"][0]["text"] for one in provider.prompts[1]["messages"]] == ["Oslo?", text, "Rome?"]
 
 
 async def test_refused_message_changes_nothing(client: Mainstem) -> None:

@@ -1,16 +1,25 @@
 """Turns stored messages into those that a model gets."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from .fields import Json, type_of
+from .fields import Json, present, type_of
+from .formats import json_or_text
 from .messages import deny_earlier_approvals, omit_empty_steps
 from .results import OPEN_STATES
 
 DENIED_TEXT = "The user has denied this call."
 # What a response of a model can have before its calls.
 _BEFORE_CALLS = ("step-start", "text", "reasoning")
+# The fields in which the providers, the frameworks and MCP have a file in the output of a tool.
+_DATA_FIELDS = ("base64", "data", "blob", "url", "image_url", "file_data", "source", "file", "resource")
+_TYPE_FIELDS = ("mediaType", "media_type", "mimeType", "mime_type")
+_DATA_URL = re.compile(r"data:([\w.+-]+/[\w.+-]+);base64,", re.ASCII)
+# Pydantic AI uses the alphabet for URLs.
+_BASE64 = re.compile(r"[\w+/-]+={0,2}", re.ASCII)
+_DEPTH_MAX = 8
 
 
 def prompt_of(messages: list[Json]) -> list[Json]:
@@ -60,8 +69,66 @@ def result_of(call: Json) -> str | None:
     return output if isinstance(output, str) else json.dumps(output, ensure_ascii=False)
 
 
+def result_parts_of(call: Json) -> list[Json] | None:
+    """Returns a result that contains files as texts and files, or else None. As a text, a file would fill the prompt.
+
+    It takes only the files whose data is in the result, so a provider never fetches a URL that a browser has named.
+    """
+    output = call.get("output") if call.get("state") == "output-available" else None
+    output = json_or_text(output) if isinstance(output, str) and output[:1] in ("[", "{") else output
+    files: list[Json] = []
+
+    def without_files(value: Any, depth: int) -> Any:
+        if file := _file_of(value):
+            files.append(file)
+            return f"[File {len(files)}]"
+        if isinstance(value, list) and depth < _DEPTH_MAX:
+            return [without_files(one, depth + 1) for one in value]
+        if isinstance(value, dict) and depth < _DEPTH_MAX:
+            return {key: without_files(one, depth + 1) for key, one in value.items()}
+        return value
+
+    blocks = [_file_of(one) or _text_of(one) for one in (output if isinstance(output, list) else [output])]
+    if all(blocks):
+        parts = [block for block in blocks if block]
+        return parts if any(part["type"] == "file" for part in parts) else None
+    rest = without_files(output, 0)
+    return [{"type": "text", "text": json.dumps(rest, ensure_ascii=False)}, *files] if files else None
+
+
+def inline_data_of(file: Json) -> str | None:
+    """Returns the Base64 of a file that has a data URL."""
+    prefix, _, data = str(file.get("url")).partition(";base64,")
+    return data if prefix.startswith("data:") and data else None
+
+
 def denial_of(reason: str | None) -> str:
     return f"{DENIED_TEXT} {reason}" if reason else DENIED_TEXT
+
+
+def _text_of(value: Any) -> Json | None:
+    text = value.get("text") if type_of(value) in ("text", "input_text") else value
+    return {"type": "text", "text": text} if isinstance(text, str) else None
+
+
+# A block has a `type` or a `kind`. In any other object, the further fields are for the model, so only data is a file.
+def _file_of(value: Any, media_type: object = None, depth: int = 0) -> Json | None:
+    if isinstance(value, str):
+        if url := _DATA_URL.match(value):
+            media_type, value = url[1], value[url.end() :]
+        prefix = f"data:{media_type};base64,"
+        if not (_DATA_URL.fullmatch(prefix) and len(value) % 4 == 0 and _BASE64.fullmatch(value)):
+            return None
+        return {"type": "file", "mediaType": media_type, "url": prefix + value.replace("-", "+").replace("_", "/")}
+    if not isinstance(value, dict) or depth > 2:
+        return None
+    media_type = next((value[field] for field in _TYPE_FIELDS if field in value), media_type)
+    if not (depth or {"type", "kind"} & value.keys() or value.keys() <= {*_DATA_FIELDS, *_TYPE_FIELDS, "filename"}):
+        return None
+    for field in _DATA_FIELDS if value.get("type") != "text" else ():
+        if file := _file_of(value.get(field), media_type, depth + 1):
+            return {**file, **present({"filename": value.get("filename")})}
+    return None
 
 
 def _split(message: Json) -> list[Json]:

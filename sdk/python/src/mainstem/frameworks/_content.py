@@ -1,0 +1,50 @@
+"""What the converters for providers share: the texts and files of a message, and the responses of an answer."""
+
+import base64
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from .._chats.format.fields import Json
+from .._chats.format.input.model_input import with_content
+from .._chats.format.messages import settle_earlier_tools
+from .._chats.format.prompts import inline_data_of, is_call, prompt_of, steps_of
+
+IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
+PDF = "application/pdf"
+
+
+def pieces_of(messages: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[Json]]]:
+    """Returns the role and the parts of each message. An answer has a piece for each response of its model."""
+    for message in prompt_of(settle_earlier_tools([dict(one) for one in messages])):
+        if message["role"] == "assistant":
+            yield from (("assistant", step) for step in steps_of(message))
+        else:
+            yield message["role"], with_content(message["parts"])
+
+
+def text_of(parts: list[Json]) -> str:
+    return "".join(part.get("text", "") for part in parts if part["type"] == "text")
+
+
+def calls_of(parts: list[Json]) -> list[Json]:
+    return [*filter(is_call, parts)]
+
+
+def blocks_of(parts: list[Json], text_type: str, block_of: Callable[[Json], Json | None]) -> list[Json]:
+    """`block_of` converts a file that the provider takes. Another one would fail each later request of the chat."""
+    blocks = []
+    for part in parts:
+        if part["type"] == "file":
+            blocks.append(block_of(part) or {"type": text_type, "text": _text_of_file(part)})
+        elif part["type"] == "text" and part.get("text", "").strip():
+            blocks.append({"type": text_type, "text": part["text"]})
+    return blocks
+
+
+def _text_of_file(file: Json) -> str:
+    media_type, data = str(file.get("mediaType")), inline_data_of(file)
+    if data and (media_type.startswith("text/") or media_type == "application/json"):
+        with suppress(ValueError):
+            return f"[File {file.get('filename') or media_type}]\n{base64.b64decode(data).decode()}"
+    return f"[A file of the type {media_type} is omitted, because the model cannot read it.]"
