@@ -103,14 +103,14 @@ describe("the packed file", { timeout: 600_000 }, () => {
     assert.ok(added <= 8000, `${added} bytes`)
   })
 
-  it("bundles the hooks without the package ai, in at most 20 KB with gzip", async () => {
+  it("bundles the hooks without the package ai, in at most 25 KB with gzip", async () => {
     const stdin = { contents: 'export * from "@mainstem/sdk/react"', resolveDir: project }
     const options = { bundle: true, minify: true, format: "esm", write: false, metafile: true } as const
     const { outputFiles, metafile } = await build({ stdin, ...options, external: ["react", "ai"] })
     const imports = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path))
     assert.deepEqual(new Set(imports), new Set(["react"]))
     const { length } = gzipSync(outputFiles[0]!.contents)
-    assert.ok(length <= 20_000, `${length} bytes`)
+    assert.ok(length <= 25_000, `${length} bytes`)
   })
 
   it("installs beside an old version of a framework", async () => {

@@ -1,14 +1,14 @@
 // What each kind of tab shows of a run that changes its server.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
-import { DefaultChatTransport, type UIMessage } from "ai"
+import { DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
 import { directFetch, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
 import { type Site, withSite, Worker } from "./attempts.ts"
 import { importRelease } from "./cluster.ts"
 import { Device, recording } from "./devices.ts"
 import { answer, openPage, plain, say, summary } from "./pages.ts"
-import { aborted, deferred, range, timeout, until } from "./support.ts"
+import { aborted, deferred, range, streamOf, timeout, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
 
@@ -83,13 +83,15 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
     "gets few of the large preliminary results of a subagent, as the store does",
     withSite(async (site) => {
       setTimes({ previewMsPerKiB: timeout })
-      site.add(async function* () {
-        const call = { type: "tool-output-available", toolCallId: "c" } as const
-        yield { type: "tool-input-available", toolCallId: "c", toolName: "research", input: {} }
-        for (const i of range(0, 600)) yield { ...call, output: `${i}`.padEnd(20_000), preliminary: true }
-        yield { ...call, output: "done" }
-        yield* say("end")
-      })
+      const result = { type: "tool-output-available", toolCallId: "c" } as const
+      site.add(() =>
+        streamOf<UIMessageChunk>(
+          { type: "tool-input-available", toolCallId: "c", toolName: "research", input: {} },
+          ...range(0, 600).map((i) => ({ ...result, output: `${i}`.padEnd(20_000), preliminary: true })),
+          { ...result, output: "done" },
+          ...say("end"),
+        ),
+      )
       const network = recording(site.fetch)
       const asker = new Device(network.fetch, { id: site.id })
       try {
