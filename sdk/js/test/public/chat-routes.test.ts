@@ -73,7 +73,7 @@ async function prepare(store: Store) {
 function requestOf({ request, headers, body, text, ask }: Case): Request {
   const [method, url] = expand(request).replace("API", api).split(" ")
   const fields = ask && Object.entries({ ...routes.ask, ...ask }).filter(([, value]) => value !== null)
-  const content = text ?? (JSON.stringify(fields ? Object.fromEntries(fields) : body) as string | undefined)
+  const content = text ?? JSON.stringify(fields ? Object.fromEntries(fields) : body)
   const init = { method, headers: { "Content-Type": "application/json", ...headers } }
   return new Request(url!, { ...init, body: content && expand(content) })
 }

@@ -197,7 +197,10 @@ export async function* recordsOfRun(
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
     } catch (error) {
       if (signal.aborted) return
-      if (isMissingAnswer(error)) return yield { type: "error", errorText: (error as StatusError).text }
+      if (isMissingAnswer(error)) {
+        yield { type: "error", errorText: (error as StatusError).text }
+        return
+      }
       if (!answer || isPermanent(error)) throw error
       onError(error as Error)
       await pause(failures++, signal)
