@@ -4,6 +4,7 @@ import { hashOf, referenceOf } from "../file-parts.ts"
 
 const defaultPrefixes = ["http://", "https://"]
 const urlLengthMax = 16_384
+const spaces = [0x20, 0x09, 0x0d, 0x0a]
 // A parser of URLs removes control characters, and then resolves the segment "..".
 // eslint-disable-next-line no-control-regex
 const leavesPrefix = /[\x00-\x1f]|^[^?#]*[/\\](\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)|\p{Surrogate}/iu
@@ -34,10 +35,20 @@ export function dataUrlOf(url: string): string | undefined {
 
 /** Returns Base64 with the standard alphabet and with padding, or `undefined` if the text is no Base64. */
 export function base64Of(text: string): string | undefined {
-  const compact = text.replace(/[ \t\r\n]/g, "")
+  const compact = /[ \t\r\n_-]/.test(text) ? standardized(text) : text
   const digits = compact.slice(0, compact.length - (compact.endsWith("==") ? 2 : compact.endsWith("=") ? 1 : 0))
   if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) return undefined
-  return digits.replaceAll("-", "+").replaceAll("_", "/") + "=".repeat(-digits.length & 3)
+  return digits + "=".repeat(-digits.length & 3)
+}
+
+// For each match, `replace` would need many times the memory of a character.
+function standardized(text: string): string {
+  const bytes = new TextEncoder().encode(text)
+  let length = 0
+  for (const byte of bytes) {
+    if (!spaces.includes(byte)) bytes[length++] = byte === 0x2d ? 0x2b : byte === 0x5f ? 0x2f : byte
+  }
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(0, length))
 }
 
 function unescaped(text: string): Uint8Array {

@@ -174,7 +174,8 @@ export function readPart(part: Fields & { type: string }, reading: Reading): Fie
 
 /** Replaces each half of a surrogate pair that stands alone. The clients of providers cannot encode it. */
 export function wellFormed(text: string): string {
-  return text.replace(/\p{Surrogate}/gu, "\ufffd")
+  if (!/\p{Surrogate}/u.test(text)) return text
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(new TextEncoder().encode(text))
 }
 
 function isOfAnswer(part: { type: string }): boolean {

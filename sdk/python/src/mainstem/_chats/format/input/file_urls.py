@@ -34,7 +34,7 @@ def is_url_prefix(text: object) -> bool:
 def data_url_of(url: str) -> str | None:
     """Returns a data URL with padded Base64 and a type without parameters, or None if it is invalid."""
     header, comma, content = url.partition(",")
-    data = base64_of(content) if header.endswith(";base64") else base64.b64encode(unquote_to_bytes(content)).decode()
+    data = base64_of(content) if header.endswith(";base64") else base64.b64encode(_unescaped(content)).decode()
     kind = re.match(r"data:([\w.+-]{1,100}/[\w.+-]{1,100})(;|\Z)", header, re.ASCII)
     return f"data:{kind[1] if kind else ''};base64,{data}" if comma and data is not None else None
 
@@ -50,3 +50,8 @@ def base64_of(text: str) -> str | None:
 def length_of(text: str) -> int:
     """Returns the length that a text has in JavaScript, so that both packages have the same limits."""
     return len(text) if text.isascii() else len(text.encode("utf-16-le", "surrogatepass")) // 2
+
+
+# For each escape, `unquote_to_bytes` needs many times its memory. So it gets pieces, which end before an escape.
+def _unescaped(text: str) -> bytes:
+    return b"".join(unquote_to_bytes(piece[0]) for piece in re.finditer("(?s).{1,65536}[^%]*", text))
