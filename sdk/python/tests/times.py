@@ -26,7 +26,8 @@ LIMITS = """
 # The package only waits for these times, and then looks again. They are ten times shorter.
 PAUSES = """
     backoff backoff_max retry_after_max read_reconnect follow_reconnect in_flight heartbeat tick missing_log watch
-    slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal check
+    slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal
+    late_result late_end check
 """.split()  # noqa: SIM905
 # These are short already, or no test waits for them.
 OTHERS = """

@@ -98,6 +98,10 @@ STALL_SECONDS = 3.0
 SLOW_CLIENT_SECONDS = 0.25
 # A run leaves this time to a stopped one of its process, whose end can have more events than its stream.
 SETTLE_SECONDS = 1.0
+# A stopped run waits for the results of its running tools for the first of these times. The next request waits for
+# its end for the second one.
+LATE_RESULT_SECONDS = 5.0
+LATE_END_SECONDS = 6.0
 # A stop and a reload wait this long for a run of their own process to reach the store.
 LOCAL_RUN_SECONDS = 1.0
 # The end of a response waits this long for the store, so that the next request finds the answer ended.

@@ -16,8 +16,9 @@ T = TypeVar("T")
 class Gate:
     """Holds back an agent that runs in a task of its own. A run stores a call or result before it takes more events."""
 
-    def __init__(self, run: ModelRun) -> None:
-        self._run = run
+    def __init__(self, run: ModelRun, *, always: bool = False) -> None:
+        """Without `always`, it holds back only the agent of a run that continues."""
+        self._is_needed = always or run.continues
         # It is set while the run has all events of the agent, and waits for the next one.
         self._is_idle = asyncio.Event()
 
@@ -31,7 +32,7 @@ class Gate:
 
     async def catch_up(self) -> None:
         """Waits until the store has the calls and results that the agent has sent."""
-        if self._run.continues:
+        if self._is_needed:
             # The last event has scheduled the reader, which then clears the flag.
             await asyncio.sleep(0)
             while not self._is_idle.is_set():
@@ -45,10 +46,10 @@ async def stored(run: ModelRun, call_ids: Iterable[str]) -> None:
 
 
 def repeated_ids(run: ModelRun, idempotent: Collection[str]) -> list[str]:
-    """Returns the IDs of the interrupted calls that may run again."""
+    """Returns the IDs of the interrupted calls that may run again, or that have never started."""
     if isinstance(idempotent, str) or not all(isinstance(name, str) for name in idempotent):
         raise InvalidRequestError('idempotent is no list of names. Pass those of the tools: idempotent=["search"].')
-    return [call.id for call in run.interrupted if call.name in idempotent]
+    return [call.id for call in run.interrupted if call.name in idempotent or call.id in run._call.unstarted]
 
 
 def is_of_answer(run: ModelRun, message: Any) -> bool:

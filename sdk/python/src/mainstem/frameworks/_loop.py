@@ -34,18 +34,29 @@ T = TypeVar("T")
 
 
 class Loop:
-    def __init__(self, run: ModelRun, framework: str) -> None:
-        """Only an adapter with the same name of a `framework` gets the messages back."""
+    def __init__(self, run: ModelRun, framework: str, *, starts_tools: bool = False) -> None:
+        """Only an adapter with the same name of a `framework` gets the messages back.
+
+        With `starts_tools`, the adapter calls `start_tool` before each tool. A crash before the first one then drops
+        the call of the model whole, and no call counts as unknown that has never started.
+        """
+        self._starts_tools = starts_tools
         self._run = run
         self._call = run._call
         self._framework = framework
+
+    @property
+    def is_from_store(self) -> bool:
+        """A browser can have written only the user messages of the history, and the results of its own tools."""
+        turn = self._call.run.turn
+        return turn.context is not None and not turn.chat.options.trusts_browser
 
     async def watch(self, values: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
         """Returns the values of the adapter. Meanwhile, a hand-over waits for `next_step`, or for the end of the grace.
 
         If the application changes, drops or delays a value, the rest of the attempt keeps no messages.
         """
-        with self._call.following(self._framework):
+        with self._call.following(self._framework, starts_tools=self._starts_tools):
             async with aclosing(values):
                 async for value in values:
                     self._call.expect(value)
@@ -76,9 +87,26 @@ class Loop:
         """
         await self._call.for_model(self._call.keep(messages, None))
 
-    async def keep_result(self, call_id: str, messages: list[Any]) -> None:
-        """Stores the messages for the result, error or denial that the adapter has just yielded for a call."""
-        await self._call.for_model(self._call.keep(messages, call_id))
+    async def keep_result(self, call_id: str, messages: list[Any]) -> bool:
+        """Stores the messages for the result, error or denial that the adapter has just yielded for a call.
+
+        Returns False if it cannot, as for a result that the user does not see.
+        """
+        return await self._call.for_model(self._call.keep(messages, call_id))
+
+    async def start_tool(self, call_id: str) -> None:
+        """Returns when the tool may start. The run must have all values of the response, and its `keep`.
+
+        `repeated_ids` has the calls of an earlier attempt that have never got here. It raises an error after a stop.
+        """
+        await self._call.for_model(self._call.start_tool(call_id))
+
+    async def add_late(self, result: object) -> None:
+        """Passes on the value for the result of a tool that has outlasted a stop, when the generator can yield none.
+
+        It counts only while the generator is still closing.
+        """
+        await self._call.for_model(self._call.add_late(result))
 
     async def next_step(self) -> None:
         """Says that the loop has checked its conditions for stopping, and is about to call the model.

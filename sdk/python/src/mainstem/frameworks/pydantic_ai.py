@@ -1,18 +1,21 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
+import json
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_ai import DeferredToolResults, ModelMessage, RunContext, ToolCallPart
+from pydantic_ai import DeferredToolResults, ModelMessage, ModelRequest
 from pydantic_ai.agent import AbstractAgent
-from pydantic_ai.capabilities import Hooks
+from pydantic_ai.messages import sanitize_messages
 from pydantic_ai.ui import UIAdapter
 from pydantic_ai.ui.vercel_ai import VercelAIAdapter
 from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIMessagePart
 
-from .. import ModelRun, parts
+from .. import ModelRun
 from .._chats.format.fields import Json
 from .._chats.format.input.model_input import with_content
 from .._chats.format.prompts import denial_of, prompt_of
@@ -20,7 +23,10 @@ from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
 from ..errors import InvalidRequestError
-from ._attempts import Gate, reopen, repeated_ids
+from ._attempts import reopen, repeated_ids
+from ._loop import Loop
+from ._pydantic_history import history_of
+from ._pydantic_steps import Steps
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
 
@@ -49,7 +55,7 @@ def stream(
         input = SubmitMessage(id=run.name, messages=_ui_messages(messages))
         return VercelAIAdapter(agent, input, sdk_version=_SDK_VERSION)
 
-    return _events_of(adapter_of, run, repeated_ids(run, idempotent), options)
+    return _stream(adapter_of, run, idempotent, options)
 
 
 def stream_ag_ui(
@@ -69,29 +75,36 @@ def stream_ag_ui(
         input = {**run.body, "messages": ag_ui.messages_of(messages), "resume": resume or None}
         return AGUIAdapter(agent, AGUIAdapter.build_run_input(encode(input)))
 
-    return _events_of(adapter_of, run, repeated_ids(run, idempotent), options)
+    return _stream(adapter_of, run, idempotent, options)
+
+
+def _stream(
+    adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, idempotent: Collection[str], options: dict[str, Any]
+) -> AsyncGenerator[Any, None]:
+    loop = Loop(run, "pydantic-ai", starts_tools=True)
+    return loop.watch(_events_of(adapter_of, run, loop, repeated_ids(run, idempotent), options))
 
 
 async def _events_of(
-    adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, repeated: list[str], options: dict[str, Any]
+    adapter_of: Callable[[list[Any]], UIAdapter],
+    run: ModelRun,
+    loop: Loop,
+    repeated: list[str],
+    options: dict[str, Any],
 ) -> AsyncGenerator[Any, None]:
-    messages = await reopen(run, repeated)
-    adapter = adapter_of(messages)
-    if repeated and not parts.decisions_of(messages):
-        # The adapter removes open calls from its own messages. As results of the run, they would count as approved.
-        known = DeferredToolResults(approvals=dict.fromkeys(repeated, True))
-        history = adapter.sanitize_messages(adapter.messages, deferred_tool_results=known)
-        adapter = adapter_of([])
-        options = {**options, "message_history": [*(options.get("message_history") or ()), *history]}
-    gate, errors = Gate(run), list[Exception]()
-    capabilities = [*(options.get("capabilities") or ()), _hooks_of(adapter, run, gate)]
-    native = gate.watch(adapter.run_stream_native(**{**options, "capabilities": capabilities}))
+    # The adapter would take its own messages for those of a browser, so it gets none.
+    adapter, errors = adapter_of([]), list[Exception]()
+    steps, options = await _continue(adapter_of, run, loop, repeated, options)
+    steps.steer = lambda messages: adapter.sanitize_messages(messages_of(messages))
+    steps.value_of_result = partial(_result_of, adapter)
+    options["capabilities"] = [*(options.get("capabilities") or ()), steps.hooks()]
+    native, announced = steps.events(adapter.run_stream_native(**options)), {*repeated}
     async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
         async for event in events:
-            id = getattr(event, "tool_call_id", "")
-            # The answer has a repeated call already. A later call can have the same ID.
-            is_known = id in repeated and event.type == "tool-input-available"
-            repeated = [one for one in repeated if one != id]
+            id, is_call = getattr(event, "tool_call_id", ""), event.type == "tool-input-available"
+            # The answer has a repeated or an announced call already. A later call can have the same ID.
+            is_known = is_call and id in announced
+            announced.add(id) if is_call and steps.is_announcing else announced.discard(id)
             # The adapter turns an exception into events for the tab. A job needs it for its retry.
             if not (errors or is_known):
                 yield event
@@ -99,22 +112,46 @@ async def _events_of(
         raise errors[0]
 
 
-def _hooks_of(adapter: UIAdapter, run: ModelRun, gate: Gate) -> Hooks[Any]:
-    async def begin_step(context: RunContext[Any], request: Any) -> Any:
-        await gate.catch_up()
-        for message in adapter.sanitize_messages(messages_of(await run.steering())):
-            context.enqueue(*message.parts)
-        return request
+# Returns the options with the history, the decisions and the usage so far.
+async def _continue(
+    adapter_of: Callable[[list[Any]], UIAdapter],
+    run: ModelRun,
+    loop: Loop,
+    repeated: list[str],
+    options: dict[str, Any],
+) -> tuple[Steps, dict[str, Any]]:
+    stored_steps = await loop.history()
+    decisions = options.get("deferred_tool_results") or adapter_of(await reopen(run, repeated)).deferred_tool_results
+    decided = [*decisions.approvals, *decisions.calls] if decisions else []
 
-    # This waits for no ID, because the answer lacks the calls that the agent hides and those that a tool makes.
-    async def begin_tool(_: RunContext[Any], *, call: ToolCallPart, tool_def: object, args: Any) -> Any:
-        await gate.catch_up()
-        return args
+    def convert(messages: list[Json]) -> list[ModelMessage]:
+        return _checked(adapter_of(messages), [*repeated, *decided], is_from_store=loop.is_from_store)
 
-    hooks: Hooks[Any] = Hooks()
-    hooks.on.before_model_request(begin_step)
-    hooks.on.before_tool_execute(begin_tool)
-    return hooks
+    steps = Steps(run, loop, history_of(stored_steps, convert, repeated, decided), stored_steps)
+    # The system prompts of the agent replace those at the beginning of the first request.
+    history = [*(options.get("message_history") or [ModelRequest([])]), *steps.messages_for(repeated, decided)]
+    return steps, steps.with_usage({**options, "message_history": history, "deferred_tool_results": decisions})
+
+
+# A browser can have named a file in its message, or in the result of its tool. It stores no system note or reasoning.
+def _checked(adapter: UIAdapter, open_ids: list[str], *, is_from_store: bool) -> list[ModelMessage]:
+    if is_from_store:
+        messages = [replace(one, metadata=_without_reserved(one.metadata)) for one in adapter.messages]
+        return [*sanitize_messages(messages, max_authority="operator", resolved_tool_call_ids=open_ids)]
+    known = DeferredToolResults(approvals=dict.fromkeys(open_ids, True))
+    return [*adapter.sanitize_messages(adapter.messages, deferred_tool_results=known)]
+
+
+# The adapter notes the ID of each message there, and `sanitize_messages` would warn of it.
+def _without_reserved(metadata: Json | None) -> Json | None:
+    return {key: value for key, value in (metadata or {}).items() if key != "__pydantic_ai__"} or None
+
+
+def _result_of(adapter: UIAdapter, call_id: str, output: object) -> Json:
+    if isinstance(adapter, VercelAIAdapter):
+        return {"type": "tool-output-available", "toolCallId": call_id, "output": output}
+    content = output if isinstance(output, str) else json.dumps(output)
+    return {"type": "TOOL_CALL_RESULT", "messageId": f"{call_id}-result", "toolCallId": call_id, "content": content}
 
 
 async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) -> AsyncGenerator[Any, None]:

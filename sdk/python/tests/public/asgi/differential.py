@@ -140,7 +140,7 @@ class Stage:
             play.failed.append(isinstance(result, Exception))
             if isinstance(result, Exception) and not play.prompts:
                 raise result
-        assert not self.provider.refusals, "the provider has refused the framework alone"
+        assert not self.provider.refusals, f"the provider has refused the framework alone: {self.provider.refusals}"
         return play
 
     async def play(self, subject: Subject, script: Script, fault: str = "") -> Play:

@@ -34,6 +34,7 @@ SETUPS = {
     "openai-agents": (OPENAI_AGENTS, openai_model),
     "parts": (PARTS, lambda _: None),
 }
+INTERRUPTED = "result: The tool call was interrupted. It is unknown whether the call took effect."
 FRAMEWORKS = [name for name in SETUPS if name != "parts"]
 SEARCH = ["user: use search", "assistant: Wait.", "call: search Oslo"]
 PAY = ["user: use pay", "assistant: Wait.", "call: pay 90"]
@@ -54,7 +55,7 @@ class Page:
             "llm": llm(self.script),
             "current_user": lambda: user,
         }
-        exec(re.sub("chats = Chats.*", "chats = given", COMMON) + change(code), self.names)
+        exec(re.sub("mainstem = .*\nchats = Chats.*", "chats = given", COMMON) + change(code), self.names)
         self.app = self.names["app"]
         self.shown: list[Any] = []
         """The messages before the next one."""
@@ -203,7 +204,7 @@ async def test_stop(open_page: Open, framework: str) -> None:
     await asked
     await eventually(lambda: "search cancelled" in page.script.effects)
     assert [*(await page.chats.history(page.name)).outcomes.values()] == ["stopped"] * 2
-    interrupted = "result: The tool call was interrupted."
+    interrupted = INTERRUPTED
     assert await page.next_prompt() == ["user: hang", "assistant: Half", *SEARCH, interrupted]
     assert len(page.script.prompts) == 3
 
@@ -421,7 +422,7 @@ async def test_openai_agents_keeps_a_finished_parallel_tool_at_a_stop(open_page:
     asked = page.ask("use search pay")
     await page.stop_after("receipt")
     await asked
-    assert (await page.next_prompt())[-2:] == ["result: The tool call was interrupted.", "result: receipt"]
+    assert (await page.next_prompt())[-2:] == [INTERRUPTED, "result: receipt"]
     assert sorted(seen) == ["end", "start", "start"]
 
 

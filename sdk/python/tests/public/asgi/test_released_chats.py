@@ -169,7 +169,7 @@ async def store_runs(client: Mainstem, folder: str) -> Runs:
         question["parts"].append(await attach(chats, folder + id))
         await chats.answer(folder + id, {"id": id, "messages": [question], "tone": "dry"}, first, data={"user": "ann"})
         await until_stored(id, "lost")
-        await first.hand_over()
+        await first.hand_over(grace_seconds=0)
     await continue_run(Chats(client), folder, "continued")
     await (second := server("crashed")).start()
     await until_stored("crashed", "'c2'")

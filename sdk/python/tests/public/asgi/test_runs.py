@@ -397,7 +397,7 @@ async def test_ended_run_never_continues(site: Site, action: str, time: str) -> 
     site.agent.pause_at("before b")
     site.ask(old := site.server())
     await site.agent.reaches("before b")
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     site.agent.pause_at("before b")
     if time == "before":
         await act()
@@ -427,8 +427,7 @@ async def test_stop_ends_the_response_of_the_first_attempt(site: Site) -> None:
 
 @pytest.mark.parametrize("fields", [None, {}])
 async def test_hand_over_waits_for_a_running_tool_only(site: Site, fields: Any) -> None:
-    gate = site.agent.pause_at("in a")
-    site.agent.pause_at("before b")
+    gate, text_gate = site.agent.pause_at("in a"), site.agent.pause_at("before b")
     asked = site.ask(first := site.server(), fields=fields)
     await site.agent.reaches("in a")
     await (second := site.server()).start()
@@ -440,7 +439,12 @@ async def test_hand_over_waits_for_a_running_tool_only(site: Site, fields: Any) 
     last = chunks_in((await asked).body)[-1]
     assert (last.get("mainstem") == "moved", b"[DONE]" in asked.body) == (fields == {}, False)
     await site.agent.reaches("before b")
-    await second.hand_over()
+    leaving = asyncio.create_task(second.hand_over())
+    await asyncio.sleep(0)
+    text_gate.set()
+    await leaving
+    # The step whose text had begun has finished.
+    assert site.agent.effects == ["a", "b"]
     await site.server().start()
     assert (await site.settled(), site.agent.effects) == (WHOLE, ["a", "b"])
     assert [(one.attempt, one.cause, one.interrupted) for one in site.starts] == [
@@ -454,7 +458,7 @@ async def test_response_ends_after_the_hand_over(site: Site) -> None:
     asked = site.ask(old := site.fragile_server())
     await site.agent.reaches("before b")
     store, count = site.proxy.hold(), len(site.proxy.requests)
-    leaving = asyncio.create_task(old.hand_over())
+    leaving = asyncio.create_task(old.hand_over(grace_seconds=0))
     await eventually(lambda: len(site.proxy.requests) > count)
     await asyncio.sleep(0.05)
     was_complete = asked.is_complete
@@ -476,7 +480,7 @@ async def test_copy_of_a_run_that_was_handed_over_is_lost(site: Site) -> None:
     site.agent.pause_at("before b")
     site.ask(old := site.server(), fields={"mainstem": {"answerId": (id := uuid.uuid4().hex)}})
     await site.agent.reaches("before b")
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     name, records = f"{site.name}/answers/{id}", await site.records(id)
     await site.client.delete(name)
     await site.client.create(name)
@@ -498,7 +502,7 @@ async def test_taker_survives_lost_responses(site: Site) -> None:
     site.agent.pause_at("before b")
     site.ask(old := site.server())
     await site.agent.reaches("before b")
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     site.proxy.lose_responses()
     await site.fragile_server().start()
     assert (await site.settled(), [start.attempt for start in site.starts]) == (WHOLE, [2])
@@ -529,7 +533,7 @@ async def test_approval_is_used_once(site: Site, has_result: bool) -> None:
     # The request for the approval needs no further model.
     asked = site.ask(old := site.server(model := Payment()))
     await eventually(lambda: b"approval-request" in asked.body)
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     await site.server(model).start()
     assert await site.settled() == (["q", "approval-requested"], [])
 
@@ -587,7 +591,7 @@ async def test_approval_that_waits_is_not_interrupted(site: Site) -> None:
     await site.until_stored(answer["id"], "tool-approval-request")
     approved = site.ask(old := site.server(model), approving(answer))
     await eventually(lambda: approved.status)
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     await site.server(model).start()
     model.after_tool.set()
     assert (await site.settled(), model.count) == ((["q", f"{DONE} paid"], []), 1)
@@ -626,7 +630,7 @@ async def test_kept_steering_is_not_passed_again(site: Site) -> None:
     await eventually(site.has_waiting)
     gate.set()
     await eventually(lambda: taken)
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     await site.server(model, format="text").start()
     assert await site.settled() == (["q", "(q2) 1 2"], [])
     assert taken == [(["q"], ["q2"]), (["q", "q2", "1"], [])]
@@ -646,7 +650,7 @@ async def test_files_and_large_results_reach_the_next_attempt(site: Site) -> Non
 
     site.ask(old := site.server(model))
     await eventually(lambda: seen)
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     await site.server(model).start()
     await site.settled()
     stored = (await site.chats.history(site.name)).messages[-1]["parts"]
@@ -730,7 +734,7 @@ async def test_webhook_continues_a_run(site: Site, cluster: Cluster) -> None:
         site.agent.pause_at("before b")
         site.ask(old := site.server())
         await site.agent.reaches("before b")
-        await old.hand_over()
+        await old.hand_over(grace_seconds=0)
         assert await site.settled() == WHOLE
         await eventually(lambda: len(statuses) >= 2)
         await session.delete(url)
@@ -757,7 +761,7 @@ async def test_server_without_a_right_for_the_chat_reports_it(
     site.agent.pause_at("before b")
     site.ask(old := site.server())
     await site.agent.reaches("before b")
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     site.proxy.handle = handle
     await (denied := site.fragile_server()).start()
     await eventually(lambda: errors)
@@ -788,7 +792,7 @@ async def test_full_quota_fails_the_run_and_keeps_its_steps(site: Site, errors: 
     site.ask(old := site.fragile_server())
     await site.agent.reaches("before b")
     if attempt == 2:
-        await old.hand_over()
+        await old.hand_over(grace_seconds=0)
     site.proxy.handle = handle
     gate.set()
     await site.fragile_server().start()
@@ -808,7 +812,7 @@ async def test_blocking_server_continues_a_run(site: Site, cluster: Cluster) -> 
     site.agent.pause_at("before b")
     site.ask(old := site.server())
     await site.agent.reaches("before b")
-    await old.hand_over()
+    await old.hand_over(grace_seconds=0)
     client = blocking.Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=120)
     chats = blocking.Chats(client, lease_seconds=NEVER)
     runs = blocking.Runs(chats, model, folder=site.folder, deadline_seconds=2 * NEVER, on_attempt=site.starts.append)

@@ -15,7 +15,7 @@ from ..run.run import Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
-from ..store.run_streams import is_blocked, is_removed, lacks_room
+from ..store.run_streams import is_blocked, is_removed, lacks_room, stated_outcome
 
 
 class ContinuingTurn(Turn):
@@ -36,11 +36,8 @@ class ContinuingRun(Run):
         self.failure = FAILURE
         self.clean_ups: list[Callable[[], Awaitable[object]]] = []
         """They are called if this attempt finishes the answer."""
-        self.is_between_tools: Callable[[], bool] = lambda: False
-        """Reports whether the model has neither a running tool nor its last event. steps.py sets it."""
-        self.has_loop: Callable[[], bool] = lambda: False
-        """Reports whether the model says when its loop asks for another step."""
-        self._is_leaving = False
+        self.is_leaving = False
+        """A hand-over has begun. steps.py leaves the run at the end of its step."""
         self._recording = Recording(has_history=serves_sender, collects=serves_sender)
 
     @property
@@ -53,9 +50,8 @@ class ContinuingRun(Run):
         return self._recording.writer
 
     def hand_over(self) -> None:
-        """Ends this attempt as soon as no tool is running."""
-        self._is_leaving = True
-        self.leave_if_due()
+        """Ends this attempt before its next step."""
+        self.is_leaving = True
 
     async def end_within(self, seconds: float) -> None:
         """Limits `hand_over` to the grace. A request first enters the log, or it would be lost."""
@@ -63,10 +59,6 @@ class ContinuingRun(Run):
         if self.state is State.RUNNING:
             await self.until(lambda: not self.is_active, seconds)
         self.leave()
-
-    def leave_if_due(self, *, at_step: bool = False) -> None:
-        if self._is_leaving and self.is_between_tools() and (at_step or not self.has_loop()):
-            self.leave()
 
     def leave(self) -> None:
         """Ends the part of this process, and leaves the stream open for the next attempt."""
@@ -115,6 +107,8 @@ class ContinuingRun(Run):
                 await self.turn.undo()
             error = self.writer.error if self.writer else None
             is_over = has_closed or not self.writer or _has_ended(error)
+            if self.outcome == "stopped" and is_over and not self.refusal:
+                await self._add_late_results()
             if self.turn.lease and is_over:
                 await self._add_end(has_closed)
         finally:
@@ -141,6 +135,17 @@ class ContinuingRun(Run):
         finally:
             writer.end_heartbeats()
         return bool(writer.closing and writer.closing.done() and not writer.error)
+
+    async def _add_late_results(self) -> None:
+        turn = self.turn
+        with suppress(MainstemError):
+            if turn.is_logged and turn.chat.options.history and await self._wait_for_tools():
+                # Another attempt can have ended the run in another way.
+                info = await impatiently(turn.chat.mainstem.info(turn.chat.runs.name_of(turn.id)))
+                if stated_outcome(info) == "stopped":
+                    events = await impatiently(turn.chat.runs.read(turn.id))
+                    events.end_tools(self.tools.results.values())
+                    await impatiently(turn.end(events, "stopped", reads_log=True))
 
     async def _add_end(self, has_closed: bool) -> None:
         turn, events = self.turn, self._recording.events

@@ -21,7 +21,7 @@ from ..routes.answering import stored_format
 from ..run.turn import Entrance
 from ..store.chat import Chat
 from .attempt import ContinuingRun, ContinuingTurn
-from .steps import INTERRUPTED_TEXT, StepwiseCall
+from .steps import StepwiseCall
 from .takeover import RETRY_LABEL, StoredRun
 
 
@@ -54,6 +54,7 @@ class Attempt(StepwiseCall):
         self.run = _AttemptRun(self._turn, self.ended.set, is_last=terms.is_last)
         self._terms = terms
         self._has_started = stored.progress.has_started
+        self.unstarted = set(stored.held_in(terms.kept))
         self._init_steps(terms.kept)
         self.run.steering.taken.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
         # The run takes over the writer, also if no model is ever called.
@@ -67,7 +68,7 @@ class Attempt(StepwiseCall):
     async def _open(self) -> None:
         kept = self._terms.kept
         if self.run.is_active and self.continues and self._has_started:
-            self.interrupted = self._turn.interrupt()
+            self.interrupted = self._turn.interrupt(self._error_text)
         await super()._open()
         if self.run.is_active and self._terms.on_start:
             await self._terms.on_start(self)
@@ -137,7 +138,8 @@ class _AttemptTurn(ContinuingTurn):
         """The answer so far."""
         self.notes = stored.notes.list if terms.kept else []
         self.lease = terms.lease
-        self._interrupted: list[str] = []
+        # The error of each interrupted call.
+        self._interrupted: dict[str, str] = {}
         started = (event.get("messageId") for event in terms.kept if event["type"] == "start")
         self._continues: str | None = job.get("continues") or next(started, None)
         self._writer, self._waits, self._reads_context = stored.writer, bool(waits), terms.has_model and options.history
@@ -154,12 +156,12 @@ class _AttemptTurn(ContinuingTurn):
             return super().stored_prompt
         return prompt_of([*(self.context[:-1] if self._continued else self.context), answer])
 
-    def interrupt(self) -> list[parts.InterruptedCall]:
-        """Returns the calls whose outcome is unknown, and gives them an error in the messages for the model."""
+    def interrupt(self, error_of: Callable[[str], str]) -> list[parts.InterruptedCall]:
+        """Returns the calls without a result, and gives them an error in the messages for the model."""
         decisions = parts.decisions_of([self._continued] if self._continued else [])
         ids = interrupted_ids(self.events, [one.call.id for one in decisions if one.is_approved])
         calls = {call["toolCallId"]: call for call in tools_of(self._answer())}
-        self._interrupted = [id for id in ids if id in calls]
+        self._interrupted = {id: error_of(id) for id in ids if id in calls}
         return [
             parts.InterruptedCall(id, name_of(call), call.get("input"), is_approved=approved_of(call) is True)
             for id, call in ((id, calls[id]) for id in self._interrupted)
@@ -191,12 +193,11 @@ class _AttemptTurn(ContinuingTurn):
         answer = build(self.message_id, steps)[0]
         if not answer or all(part["type"] == "step-start" for part in answer["parts"]):
             return None
-        error = {"state": "output-error", "errorText": INTERRUPTED_TEXT}
-        calls = [call for call in tools_of(answer) if call["toolCallId"] in self._interrupted]
-        approvals: list[Json] = [{"approval": {}} if "approval" in call else {} for call in calls]
-        errors = [
-            {"toolCallId": call["toolCallId"], **error, **one} for call, one in zip(calls, approvals, strict=True)
-        ]
+        errors = []
+        for call in tools_of(answer):
+            if text := self._interrupted.get(call["toolCallId"]):
+                error = {"toolCallId": call["toolCallId"], "state": "output-error", "errorText": text}
+                errors.append({**error, "approval": {}} if "approval" in call else error)
         return with_results(answer, errors)
 
 

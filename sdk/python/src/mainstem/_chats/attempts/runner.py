@@ -78,7 +78,7 @@ class Runs:
         folder: All servers that can continue each other's runs share it. It must be outside of the folders of users,
             and the key needs the scopes read, append, create and delete there.
         format: What the model yields. Default: the argument of `answer`, and "ai-sdk" for a run of JavaScript.
-        grace_seconds: At a hand-over, a running tool has this time to finish.
+        grace_seconds: At a hand-over, the running step has this time to finish.
         max_attempts: A run fails when this many attempts were lost, or when this many in a row have stored no step.
         deadline_seconds: A run is lost if no attempt has been alive for this time.
         on_attempt: A function, async or not, that gets an `AttemptStart` when this server continues a run.
@@ -147,7 +147,7 @@ class Runs:
         self._runner.follow()
 
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
-        """Leaves all runs to other servers, and takes no more. It first waits for running tools, within the grace.
+        """Leaves all runs to other servers, and takes no more. It first lets their steps finish, within the grace.
 
         SIGTERM has the same effect in uvicorn and gunicorn. A later user message is stored, and handed over at once.
         """
@@ -198,7 +198,8 @@ class Runs:
 
     async def _report(self, attempt: Attempt, cause: Cause) -> None:
         turn = attempt.run.turn
-        start = AttemptStart(turn.chat.name, turn.id, attempt.number, cause, [*attempt.interrupted])
+        unknown = [call for call in attempt.interrupted if call.id not in attempt.unstarted]
+        start = AttemptStart(turn.chat.name, turn.id, attempt.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):
                 await result

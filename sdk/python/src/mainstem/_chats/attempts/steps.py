@@ -4,21 +4,24 @@ An attempt that has been replaced cannot store its next call, so it starts no fu
 """
 
 import asyncio
+import inspect
 import secrets
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ... import _times, parts
+from ... import _times
 from ...errors import ClosedError, InvalidRequestError
 from ..format.fields import Json, type_of
 from ..format.formats import has_effect
-from ..format.progress import ENDS, STARTS, Calls, is_result
+from ..format.progress import CALLS, ENDS, STARTS, Calls, is_result
 from ..format.records import SAVED
+from ..format.results import UNSTARTED_TEXT
 from ..run.model_call import ModelCall
 from .attempt import ContinuingRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
 
+_LAST_EVENTS = (*ENDS, "finish-step", "message-metadata")
 _TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
 
 
@@ -31,6 +34,9 @@ class StepwiseCall(ModelCall):
         self._has_start = any(event["type"] in STARTS for event in kept)
         self._has_events = bool(kept)
         self._has_end = False
+        # A loop of the application has ended its step during a hand-over.
+        self._is_due = False
+        self._generator: Any = None
         # The next attempt would discard the last text.
         self._has_open_step = False
         # It is None until the run has its turn.
@@ -38,8 +44,6 @@ class StepwiseCall(ModelCall):
         self._is_ordered = False
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
-        self.run.is_between_tools = self._is_between_tools
-        self.run.has_loop = lambda: bool(self._memory)
 
     async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         self.run.clean_ups.append(clean_up)
@@ -49,11 +53,13 @@ class StepwiseCall(ModelCall):
             self._has_open_step = False
             self._add(SAVED)
             await self._store()
+            if not self._memory:
+                self._leave_if_due()
 
     async def next_step(self) -> None:
         if self._has_open_step and self._is_between_tools():
             await self.save()
-        self.run.leave_if_due(at_step=True)
+        self._leave_if_due()
         await super().next_step()
 
     async def wait_for_call(self, id: str) -> None:
@@ -64,6 +70,8 @@ class StepwiseCall(ModelCall):
         if id in self._unknown:
             self._unknown.remove(id)
             calls.running[id] = None
+            if not run.tools.holds:
+                self._add_records(run.tools.start([id]))
         if not await run.until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
             remedy = "Yield each call of a tool, and let the tool wait with the same ID."
             raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
@@ -74,28 +82,45 @@ class StepwiseCall(ModelCall):
     async def _open(self) -> None:
         if not self.run.is_active:
             return
-        decisions = parts.decisions_of(self.run.turn.stored_prompt)
-        self._calls = Calls(decision.call.id for decision in decisions if decision.is_approved)
+        self._calls = Calls(self._approved_ids())
         self._is_ordered = self.continues or bool(self._calls.running)
         self._unknown = [call.id for call in self.interrupted]
-        self.run.leave_if_due()
+        self._leave_if_due()
         await super()._open()
         # Without this message, the next attempt takes the approved tools for not started.
         if self._calls.running:
             await self.save()
 
     def _needs_store(self, records: list[Json]) -> bool:
-        return self._is_ordered and any(map(has_effect, records))
+        # A held call waits for the store only together with the start of its tool.
+        unheld = (one for one in records if not (self.run.tools.holds and type_of(one) in CALLS))
+        return self._is_ordered and any(map(has_effect, unheld))
 
     async def _store(self) -> None:
         await self.run.flush()
 
     def _add_all(self, records: list[Json]) -> None:
+        if self._is_due and any(type_of(record) not in _LAST_EVENTS for record in records):
+            self._leave_if_due()
         for record in records:
             if self._has_start and type_of(record) in STARTS:
                 continue
             super()._add_all(self._admit(record) if self._is_ordered else [record])
-        self.run.leave_if_due()
+        # A loop that does not say when it asks for another step continues from the results of its last one.
+        if not self._memory and any(is_result(one) and not one.get("providerExecuted") for one in records):
+            self._is_due = self.run.is_leaving and self._is_between_tools()
+            if not self._generator:
+                self._leave_if_due()
+
+    # A generator that ends without waiting for anything has asked for no further step.
+    async def _room(self) -> None:
+        await super()._room()
+        if self._is_due and (generator := self._generator):
+            self._loop.call_soon(lambda: self._leave_if_due() if generator.ag_frame else None)
+
+    def _leave_if_due(self) -> None:
+        if self.run.is_leaving and self._is_between_tools():
+            self.run.leave()
 
     # Returns what the stream gets for an event of the model.
     def _admit(self, event: Json) -> list[Json]:
@@ -111,7 +136,7 @@ class StepwiseCall(ModelCall):
             errors = [self._error_of(other) for other in self._unknown]
             self._unknown = []
         self._has_end |= kind in ENDS
-        self._has_open_step = kind in _TEXTS or (self._has_open_step and not id)
+        self._has_open_step = kind in _TEXTS or "providerExecuted" in event or (self._has_open_step and not id)
         self._calls.add(event)
         if id:
             self.run.notify()
@@ -123,13 +148,17 @@ class StepwiseCall(ModelCall):
     def _is_between_tools(self) -> bool:
         return bool(self._calls and not (self._calls.running or self._has_end))
 
+    def _error_text(self, id: str) -> str:
+        return UNSTARTED_TEXT if id in self.unstarted else INTERRUPTED_TEXT
+
     def _error_of(self, id: str) -> Json:
         if self._encoder.format != "ag-ui":
-            return {"type": "tool-output-error", "toolCallId": id, "errorText": INTERRUPTED_TEXT}
+            return {"type": "tool-output-error", "toolCallId": id, "errorText": self._error_text(id)}
         ids = {"messageId": secrets.token_hex(8), "toolCallId": id}
-        return {"type": "TOOL_CALL_RESULT", **ids, "content": INTERRUPTED_TEXT, "role": "tool"}
+        return {"type": "TOOL_CALL_RESULT", **ids, "content": self._error_text(id), "role": "tool"}
 
     async def _pull(self, source: Any) -> None:
+        self._generator = source if inspect.isasyncgen(source) else None
         try:
             await super()._pull(source)
         except asyncio.CancelledError:

@@ -18,9 +18,10 @@ from ..._reader import batches
 from ..._writer import InnerWriter, Lease
 from ...errors import GoneError, InvalidRequestError, MainstemError
 from ...errors import PermissionError as DeniedError
+from ...parts import decisions_of
 from ..format.fields import Json
 from ..format.own_messages import Notes
-from ..format.progress import Cause, Progress, is_complete
+from ..format.progress import Cause, Progress, interrupted_ids, is_complete
 from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
 from ..log.placement import RECENT_MESSAGES
 from ..log.tree import last_nodes
@@ -76,6 +77,12 @@ class StoredRun:
             raise
         return not batch.closed
 
+    def held_in(self, kept: list[Json]) -> list[str]:
+        """Returns the calls that have never started, if an attempt keeps these events."""
+        request = self.job.get("waits", {}).get("request", {})
+        approved = [one.call.id for one in decisions_of(request.get("messages") or []) if one.is_approved]
+        return [id for id in interrupted_ids(kept, approved) if id in self.progress.held] if kept else []
+
     async def append_attempt(self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool) -> bool:
         """Fences the earlier attempts, and replaces their events with `kept`.
 
@@ -83,12 +90,14 @@ class StoredRun:
         """
         writer = self.writer = self._next_writer()
         # A first attempt of a job has no cause.
-        record = {
+        record: Json = {
             "mainstem": "attempt",
             "number": number,
             **({"cause": cause} if number > 1 else {}),
             "kept": len(kept),
         }
+        if held := self.held_in(kept):
+            record["held"] = held
         headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
         if is_exact:
             headers["If-Match"] = f'"{self._offset}"'

@@ -1,11 +1,15 @@
 """The events of a run that its end keeps in the log."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from .fields import Json, type_of
 from .kept_events import KeptEvents
 from .own_messages import Notes
+from .progress import CALLS, is_result
 from .records import WILL, Copies, control_of, is_attempt, number_of
+from .results import UNSTARTED_TEXT
+from .starts import Starts
 
 
 class Events:
@@ -19,6 +23,13 @@ class Events:
         self._copies = Copies()
         self._kept = KeptEvents()
         self._lacks_end = False
+        self._starts = Starts()
+        # The calls that have neither a result nor a request for approval, and those of them whose tools have started.
+        self._open: set[str] = set()
+        self._running: set[str] = set()
+        self._late: list[Json] = []
+        # A stop can come between a call and the message before it.
+        self._just_held: str | None = None
 
     def add(self, record: object) -> None:
         """Takes over a message of the stream of a run."""
@@ -28,11 +39,35 @@ class Events:
         if is_attempt(record):
             self.attempts = max(self.attempts, number_of(record))
         self.notes.add(record)
-        for one in self._copies.add(record):
+        records = self._copies.add(record)
+        if records:
+            self._starts.add(records[0])
+        for one in records:
             self._kept.add(one)
+            if isinstance(one, dict):
+                self._follow_calls(one)
+
+    def end_tools(self, results: Iterable[Json]) -> None:
+        """Adds those results of a stopped run that its stream lacks. No further one follows."""
+        self._late += [result for result in results if result["toolCallId"] in self._open]
+        self._open -= {result["toolCallId"] for result in self._late}
+        self._running = set()
+
+    @property
+    def has_running_tools(self) -> bool:
+        return bool(self._running)
 
     def joined(self) -> list[Any]:
         return self._kept.events()
+
+    def of_end(self, outcome: str) -> list[Any]:
+        """Returns the events with the late results, and with an error for each call that will never start."""
+        events, unstarted = self.joined(), self._open & self._starts.held - {self._just_held}
+        error = {"type": "tool-output-error", "errorText": UNSTARTED_TEXT}
+        errors = [{**error, "toolCallId": id} for id in sorted(unstarted)] if outcome != "finished" else []
+        # A tab ignores what follows an error.
+        end = len(events) - (bool(events) and type_of(events[-1]) in ("abort", "error", "RUN_ERROR"))
+        return [*events[:end], *self._late, *errors, *events[end:]]
 
     @property
     def has_lost_text(self) -> bool:
@@ -56,6 +91,21 @@ class Events:
         if self.lacks_beginning:
             return "lost"
         return "stopped" if self._lacks_end or self.of_type("abort") else "finished"
+
+    def _follow_calls(self, record: Json) -> None:
+        kind, id = control_of(record) or type_of(record), str(record.get("toolCallId"))
+        if kind not in ("abort", "error"):
+            self._just_held = id if kind == "held" else None
+        if kind == "attempt":
+            self._open, self._running = {*record.get("held", ())}, set()
+        elif kind in (*CALLS, "held", "started"):
+            self._open.add(id)
+        elif is_result(record) or kind == "tool-approval-request":
+            self._open.discard(id)
+        if kind == "started":
+            self._running.add(id)
+        elif kind == "held" or id not in self._open:
+            self._running.discard(id)
 
 
 def begins_message(events: list[Any]) -> bool:

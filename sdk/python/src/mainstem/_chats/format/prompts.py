@@ -8,7 +8,7 @@ from typing import Any
 from .fields import Json, present, type_of
 from .formats import json_or_text
 from .messages import deny_earlier_approvals, omit_empty_steps
-from .results import OPEN_STATES
+from .results import OPEN_STATES, with_unknown_outcomes
 
 DENIED_TEXT = "The user has denied this call."
 # What a response of a model can have before its calls.
@@ -24,6 +24,7 @@ _DEPTH_MAX = 8
 
 def prompt_of(messages: list[Json]) -> list[Json]:
     """Gives each earlier call a result, and turns each user message that has steered an answer into a message."""
+    messages = [*map(with_unknown_outcomes, messages)]
     return [piece for message in omit_empty_steps(deny_earlier_approvals(messages)) for piece in _split(message)]
 
 

@@ -49,6 +49,8 @@ class Memory:
         """The run has got each value of the adapter, unchanged and at once."""
         self._digests = Digests(format, [*open_ids, *interrupted_ids])
         self._index = 0
+        # A note without parts joins the one before it, so it must not follow parts that have none.
+        self._follows_note = True
         self._expected: list[object] = []
         self._held: list[Json] | None = None
 
@@ -78,6 +80,9 @@ class Memory:
         """Divides messages of `Turn.prompt` into steps."""
         turn, notes = self._turn, await self._stored_notes(messages)
         notes[turn.message_id] = [*notes.get(turn.message_id, ()), *turn.notes]
+        # The steps of the earlier attempts can all be hidden.
+        if turn.notes and all(_answer_of(one, notes) != turn.message_id for one in messages):
+            messages = [*messages, {"id": turn.message_id, "role": "assistant", "parts": []}]
         sections: list[Section] = []
         answers = [message for message in messages if message["role"] == "assistant"]
         divided: dict[int, list[Section]] = {}
@@ -93,16 +98,27 @@ class Memory:
             sections += divided.get(id(message)) or [Section(message, False)]
         used = {id(note) for section in sections for note in _notes_in(section)}
         self._index = max((i + 1 for i, note in enumerate(turn.notes) if id(note) in used), default=0)
-        return await self._steps_of(sections)
+        steps = await self._steps_of(sections)
+        current = [step for step in steps if _answer_of(step.message, notes) == turn.message_id]
+        self._follows_note = not current or current[-1].own is not None
+        return steps
 
     async def record(self, messages: list[Any], call_id: str | None) -> Json | None:
         """Returns the message with a note for the stream of the run, unless later turns must convert these parts."""
         digests = self._digests.take() if call_id is None else self._digests.take_result(call_id)
+        is_hidden = call_id is None and digests == []
+        record = None
+        if digests is not None and self.is_exact and not self._expected and (self._follows_note or not is_hidden):
+            record = await self._record_of({"parts" if call_id is None else "result": digests}, messages)
+        if call_id is None:
+            self._follows_note = bool(record)
+        return record
+
+    async def _record_of(self, fields: Json, messages: list[Any]) -> Json | None:
         chat = self._turn.chat
-        if digests is None or self._expected or not (self.is_exact and chat.options.history):
+        if not chat.options.history:
             return None
-        data = encode(messages)
-        note: Json = {"framework": self._framework, "parts" if call_id is None else "result": digests}
+        note, data = {"framework": self._framework, **fields}, encode(messages)
         if len(data) <= _INLINE_BYTES_MAX:
             note["messages"] = decode(data)
         else:
@@ -110,8 +126,6 @@ class Memory:
                 note |= {"file": await impatiently(chat.files.add(data, "application/json")), "size": len(data)}
             except MainstemError as error:
                 logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
-                # Hidden messages can belong to this response.
-                self.is_exact &= call_id is not None
                 return None
         self._index += 1
         return record_of({**note, "index": self._index - 1})

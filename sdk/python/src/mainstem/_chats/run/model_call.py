@@ -9,7 +9,7 @@ import asyncio
 import inspect
 import math
 import threading
-from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Coroutine, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
@@ -28,6 +28,7 @@ from ..format.declared import Encoder
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
+from ..format.records import SAVED
 from ..store.logger import logger
 from .memory import Memory, Step
 from .run import Run
@@ -141,6 +142,8 @@ class ModelCall:
     number = 1
     continues = False
     interrupted: Sequence[InterruptedCall] = ()
+    unstarted: Collection[str] = ()
+    """The IDs of the interrupted calls whose tools have certainly not started."""
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a tab that names its run knows references. Other programs expect the data URLs of their model."""
@@ -228,19 +231,25 @@ class ModelCall:
         """Removes what only another attempt would need. A run with attempts does this after the store has its end."""
         await clean_up()
 
-    # ../../frameworks/_loop.py describes the next six methods.
+    # ../../frameworks/_loop.py describes the next methods.
 
     @contextmanager
-    def following(self, framework: str) -> Iterator[None]:
+    def following(self, framework: str, *, starts_tools: bool) -> Iterator[None]:
         outer, ids = self._memory, [call.id for call in self.interrupted]
         self._memory = Memory(self.run.turn, framework, self._encoder.format, ids)
         # A second agent of the same answer lacks the steps of the first one, so its messages would not fit to them.
         self._memory.is_exact, self._has_had_loop = not self._has_had_loop, True
+        tools = self.run.tools
+        # Without attempts, a tool does not wait for the store, so a reader could take it for one that has not started.
+        if starts_tools and self.continues:
+            tools.holds = True
+            if approved := self._approved_ids():
+                self._add_records([*tools.hold(approved), SAVED])
         try:
             yield
         finally:
             self._add_all(self._memory.release())
-            self._memory = outer
+            self._memory, tools.holds = outer, False
 
     def expect(self, value: object) -> None:
         assert self._memory
@@ -254,15 +263,26 @@ class ModelCall:
         assert self._memory
         self._memory.hold()
 
-    async def keep(self, messages: list[Any], call_id: str | None) -> None:
+    async def keep(self, messages: list[Any], call_id: str | None) -> bool:
         assert self._memory
         record = await self._memory.record(messages, call_id) if self.run.is_active else None
         events = [*self._memory.release(), *(self._encoder.end_response() if record and call_id is None else ())]
         self._add_all(events)
-        if record and self.run.is_active:
-            self._add(record)
+        self._add_records([record] if record else [])
         if self._needs_store(events):
             await self._store()
+        return bool(record)
+
+    async def start_tool(self, id: str) -> None:
+        if self.run.tools.holds:
+            self._add_records(self.run.tools.start([id]))
+            await self._store()
+        if not self.run.is_active:
+            raise ClosedError("This attempt has ended, so it must start no tool.")
+
+    async def add_late(self, value: object) -> None:
+        if not self.run.is_active:
+            self._add_all(self._encoder.encode(value))
 
     async def next_step(self) -> None:
         if not self.run.is_active:
@@ -284,6 +304,12 @@ class ModelCall:
     async def _open(self) -> None:
         """Begins the answer when the run has its turn."""
         self._add_all(self._encoder.begin())
+        self._add_records(self.run.tools.start(self._approved_ids()))
+
+    # Returns the approved calls that have no result.
+    def _approved_ids(self) -> list[str]:
+        decisions = decisions_of(self.run.turn.stored_prompt) if self.decisions else []
+        return [decision.call.id for decision in decisions if decision.is_approved]
 
     @property
     def _is_full(self) -> bool:
@@ -322,10 +348,20 @@ class ModelCall:
             self._abandon()
         self._plan_previews()
         self.ended.set()
+        self.run.tools.is_over = True
+        self.run.notify()
 
     def _add_all(self, records: list[Json]) -> None:
+        for record in records:
+            if self.run.is_active:
+                self._has_events = True
+                self._add_records(self.run.tools.add(record))
+            else:
+                self.run.tools.add_late(record)
+                self.run.notify()
+
+    def _add_records(self, records: list[Json]) -> None:
         for record in records if self.run.is_active else ():
-            self._has_events = True
             self.run.hear()
             for leaving in self._previews.add(record, self._loop.time()):
                 self._add(leaving)

@@ -33,6 +33,7 @@ from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
 from .garbage import note_garbage
 from .recording import Recording
 from .steering import Steering
+from .tools import Tools
 from .turn import Turn
 
 NO_RESPONSE = "The store does not respond."
@@ -93,6 +94,7 @@ class Run:
         self.is_silent = False
         """The run has failed, because its model has sent nothing for `silence_seconds`."""
         self.steering = Steering(turn.chat, turn.id)
+        self.tools = Tools()
         self._heard_at = 0.0
         self._local = local
         self._on_stop = on_stop
@@ -129,7 +131,15 @@ class Run:
 
     async def placed(self) -> None:
         """Returns when the model may start, the request waits for another run, or the run is no longer active."""
-        if not await self.until(lambda: self.state is not State.ENTERING, self._patience()):
+
+        def is_placed() -> bool:
+            return self.state is not State.ENTERING
+
+        patience = self._patience()
+        # The wait for the tools of a stopped run is no failure of the store.
+        if not await self.until(is_placed, patience) and self.turn.tools_deadline:
+            await self.until(is_placed, self.turn.tools_deadline - time.monotonic() + (patience or 0))
+        if not is_placed():
             self._fail(NO_RESPONSE)
             self.refuse("unavailable")
             self._cancel_entering()
@@ -376,11 +386,23 @@ class Run:
 
     async def _store_end(self, events: Events, outcome: Outcome) -> None:
         turn = self.turn
-        if turn.is_logged and outcome == "stopped" and self.has_lost_sender and not self.cause:
-            await turn.chat.change(turn.chat.runs.end)
-        elif turn.is_logged:
-            # A writer that has failed notices no deletion, so only the log can show one.
-            await turn.end(events, outcome, reads_log=bool(self.cause))
+        if not turn.is_logged:
+            return
+        has_tools = outcome == "stopped" and await self._wait_for_tools()
+        if outcome == "stopped" and self.has_lost_sender and not self.cause:
+            if not has_tools:
+                await turn.chat.change(turn.chat.runs.end)
+                return
+            events = await turn.chat.runs.read(turn.id)
+        events.end_tools(self.tools.results.values())
+        # A writer that has failed notices no deletion, so only the log can show one.
+        await turn.end(events, outcome, reads_log=bool(self.cause) or has_tools)
+
+    # A tool can outlast the stop of its model, as in a thread. Reports whether the last step has started any.
+    async def _wait_for_tools(self) -> bool:
+        tools = self.tools
+        await self.until(lambda: tools.is_over or not tools.running, _times.LATE_RESULT_SECONDS)
+        return bool(tools.running or tools.results)
 
     # A tab repeats a request that has failed before its model, with the same ID.
     async def _free_id(self) -> None:

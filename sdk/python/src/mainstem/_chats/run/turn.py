@@ -6,13 +6,14 @@ import enum
 import secrets
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Literal, TypeVar
 
 from ... import _times
 from ..._connection import impatiently
 from ..._tasks import both
 from ..._writer import InnerWriter
-from ...errors import ConflictError
+from ...errors import ConflictError, GoneError
 from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
@@ -30,7 +31,7 @@ from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, recent_nod
 from ..store.chat import Chat
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
-from ..store.history import add_messages, page_of
+from ..store.history import add_messages, behind_approval, page_of
 from ..store.run_streams import add_end
 
 T = TypeVar("T")
@@ -51,6 +52,10 @@ class _Step(enum.IntEnum):
     """Its user message is a `waiting` entry."""
     LOGGED = enum.auto()
     """Its run has started."""
+
+
+class _ToolsRunningError(Exception):
+    """The writer of a stopped run is about to add the results of its tools."""
 
 
 class Turn:
@@ -78,6 +83,8 @@ class Turn:
         """The answer that the log has for a repeated request, if its stream had expired."""
         self.notes: list[Json] = []
         """The own messages of a framework that the earlier attempts have stored."""
+        self.tools_deadline: float | None = None
+        """Until then, the request waits for the results of the tools of a stopped run."""
         self._window: Context | None = None
         # The log can have the start, although the try seems to have failed.
         self._has_sent_start = False
@@ -200,7 +207,13 @@ class Turn:
             self.context = self._window = None
             return await self._add_request(log)
 
-        entrance = await self.change(edit, log)
+        while True:
+            try:
+                entrance = await self.change(edit, log)
+                break
+            except _ToolsRunningError:
+                log = None
+                await self.chat.wait_for_change(self.offset, (self.tools_deadline or 0) - time.monotonic())
         if entrance == "running":
             self._step = _Step.LOGGED
         elif entrance == "waiting" and self.overlap != "replace":
@@ -330,6 +343,8 @@ class Turn:
             # A request that is refused must not stop the running answer. So the first pass only assumes the stop.
             roll_back, last = log.mark(), log.run
             is_idle = await runs.end(log, assumes_stop=True)
+            if is_idle:
+                await self._await_tools(log)
             # The interrupts are in the last event of a run, which its tab can get before its stream does.
             if not is_idle and self.request.resume:
                 roll_back()
@@ -357,6 +372,8 @@ class Turn:
     async def _wait(self, log: Log) -> Entrance | None:
         message = self.request.messages[-1]
         is_idle = await self.chat.runs.end(log)
+        if is_idle:
+            await self._await_tools(log)
         is_free = is_idle and not any("asks" in one for one in log.waiting)
         if all(one["id"] != message["id"] for one in log.waiting):
             # The run has taken the user message as a part of its answer, or a later request has taken it along.
@@ -374,7 +391,12 @@ class Turn:
         if not self.is_queued:
             waiting = log.state["waiting"] = [*log.waiting]
             waiting[index] = present({**waiting[index], "run": self.id if self.outlives_process else None})
-        earlier = sum("asks" in one for one in log.waiting[:index])
+        behind = await behind_approval(log) if is_idle else []
+        if message["id"] in behind:
+            log.state["waiting"] = [*log.waiting]
+            log.state["waiting"][index] = present({**log.waiting[index], "run": None})
+            return "late"
+        earlier = sum("asks" in one and one["id"] not in behind for one in log.waiting[:index])
         self._idle_since = (self._idle_since or time.monotonic()) if is_idle else None
         if not self._idle_since or time.monotonic() - self._idle_since < earlier * _times.PRECEDENCE_SECONDS:
             return "waiting"
@@ -386,6 +408,13 @@ class Turn:
         log.extend({"type": "message", "message": message, "time": own.get("time")})
         await self._read_context(log)
         return "running"
+
+    async def _await_tools(self, log: Log) -> None:
+        with suppress(GoneError):
+            if log.head is not None and (await log.get(log.head)).get("running"):
+                self.tools_deadline = self.tools_deadline or time.monotonic() + _times.LATE_END_SECONDS
+                if time.monotonic() < self.tools_deadline:
+                    raise _ToolsRunningError
 
     def _note_state(self, log: Log) -> None:
         self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time", "opening")}
@@ -429,7 +458,8 @@ async def add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
         end = {} if log.head is None else await log.get(log.head)
         if end.get("type") != "end" or (await log.find(end["parent"], "run")).get("id") != id:
             return
-        if (end["outcome"], end["events"], end.get("own", [])) == (outcome, events.joined(), events.notes.list):
+        is_same = (end["outcome"], end["events"]) == (outcome, events.of_end(outcome))
+        if is_same and end.get("own", []) == events.notes.list and not end.get("running"):
             return
         log.state["head"] = end["parent"]
     await add_end(log, events, outcome)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json
 from ..format.messages import build, settle_earlier_tools, settle_tools
+from ..format.results import tools_of
 from ..format.sizes import size_of
 from ..format.views import Branch, History
 from ..log.log import Log
@@ -151,9 +152,24 @@ async def with_end(log: Log, turns: Turns, is_answering: bool) -> History:
     waiting = [one["message"] for one in entries]
     if is_answering:
         page.answer_id, page.waiting = log.run["id"], waiting
+    elif waiting and len(await behind_approval(log)) == len(log.waiting):
+        page.waiting = waiting
     else:
         page.messages = settle_earlier_tools([*page.messages, *waiting])
     return page
+
+
+async def behind_approval(log: Log) -> list[str]:
+    """Returns the IDs of the steering messages that wait for a decision whose request they have preceded.
+
+    No run must be in progress.
+    """
+    ids = [one["id"] for one in log.waiting if one.get("asks") == "steer" and one["entry"] < (log.head or 0)]
+    for node in await last_nodes(log, 1) if ids else ():
+        calls = tools_of(build(node.id, node.steps)[0]) if node.steps[-1]["type"] == "end" else []
+        if any(call.get("state") == "approval-requested" for call in calls):
+            return ids
+    return []
 
 
 async def before_run(log: Log, id: str) -> tuple[bool, Json | None]:

@@ -16,7 +16,7 @@ from ..._writer import InnerWriter
 from ...errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.events import Events, begins_message
-from ..format.fields import present
+from ..format.fields import Json, present
 from ..format.options import Options
 from ..format.records import ABORT, WILL, Outcome, outcome_label
 from ..log.log import Log
@@ -165,11 +165,19 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     message_id = start.get("continues") or events.message_id or start["id"]
     if outcome == "finished" and events.has_lost_text:
         logger.warning(_UNKNOWN_EVENTS, start["id"])
-    kept = events.joined()
+    kept = events.of_end(outcome)
     # A tab offers the other versions at a message. Without one, the user could not return to them.
     if start.get("isVersion") and not begins_message(kept):
         kept = [{"type": "start", "messageId": message_id}, *kept]
-    end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept, "own": events.notes.list or None}
+    end: Json = {
+        "type": "end",
+        "outcome": outcome,
+        "messageId": message_id,
+        "events": kept,
+        "own": events.notes.list or None,
+    }
+    if outcome == "stopped" and events.has_running_tools:
+        end["running"] = True
     log.extend({**end, "steered": steered or None, "attempts": events.attempts if events.attempts > 1 else None})
     drop_waiting(log, steered)
     if log.run.get("id") == start["id"]:

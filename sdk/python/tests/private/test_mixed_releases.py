@@ -1,0 +1,102 @@
+"""Servers of version 0.3.0 and of today continue each other's runs, because each deploy has both."""
+
+import asyncio
+import os
+import subprocess
+import sys
+import uuid
+from pathlib import Path
+
+import pytest
+from differential import Stage, stage
+from providers import Step, question
+from pydantic_ai import Agent
+from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.providers.openai import OpenAIProvider
+from workers import eventually
+
+from mainstem import Chats, Runs
+from mainstem.frameworks import pydantic_ai
+
+from cluster import ROOT
+
+__all__ = ["stage"]
+
+RELEASE = "82e47314"
+# It continues the run for one step, and then prints the roles of the history that it reads.
+OLD_SERVER = """
+import asyncio, sys
+from pydantic_ai import Agent
+from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.providers.openai import OpenAIProvider
+from mainstem import Chats, Mainstem, Runs
+from mainstem.frameworks import pydantic_ai
+
+async def main(url, key, provider, name):
+    assert not hasattr(pydantic_ai, "Loop"), "this is today's package"
+    leaving = asyncio.get_running_loop().create_future()
+    async def search(key: str) -> str:
+        leaving.set_result(asyncio.create_task(runs.hand_over(grace_seconds=3600)))
+        await asyncio.sleep(0)
+        return f"old {key}"
+    model = OpenAIChatModel("mock", provider=OpenAIProvider(base_url=provider, api_key="dummy"))
+    async with Mainstem(url, token=key) as client:
+        chats, agent = Chats(client, lease_seconds=3600), Agent(model, tools=[search])
+        runs = Runs(chats, lambda run: pydantic_ai.stream(agent, run), folder=f"{name}-runs/", deadline_seconds=7200)
+        await runs.start()
+        await (await leaving)
+        print(*(message["role"] for message in (await chats.history(name)).messages))
+
+asyncio.run(main(*sys.argv[1:]))
+"""
+
+
+@pytest.fixture
+def old_source(tmp_path: Path) -> Path:
+    archive = subprocess.run(["git", "archive", RELEASE, "sdk/python/src"], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"Git lacks the commit {RELEASE}")
+    subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
+    return tmp_path / "sdk/python/src"
+
+
+async def test_run_goes_to_the_previous_release_and_back(stage: Stage, old_source: Path) -> None:
+    step = Step(calls=("search",))
+    stage.provider.script = [[step, Step(says="Done.")], [step, step, step, Step(says="Done.")], []]
+    name, url, chats = f"tests/{uuid.uuid4().hex}", f"{stage.provider.url}/v1", Chats(stage.client, lease_seconds=3600)
+    leaving = []
+
+    async def search(key: str) -> str:
+        if key == "1_0_0":
+            leaving.append(asyncio.create_task(first.hand_over(grace_seconds=3600)))
+            await asyncio.sleep(0)
+        return f"new {key}"
+
+    def server() -> Runs:
+        agent = Agent(OpenAIChatModel("mock", provider=OpenAIProvider(base_url=url, api_key="dummy")), tools=[search])
+        options = {"folder": f"{name}-runs/", "format": "ai-sdk", "deadline_seconds": 7200}
+        return Runs(chats, lambda run: pydantic_ai.stream(agent, run), **options)
+
+    async def ask(runs: Runs, turn: int) -> None:
+        await chats.answer(name, question(turn), runs)
+        await runs.idle()
+
+    async def has_ended() -> bool:
+        return not (await chats.history(name)).answer_id
+
+    await ask(first := server(), 0)
+    await ask(first, 1)
+    await leaving[0]
+    old = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-c", OLD_SERVER, stage.cluster.urls[0], stage.cluster.api_key, url, name),
+        env={**os.environ, "PYTHONPATH": str(old_source)},
+        stdout=subprocess.PIPE,
+    )
+    assert (await old.communicate())[0] == b"user assistant user\n"
+    async with server() as last:
+        await eventually(has_ended)
+        await ask(last, 2)
+    prompts = [prompt["messages"] for prompt in stage.provider.prompts]
+    results = [message["content"] for message in prompts[-1] if message["role"] == "tool"]
+    assert (results, stage.provider.refusals) == (["new 0_0_0", "new 1_0_0", "old 1_1_0", "new 1_2_0"], [])
+    assert [len(prompt) for prompt in prompts] == [1, 3, 5, 7, 9, 11, 13]

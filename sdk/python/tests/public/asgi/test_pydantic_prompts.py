@@ -1,0 +1,133 @@
+"""Each call of the model of Pydantic AI gets what it would get without Mainstem, in one process."""
+
+import base64
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+from differential import DENIED, PNG, UNKNOWN, Stage, Subject, is_approved, seeds, stage
+from providers import FORBIDDEN, Step, seeded_script
+from pydantic_ai import (
+    Agent,
+    BinaryContent,
+    DeferredToolRequests,
+    DeferredToolResults,
+    ModelRetry,
+    RunContext,
+    ToolDenied,
+    ToolOutput,
+    ToolReturn,
+    UsageLimits,
+    WebSearchTool,
+)
+from pydantic_ai.capabilities import NativeTool
+from pydantic_ai.models.anthropic import AnthropicModel
+from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+from pydantic_ai.providers.anthropic import AnthropicProvider
+from pydantic_ai.providers.openai import OpenAIProvider
+
+from mainstem.frameworks import pydantic_ai
+
+__all__ = ["stage"]
+
+
+class PydanticAI(Subject):
+    format = "ai-sdk"
+
+    def __init__(self, stage: Stage, api: str, *, forces_search: bool = False, **options: Any) -> None:
+        self.options = options
+        if api == "messages":
+            provider = AnthropicProvider(base_url=stage.provider.url, api_key="dummy")
+            model: Any = AnthropicModel("claude-sonnet-5-5", provider=provider)
+        else:
+            kind = OpenAIResponsesModel if api == "responses" else OpenAIChatModel
+            model = kind("gpt-6.1-sol", provider=OpenAIProvider(base_url=f"{stage.provider.url}/v1", api_key="dummy"))
+
+        async def finish(key: str) -> str:
+            return await stage.tool("finish", key)
+
+        def settings(context: RunContext[None]) -> Any:
+            return {"tool_choice": ["search"]} if forces_search and context.run_step == 1 else {}
+
+        output_type = [str, ToolOutput(finish, name="finish"), DeferredToolRequests]
+        agent = self.agent = Agent(
+            model,
+            system_prompt="Be brief.",
+            instructions="Use tools.",
+            output_type=output_type,
+            model_settings=settings,
+            capabilities=[] if api == "chat" else [NativeTool(WebSearchTool())],
+        )
+
+        @agent.tool_plain
+        async def search(key: str) -> str:
+            return await stage.tool("search", key)
+
+        @agent.tool_plain(requires_approval=True)
+        async def pay(key: str) -> str:
+            return await stage.tool("pay", key)
+
+        @agent.tool_plain
+        async def screenshot(key: str) -> Any:
+            text, image = (
+                await stage.tool("screenshot", key),
+                BinaryContent(base64.b64decode(PNG), media_type="image/png"),
+            )
+            # These are the two ways to return an image.
+            return text if UNKNOWN in text else ToolReturn(text, content=[image]) if key[-1] == "0" else [text, image]
+
+        @agent.output_validator
+        def guard(context: RunContext[None], output: Any) -> Any:
+            if FORBIDDEN in str(output) and not context.partial_output:
+                raise ModelRetry("Say something else.")
+            return output
+
+    def alone(self) -> Callable[[str], Awaitable[None]]:
+        history: list[Any] = []
+
+        async def ask(text: str | None, results: DeferredToolResults | None = None) -> None:
+            arguments = {"message_history": [*history], "deferred_tool_results": results, **self.options}
+            async with self.agent.run_stream_events(text, **arguments) as events:
+                result = [event async for event in events][-1].result
+            history[:] = result.all_messages()
+            if isinstance(result.output, DeferredToolRequests):
+                keys = {call.tool_call_id: call.args_as_dict()["key"] for call in result.output.approvals}
+                approvals = {id: is_approved(key) or ToolDenied(DENIED) for id, key in keys.items()}
+                await ask(None, DeferredToolResults(approvals=approvals))
+
+        return ask
+
+    def server(self) -> Any:
+        return lambda run: pydantic_ai.stream(self.agent, run, **self.options)
+
+
+@pytest.mark.parametrize("seed", seeds(1))
+@pytest.mark.parametrize("api", ["responses", "messages", "chat"])
+async def test_same_prompts(stage: Stage, api: str, seed: int) -> None:
+    await stage.compare(PydanticAI(stage, api), seeded_script(seed + len(api)), faults=2)
+
+
+EVERYTHING = [
+    [
+        Step(reasons=True, searches_web=True, says="Wait.", calls=("pay", "screenshot", "screenshot", "pay")),
+        Step(says=FORBIDDEN),
+        Step(calls=("finish",)),
+    ],
+    [Step(says="Done.")],
+]
+
+
+async def test_same_prompts_with_all_features(stage: Stage) -> None:
+    await stage.compare(PydanticAI(stage, "responses"), EVERYTHING, faults=3)
+
+
+@pytest.mark.parametrize("fault", ["hand-over at tool 0_f0_0 runs", "crash at model 0_0 begins"])
+async def test_forced_tool_runs_only_in_the_first_step(stage: Stage, fault: str) -> None:
+    play = await stage.check(PydanticAI(stage, "chat", forces_search=True), [[Step(says="Done.")]], fault)
+    assert play.ledger == ["search 0_f0_0"]
+
+
+async def test_limit_covers_all_attempts(stage: Stage) -> None:
+    subject = PydanticAI(stage, "chat", usage_limits=UsageLimits(request_limit=2))
+    play = await stage.check(subject, [[Step(calls=("search",))] * 3], "hand-over at tool 0_0_0 runs")
+    assert (len(play.prompts), play.failed) == (2, [True])
