@@ -26,7 +26,8 @@ export async function stepResultOf<T extends ToolSet>(
   const content = parts.flatMap(contentOf)
   const ofType = (type: string) => content.filter((part) => part.type === type)
   const textOf = (type: string) => ofType(type).reduce((sum, { text }) => sum + text, "")
-  const [toolCalls, toolResults] = [ofType("tool-call"), ofType("tool-result")]
+  const toolCalls = ofType("tool-call")
+  const toolResults = ofType("tool-result")
   const messages: ModelMessage[] = await modelMessagesOf([{ id: "", role: "assistant", parts }], tools)
   return {
     stepNumber,

@@ -81,13 +81,15 @@ export class Position<T extends ToolSet> {
   // What `prepareStep` returns can hold for all later steps, such as shortened messages. It can be large or secret, so
   // the stream does not have it. The function is called again for each step in which it has returned such a value.
   async #restore(step: StepOptions<T>, earlier: StepResult<T>[], needsLast: boolean): Promise<Settings<T> | undefined> {
-    const carried: Carried<T> = (this.#carried = { settings: {}, messages: undefined, length: 0 })
+    const carried: Carried<T> = { settings: {}, messages: undefined, length: 0 }
+    this.#carried = carried
     const starts = startsOf(step.messages, earlier.length)
     let own
     for (const [stepNumber, start] of starts.entries()) {
       const isNeeded = needsLast && stepNumber === starts.length - 1
       if (this.#steps.kept.notes.get(stepNumber)?.carries === false && !isNeeded) continue
-      const [messages, steps] = [step.messages.slice(0, start), earlier.slice(0, stepNumber)]
+      const messages = step.messages.slice(0, start)
+      const steps = earlier.slice(0, stepNumber)
       own = await this.#own.prepareStep!({
         ...step,
         experimental_steeringMessages: undefined,
@@ -112,7 +114,8 @@ export class Position<T extends ToolSet> {
 
   // The first call follows the repetition, so the earlier steps have its results.
   async #allSteps(own: StepResult<T>[]): Promise<StepResult<T>[]> {
-    return [...(await (this.#earlier ??= this.#build())), ...own.slice(this.hidden)]
+    this.#earlier ??= this.#build()
+    return [...(await this.#earlier), ...own.slice(this.hidden)]
   }
 
   async #build(): Promise<StepResult<T>[]> {

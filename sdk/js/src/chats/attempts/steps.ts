@@ -287,7 +287,10 @@ export class Steps implements StepOrder {
 
   // The stream already has the step and the calls of the repetition. A step that ends before them is the application's.
   #skips({ type }: UIMessageChunk): boolean {
-    if (this.#isLastStep && type === "start-step") return !(this.#isLastStep = false)
+    if (this.#isLastStep && type === "start-step") {
+      this.#isLastStep = false
+      return true
+    }
     if (!this.#repetition) return false
     if (type === "tool-input-available" || type === "tool-input-error") this.#repetition = "running"
     return (

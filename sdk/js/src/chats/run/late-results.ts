@@ -66,7 +66,10 @@ export class LateResults {
     const pull: typeof next = () => {
       if (isFirst) for (const id of this.approved) open.add(id)
       isFirst = false
-      const pulled = next().then((result) => (note(result.done ? undefined : result.value), result))
+      const pulled = next().then((result) => {
+        note(result.done ? undefined : result.value)
+        return result
+      })
       if (open.size) this.#add(pulled)
       return pulled
     }

@@ -375,7 +375,8 @@ export class Run implements LocalRun {
   // The log gets the end at once, and again when a tool that goes on has its result.
   async #addEndWithResults(outcome: Outcome): Promise<void> {
     const { events, isLogged } = this.turn
-    const late = (events.late = this.#late.state)
+    const late = this.#late.state
+    events.late = late
     await this.addEnd(outcome)
     if (!late.isRunning || !isLogged || !events.endOf(outcome).running) return
     this.#steps.ended.resolve()

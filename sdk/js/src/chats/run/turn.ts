@@ -166,7 +166,8 @@ export class Turn {
       }
       // An earlier try has succeeded without a response.
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
-      const [rollBack, { head }] = [log.mark(), log.state]
+      const rollBack = log.mark()
+      const { head } = log.state
       const entrance = await this.addRun(log)
       if (entrance === "running" && (await this.#awaitsResult(log, head))) {
         rollBack()
