@@ -176,6 +176,8 @@ LEASE_SPARE_SECONDS = 3600
 UPLOAD_SECONDS = 900
 # A file that no message of the log names yet outlasts the stream of its answer by this time.
 FILE_SPARE_SECONDS = 86_400
+# The state of an agent waits this long for an approval, unless its chat expires earlier.
+JOURNAL_SECONDS = 30 * 86_400
 # A close can replace a TTL, but cannot remove it.
 FOREVER_SECONDS = 100 * 365 * 86_400
 # The files of a chat in use, and the log of a run, are renewed at least once in this time, also with a long TTL.

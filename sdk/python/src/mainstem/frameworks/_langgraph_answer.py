@@ -3,7 +3,7 @@
 import json
 import secrets
 from collections.abc import Collection, Iterator, Sequence
-from typing import Any
+from typing import Any, TypeAlias
 
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langgraph.types import Command, Interrupt, PregelTask, StateSnapshot
@@ -24,6 +24,9 @@ POSTPONED_TEXT = "The call waits for the approval of another one."
 SIGNATURES = "__gemini_function_call_thought_signatures__"
 # The name of the data part for a call whose tool has reached its interrupt.
 _WAITING = "langgraph-waiting"
+
+Value: TypeAlias = parts.AnswerPart | AIMessage | ToolMessage
+"""A part, or the message for which the parts before it stand."""
 
 
 class Answer:
@@ -53,7 +56,7 @@ class Answer:
                 self.open.pop(id, None)
                 yield parts.ToolResult(id, True) if decision.is_approved else parts.ToolDenied(id)
 
-    def repeat(self, steps: list[StateSnapshot], decisions: list[parts.Decision]) -> Iterator[parts.AnswerPart]:
+    def repeat(self, steps: list[StateSnapshot], decisions: list[parts.Decision]) -> Iterator[Value]:
         """Returns what an earlier attempt has added to the answer. The graph continues after these tasks."""
         self.earlier |= {message.id for step in steps[:1] for message in messages_in(step.values)}
         resumed, call_ids = responses_of(decisions), {decision.call.id for decision in decisions}
@@ -63,7 +66,7 @@ class Answer:
         self.earlier.discard(None)
         yield from self.of_tasks((), [*tasks, *(task for step in steps[1:] for task in step.tasks)])
 
-    def of_tasks(self, namespace: Path, tasks: Sequence[PregelTask]) -> Iterator[parts.AnswerPart]:
+    def of_tasks(self, namespace: Path, tasks: Sequence[PregelTask]) -> Iterator[Value]:
         for task in tasks:
             for message in messages_in(task.result):
                 yield from self.of_message(namespace, message, {"langgraph_node": task.name})
@@ -87,17 +90,19 @@ class Answer:
                     yield parts.Reasoning(block.get("reasoning", ""))
 
     # A model can also call a tool to give a node structured output. So a call counts only if it enters the state.
-    def of_update(self, namespace: Path, update: Json) -> Iterator[parts.AnswerPart]:
+    def of_update(self, namespace: Path, update: Json) -> Iterator[Value]:
         self.interrupts |= {interrupt.id: interrupt for interrupt in update.get("__interrupt__", ())}
         yield from self._note_waiting(update.get("__interrupt__", ()))
         for node, writes in update.items():
             for message in messages_in(writes):
                 if isinstance(message, ToolMessage) and message.id not in self.earlier:
                     yield from self._of_result(message)
+                    yield from [message] if message.tool_call_id in self.call_ids else ()
                     # A subgraph returns it again, and then another call can have the ID.
                     self.earlier |= {message.id} - {None}
                 elif isinstance(message, AIMessage) and message.id not in self.earlier:
                     yield from self.of_calls(message, namespace, node)
+                    yield from [message] if self._is_shown(namespace, node) else ()
 
     def ask(self, thread: str) -> Iterator[parts.AnswerPart]:
         """Returns the approval requests for the interrupts. Each has what the next run needs to resume its own."""
@@ -111,7 +116,7 @@ class Answer:
                 yield parts.ApprovalRequest(id, _details(thread, [interrupt], position))
         if unnamed and not self.open:
             for interrupt in unnamed:
-                call = parts.ToolCall(secrets.token_hex(8), INTERRUPT_TOOL, _json_of(interrupt.value))
+                call = parts.ToolCall(secrets.token_hex(8), INTERRUPT_TOOL, json_of(interrupt.value))
                 yield from (call, parts.ApprovalRequest(call.id, _details(thread, [interrupt])))
         # Without a result or a request, a call would be left to the browser.
         for id in self.open if self.interrupts else ():
@@ -188,7 +193,7 @@ def _reasoning_in(message: AIMessage) -> object:
         return block["type"] == "reasoning" and "signature" in block.get("extras", {})
 
     blocks = [*filter(is_signed, message.content_blocks)]
-    return _json_of({"provider": message.response_metadata.get("model_provider"), "blocks": blocks}) if blocks else None
+    return json_of({"provider": message.response_metadata.get("model_provider"), "blocks": blocks}) if blocks else None
 
 
 def call_of(part: Json) -> parts.ToolCall:
@@ -215,7 +220,7 @@ def _result_of(message: ToolMessage) -> parts.AnswerPart:
 
 
 def _details(thread: str, interrupts: list[Interrupt], position: list[int] | None = None) -> Json:
-    value = _json_of(interrupts[0].value) if len(interrupts) == 1 and not position else None
+    value = json_of(interrupts[0].value) if len(interrupts) == 1 and not position else None
     return present(
         {"thread": thread, "interrupts": [one.id for one in interrupts], "position": position, "value": value}
     )
@@ -243,7 +248,7 @@ def responses_of(decisions: list[parts.Decision]) -> Json:
     return responses
 
 
-def _json_of(value: object) -> object:
+def json_of(value: object) -> object:
     try:
         return json.loads(encode(value))
     except InvalidRequestError:

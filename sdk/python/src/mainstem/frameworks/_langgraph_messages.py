@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
+from langchain_core.tools.base import TOOL_MESSAGE_BLOCK_TYPES
 
-from .._chats.format.fields import Json, present
+from .._chats.format.fields import Json, present, type_of
 from .._chats.format.input.model_input import with_content
 from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, steps_of
 from .._chats.format.results import name_of
@@ -39,7 +40,15 @@ def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
 
 def result_message_of(call: Json, id: str | None = None) -> ToolMessage:
     status = "success" if call["state"] == "output-available" else "error"
-    return ToolMessage(result_of(call), id=id, tool_call_id=call["toolCallId"], name=name_of(call), status=status)
+    content = blocks_or_text(call.get("output")) if status == "success" else result_of(call)
+    return ToolMessage(content, id=id, tool_call_id=call["toolCallId"], name=name_of(call), status=status)
+
+
+def blocks_or_text(output: Any) -> str | list[Any]:
+    """Returns the output of a tool as LangChain gives it to a model. Blocks, such as images, stay blocks."""
+    if isinstance(output, list) and output and all(type_of(block) in TOOL_MESSAGE_BLOCK_TYPES for block in output):
+        return output
+    return str(result_of({"state": "output-available", "output": output}))
 
 
 def _of_step(step: list[Json], id: str) -> Iterator[BaseMessage]:

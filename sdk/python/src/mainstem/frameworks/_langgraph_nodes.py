@@ -45,6 +45,11 @@ def with_results(graph: Pregel, results_of: ResultsOf) -> Pregel:
                 return await node.ainvoke(input, config)
             rest = [call for call in calls if call["id"] not in results]
             output = await node.ainvoke(input_with(rest), config) if rest else []
+            if isinstance(output, dict) and isinstance(output.get("messages"), list):
+                places = {call["id"]: i for i, call in enumerate(calls)}
+                messages = [*results.values(), *output["messages"]]
+                messages.sort(key=lambda one: places.get(getattr(one, "tool_call_id", None), len(calls)))
+                return {**output, "messages": messages}
             return [Command(update={"messages": [*results.values()]}), *(output if type(output) is list else [output])]
 
         return RunnableLambda(run_rest)
@@ -60,6 +65,14 @@ def with_response(graph: Pregel, path: Path, responses: list[AIMessage]) -> Preg
         return {"messages": [responses.pop(0)]} if responses else await node.ainvoke(input, config)
 
     return _replaced(graph, {path: RunnableLambda(respond)})
+
+
+def call_ids_of(input: Any) -> list[str] | None:
+    """Returns the IDs of the calls in the input of a node for tools, if it has a known form."""
+    try:
+        return [call["id"] for call in _calls_in(input)[0]]
+    except InvalidRequestError:
+        return None
 
 
 def _replaced(graph: Pregel, replacements: dict[Path, Node]) -> Pregel:

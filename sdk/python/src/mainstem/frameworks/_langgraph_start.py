@@ -7,9 +7,9 @@
 """
 
 import secrets
-from collections.abc import Iterator, Mapping
-from contextlib import aclosing
-from dataclasses import dataclass, field
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
@@ -24,70 +24,136 @@ from .._chats.format.fields import Json
 from .._chats.format.prompts import result_of
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, is_of_answer, stored, without
-from ._langgraph_answer import INTERRUPT_TOOL, POSTPONED_TEXT, Answer, call_of, messages_in, node_of, responses_of
+from ._langgraph_answer import (
+    INTERRUPT_TOOL,
+    POSTPONED_TEXT,
+    Answer,
+    Value,
+    call_of,
+    messages_in,
+    node_of,
+    responses_of,
+)
+from ._langgraph_history import History, copies_of
 from ._langgraph_messages import messages_of, response_of, result_message_of
 from ._langgraph_nodes import Path, nodes_of, tool_nodes_of, with_response, with_results
+
+_PAGE_STEPS = 8
 
 
 @dataclass
 class Start:
     graph: Pregel
     input: Any
-    first_parts: list[parts.AnswerPart]
+    first_values: list[Value]
     repeated: list[Json] = field(default_factory=list)
     """The calls that a node returns again."""
     responses: list[AIMessage] = field(default_factory=list)
     """It is empty once this node has returned them."""
+    last_step: int | None = None
+    """Where the recursion limit ends, which LangGraph would count from this attempt."""
 
 
 class Starter:
     def __init__(
-        self, graph: Pregel, config: RunnableConfig, run: ModelRun, answer: Answer, repeated: list[str]
+        self,
+        graph: Pregel,
+        config: RunnableConfig,
+        run: ModelRun,
+        answer: Answer,
+        history: History,
+        repeated: list[str],
     ) -> None:
         self._graph = graph
         self._config = config
         self._run = run
         self._answer = answer
+        self._history = history
         self._repeated = repeated
+        self._limit: int | None = {**(graph.config or {}), **config}.get("recursion_limit")
         self._calls = calls_of_answer(run)
         self._decisions = run._call.decisions
         # The decisions that no earlier attempt has carried out.
         self._pending = parts.decisions_of(run.messages)
+        # Version 0.3.0 does not note the start of such a call. It can follow the first decision.
+        is_new = len(self._pending) == len(self._decisions)
+        waiting = [id for id, call in self._calls.items() if result_of(call) == POSTPONED_TEXT]
+        self.postponed = [id for id in waiting if is_new or id in run._call.held]
+        """The calls that have waited for the approval of another one, and have not started since."""
 
-    async def start(self, state: Mapping[str, Any]) -> Start:
+    async def start(self, state: Mapping[str, Any], counters: Json) -> Start:
+        """`counters` are values of this run that the thread lacks."""
         run, saver = self._run, self._graph.checkpointer
         is_later = run.continues and run.attempt > 1
-        self._answer.earlier |= {message.id for message in messages_of(run.messages)}
+        self._answer.earlier |= {message.id for message in [*messages_of(run.messages), *self._history.messages]}
         if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
             steps = await self._steps()
             start = steps and (await self._continue(steps) if is_later else self._resume(steps))
             if start:
+                if counters:
+                    start.input = replace(start.input or Command(), update=counters)
+                self._history.forget_results(self._answer.open)
                 return start
         start = await self._begin(state)
         if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
             await saver.adelete_thread(self._config["configurable"]["thread_id"])
         return start
 
-    # Returns the checkpoints of this run, the oldest first. After an approval, that one has the interrupt.
+    async def without_repetition(self, start: Start) -> Start | None:
+        """A node that chooses its successor with a `Command` has no edge, so the graph ends after its response."""
+        answer, ids = self._answer, [call["toolCallId"] for call in start.repeated]
+        if not ids or start.responses or answer.interrupts or not all(id in answer.open for id in ids):
+            return None
+        if parts.decisions_of(self._run.messages):
+            raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
+        answer.open = {}
+        await self._history.load(self._run.messages)
+        input = {**start.input, "messages": copies_of(self._history.messages)}
+        return Start(self._graph, input, [parts.ToolError(id, INTERRUPTED_TEXT) for id in ids])
+
+    # Returns the checkpoints that can have news for the answer, the oldest first. After an approval, none is older than
+    # the interrupt.
     async def _steps(self) -> list[StateSnapshot]:
-        ids, steps = responses_of(self._decisions).keys(), []
-        async with aclosing(self._graph.aget_state_history(self._config)) as history:
-            async for step in history:
-                steps.append(step)
-                if any(interrupt.id in ids for interrupt in step.interrupts):
-                    return steps[::-1]
-        return [] if ids else steps[::-1]
+        ids = responses_of(self._decisions).keys()
+        decided = {decision.call.id for decision in self._decisions}
+        needs_interrupt = bool(ids) and bool(self._limit or decided & {*_call_ids_in(self._last_known)})
+        needs_interrupt |= bool(ids) and not (self._run.continues and self._last_known)
+        steps = await self._last_steps(self._config, ids, is_short=not needs_interrupt)
+        has_interrupt = any(interrupt.id in ids for step in steps[:1] for interrupt in step.interrupts)
+        return steps if has_interrupt or not needs_interrupt else []
+
+    # Each checkpoint has all messages, so those of a long answer would take long to read.
+    async def _last_steps(
+        self, config: RunnableConfig, interrupt_ids: Collection[str] = (), *, is_short: bool = True
+    ) -> list[StateSnapshot]:
+        steps, older = [], 0
+        async for step in self._steps_backwards(config):
+            steps.append(step)
+            older += is_short and self._count_known([*messages_in(step.values)]) is None
+            if older == 2 or any(interrupt.id in interrupt_ids for interrupt in step.interrupts):
+                break
+        return steps[::-1]
+
+    # Without a limit, LangGraph reads all checkpoints before it returns the first one.
+    async def _steps_backwards(self, config: RunnableConfig) -> AsyncIterator[StateSnapshot]:
+        before = None
+        while page := [one async for one in self._graph.aget_state_history(config, before=before, limit=_PAGE_STEPS)]:
+            for step in page:
+                yield step
+            before = page[-1].config
 
     def _resume(self, steps: list[StateSnapshot]) -> Start:
         input = Command(resume=responses_of(self._decisions)) if self._decisions else None
-        first_parts = [*self._answer.begin(self._pending), *self._answer.repeat(steps, self._decisions)]
-        return Start(self._graph, input, first_parts)
+        first_values = [*self._answer.begin(self._pending), *self._answer.repeat(steps, self._decisions)]
+        # LangGraph counts from the checkpoint before the input, or from that of the interrupt.
+        first = steps[0].metadata["step"] + 2 if self._decisions else 0
+        return Start(self._graph, input, first_values, last_step=self._limit and first + self._limit)
 
     async def _continue(self, steps: list[StateSnapshot]) -> Start | None:
         levels = [*_levels_of(await self._graph.aget_state(self._config, subgraphs=True))]
-        before = {
-            one.id for one in messages_of([one for one in self._run.messages if not is_of_answer(self._run, one)])
-        }
+        # In a thread of version 0.3.0, the earlier turns have the IDs of converted messages.
+        converted = messages_of([one for one in self._run.messages if not is_of_answer(self._run, one)])
+        before = {one.id for one in [*converted, *self._history.before]}
         messages = [one for _, level in levels for one in messages_in(level.values) if one.id not in before]
         count = self._count_known(messages)
         ends = self._ends(messages)
@@ -96,18 +162,22 @@ class Starter:
         holders = {id: path for path, level in levels for id in _call_ids_in(level.values) if id in ends}
         if count is None or not places >= {*holders.values()} or self._has_repeated_ids(messages):
             return None
+        # A node of another kind can have run the tool, and would run it again.
+        waiting = {(*path, task.name) for path, level in levels for task in level.tasks if task.result is None}
+        if any(call.id in ends for call in self._run.interrupted) and not waiting & tool_nodes_of(self._graph).keys():
+            return None
 
         answer = self._answer
         await self._expect([self._calls[call.id] for call in self._run.interrupted])
         answer.call_ids |= self._calls.keys()
-        first_parts = [*self._missing_calls(messages[:count])]
+        first_values = [*self._missing_calls(messages[:count])]
         answer.earlier |= {message.id for message in messages[:count]}
         start = self._resume(steps)
-        start.first_parts[:0] = first_parts
+        start.first_values[:0] = first_values
         for path, level in levels[1:]:
             thread = {key: level.config["configurable"][key] for key in ("thread_id", "checkpoint_ns")}
-            history = [step async for step in self._graph.aget_state_history({"configurable": thread})]
-            start.first_parts += answer.of_tasks(path, [task for step in history[::-1] for task in step.tasks])
+            history = await self._last_steps({"configurable": thread})
+            start.first_values += answer.of_tasks(path, [task for step in history for task in step.tasks])
         if ends:
             start.graph = with_results(self._graph, lambda ids: self._results_of(ids, ends))
         return start
@@ -120,16 +190,19 @@ class Starter:
 
     async def _expect(self, calls: list[Json]) -> None:
         expected = {call["toolCallId"]: call_of(call) for call in calls}
-        await stored(self._run, expected)
+        await stored(self._run, [id for id in expected if id not in self.postponed])
         self._answer.open |= expected
         self._answer.expected |= expected.keys()
 
-    # Returns the number of messages up to the last call or user message of the answer, or None if they lack it.
-    def _count_known(self, messages: list[BaseMessage]) -> int | None:
+    @cached_property
+    def _last_known(self) -> BaseMessage | None:
         pieces = [i for i, one in enumerate(self._run.messages) if is_of_answer(self._run, one)]
         own = messages_of(self._run.messages[pieces[0] :]) if pieces else []
-        last = next((one for one in reversed(own) if isinstance(one, HumanMessage) or _call_ids_in(one)), None)
-        if not last:
+        return next((one for one in reversed(own) if isinstance(one, HumanMessage) or _call_ids_in(one)), None)
+
+    # Returns the number of messages up to the last call or user message of the answer, or None if they lack it.
+    def _count_known(self, messages: list[BaseMessage]) -> int | None:
+        if not (last := self._last_known):
             return 0
         ids = _call_ids_in(last)[-1:]
         found = [i for i, one in enumerate(messages) if ({*ids} & {*_call_ids_in(one)} if ids else one.id == last.id)]
@@ -142,8 +215,7 @@ class Starter:
         for id in ({*_call_ids_in(messages)} & self._calls.keys()) - finished - {*self._repeated}:
             call = self._calls[id]
             if result_of(call) == POSTPONED_TEXT:
-                # The stream does not show the start of such a call. It can follow the first decision.
-                ends |= {id: _unknown(call)} if len(self._pending) < len(self._decisions) else {}
+                ends |= {} if id in self.postponed else {id: _unknown(call)}
             elif result_of(call) is not None:
                 ends[id] = call
         return ends
@@ -169,12 +241,18 @@ class Starter:
         is_pseudo = any(one.call.name == INTERRUPT_TOOL for one in self._decisions)
         if self._decisions and (is_pseudo or not run.continues or any(node_of(one) not in nodes for one in approved)):
             raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
-        calls = [*approved, *(self._calls[id] for id in self._repeated if node_of(self._calls[id]) in nodes)]
+        ids = {*(call["toolCallId"] for call in approved), *self._repeated, *self.postponed}
+        calls = [call for id, call in self._calls.items() if id in ids and node_of(call) in nodes]
         # One node returns one response.
         calls = [call for call in calls if node_of(call) == node_of(calls[0])]
-        history = messages_of([_with_denials(message) for message in without(run.messages, calls)])
-        first_parts = [*self._answer.begin(self._pending)]
-        start = Start(self._graph, {**state, "messages": history}, first_parts, calls)
+        unknown = [id for id, call in self._calls.items() if result_of(call) == POSTPONED_TEXT and id not in ids]
+        if calls or unknown or self._pending:
+            await self._history.load([_settled(message, unknown) for message in without(run.messages, calls)])
+        history = copies_of(self._history.messages)
+        first_values: list[Value] = [*self._answer.begin(self._pending)]
+        first_values += [parts.ToolError(id, INTERRUPTED_TEXT) for id in unknown]
+        self._answer.open = {id: call for id, call in self._answer.open.items() if id not in unknown}
+        start = Start(self._graph, {**state, "messages": history}, first_values, calls)
         if calls:
             self._answer.open = {}
             await self._expect(calls)
@@ -204,8 +282,9 @@ def _unknown(call: Json) -> Json:
     return {**call, "state": "output-error", "errorText": INTERRUPTED_TEXT}
 
 
-def _with_denials(message: Json) -> Json:
+def _settled(message: Json, unknown_ids: list[str]) -> Json:
     def settle(part: Json) -> Json:
-        return _unknown(part) if part.get("state") == "approval-responded" else part
+        is_unknown = part.get("toolCallId") in unknown_ids and result_of(part) == POSTPONED_TEXT
+        return _unknown(part) if is_unknown or part.get("state") == "approval-responded" else part
 
     return {**message, "parts": [*map(settle, message["parts"])]}

@@ -21,7 +21,7 @@ Call `hold`, `keep` and `keep_result` in the generator, between its values and b
 Messages are JSON values that only the adapter reads. Keep no user messages, because the chat has them.
 """
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing
 from typing import Any, TypeVar
 
@@ -62,15 +62,15 @@ class Loop:
                     self._call.expect(value)
                     yield value
 
-    async def history(self) -> list[Step]:
-        """Returns `run.messages` as steps, oldest first. Call it before the first `keep`.
+    async def history(self, messages: list[Any] | None = None) -> list[Step]:
+        """Returns `run.messages`, or a changed copy, as steps, oldest first. Call it before the first `keep`.
 
         A step has own messages only while its texts and calls are unchanged. Its results are separate, because they
         can come from a browser, a denial or an interruption. A call of the last step can be open, as in `run.messages`.
         To repeat interrupted calls, find them in the `message` of the last steps, where they have their error.
         """
-        messages: list[Any] = self._run.messages
-        return await self._call.for_model(self._call.recall(messages))
+        given: list[Any] = self._run.messages if messages is None else messages
+        return await self._call.for_model(self._call.recall(given))
 
     def hold(self) -> None:
         """Holds the next values back until `keep` or `keep_result`, so that a crash leaves all of them or none.
@@ -108,11 +108,21 @@ class Loop:
         """
         await self._call.for_model(self._call.add_late(result))
 
-    async def next_step(self) -> None:
+    def expect_again(self, call_ids: Collection[str]) -> None:
+        """Says that the tools of these calls are still to start, although each has a result that says it waits."""
+        self._call.expect_again(call_ids)
+
+    @property
+    def is_leaving(self) -> bool:
+        """A hand-over waits for `next_step`."""
+        return self._call.is_leaving
+
+    async def next_step(self, *, keeps_text: bool = True) -> None:
         """Says that the loop has checked its conditions for stopping, and is about to call the model.
 
         The run must have all values of the earlier steps, so a framework with a task of its own first waits with
         `Gate.catch_up`. After a hand-over or a stop, it does not return: it raises `CancelledError` or `ClosedError`.
         While a call has no result, as for a model within a tool, a hand-over goes on waiting.
+        Without `keeps_text`, the next attempt lacks the text after the last call or result.
         """
-        await self._call.for_model(self._call.next_step())
+        await self._call.for_model(self._call.next_step(keeps_text))

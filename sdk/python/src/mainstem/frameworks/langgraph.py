@@ -1,30 +1,35 @@
 """Runs a graph of LangGraph whose state has `messages`.
 
 The chat has the history, so each answer gets a new thread. A checkpointer keeps the thread while the user decides on an
-interrupt, and for the next attempt of a run that continues.
+interrupt, and for the next attempt of a run that continues. Unless the graph has a shared one, this is `Thread`.
 """
 
 import secrets
 from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import aclosing, closing
-from functools import partial
 from typing import Any
 
 from langchain_core.messages import BaseMessage
 from langchain_core.runnables import RunnableConfig
 from langchain_core.runnables.config import merge_configs
+from langgraph.channels import LastValue
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from .. import ModelRun, parts
 from .._chats.attempts.steps import INTERRUPTED_TEXT
+from .._chats.format.prompts import result_of
 from ..errors import InvalidRequestError
-from ._attempts import repeated_ids
-from ._langgraph_answer import Answer, call_of, details_of, responses_of, waiting_ids
+from ._attempts import calls_of_answer, repeated_ids
+from ._langgraph_answer import POSTPONED_TEXT, Answer, Value, call_of, details_of, responses_of, waiting_ids
+from ._langgraph_history import History, copies_of
 from ._langgraph_messages import messages_of
-from ._langgraph_order import EarlyResult, EarlyResults, Permit, SubgraphGate
+from ._langgraph_order import EarlyResult, EarlyResults, LateResults, Permit
 from ._langgraph_start import Start, Starter
+from ._langgraph_steps import Steps
+from ._langgraph_thread import Thread
+from ._loop import Loop
 
 __all__ = ["messages_of", "steering", "stream"]
 
@@ -59,62 +64,145 @@ async def stream(
         idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
         options: Further arguments of `astream`, such as `context`.
     """
-    decisions, answer = run._call.decisions, Answer(run, nodes)
-    # The retry of a job that does not continue must not find the thread of an earlier attempt.
-    new_thread = run.answer_id if run.continues else secrets.token_hex(8)
-    thread = details_of(decisions[0])["thread"] if decisions else new_thread
-    own = {"thread_id": f"{run.name}/{thread}", _RUN_KEY: run}
-    config = {**(config or {}), "configurable": {**(config or {}).get("configurable", {}), **own}}
-    has_saver = isinstance(graph.checkpointer, BaseCheckpointSaver)
-    if has_saver and run.continues:
-        # A tool must not start before the thread has the step in front of it.
-        options["durability"] = "sync"
-
-    repeated = [*dict.fromkeys([*repeated_ids(run, idempotent), *waiting_ids(run)])]
-    start: Start | None = await Starter(graph, config, run, answer, repeated).start(state or {})
-    while start:
-        async with aclosing(_parts_of(start, config, run, answer, options)) as values:
-            async for value in values:
-                yield value
-        if answer.interrupts and not has_saver:
-            raise InvalidRequestError("The graph has an interrupt. Compile it with a checkpointer.")
-        requests = [*answer.ask(thread)]
-        start = _with_approvals(start, requests, answer) or _without_repetition(start, graph, run, answer)
-    for request in requests:
-        yield request
-    # The graph has taken another way. Without a result, such a call would be left to the browser.
-    for id in () if answer.interrupts else [id for id in answer.open if id in answer.expected]:
-        yield parts.ToolError(id, INTERRUPTED_TEXT)
-    if has_saver and not answer.interrupts:
-        await run._call.when_finished(partial(graph.checkpointer.adelete_thread, own["thread_id"]))
+    loop = Loop(run, "langgraph", starts_tools=True)
+    values = _Attempt(graph, run, loop, Answer(run, nodes), config or {}, options).answer(state or {}, idempotent)
+    async with aclosing(loop.watch(values)) as watched:
+        async for value in watched:
+            yield value
 
 
-async def _parts_of(
-    start: Start, config: RunnableConfig, run: ModelRun, answer: Answer, options: dict[str, Any]
-) -> AsyncGenerator[parts.AnswerPart, None]:
-    for part in start.first_parts:
-        yield part
-    gate, modes = SubgraphGate(), ["messages", "updates"]
-    if run.continues:
-        config, modes = merge_configs(config, {"callbacks": [gate, EarlyResults()]}), [*modes, "custom"]
-    events = start.graph.astream(start.input, config, stream_mode=modes, subgraphs=True, version="v1", **options)
-    async with aclosing(events):
-        with closing(gate):
-            async for namespace, mode, data in events:
-                if mode == "messages":
-                    values = answer.of_message(namespace, *data)
-                elif mode == "updates":
-                    values = answer.of_update(namespace, data)
-                else:
-                    values = answer.of_early_result(data.output if isinstance(data, EarlyResult) else None)
-                for part in values:
-                    yield part
-                    # The next attempt needs the note that a call only waits.
-                    if isinstance(part, parts.Data):
-                        await run.save()
-                # The run has stored each earlier call and result before it has asked for the next part.
-                if isinstance(data, Permit) and data.set_running_or_notify_cancel():
-                    data.set_result(None)
+class _Attempt:
+    def __init__(
+        self, graph: Pregel, run: ModelRun, loop: Loop, answer: Answer, config: RunnableConfig, options: dict[str, Any]
+    ) -> None:
+        self._graph, self._run, self._loop, self._answer, self._options = graph, run, loop, answer, options
+        self._history = History(run, loop)
+        self._thread: Thread | None = None
+        self._late = LateResults()
+        decisions = run._call.decisions
+        # The retry of a job that does not continue must not find the thread of an earlier attempt.
+        new_id = run.answer_id if run.continues else secrets.token_hex(8)
+        self._id: str = details_of(decisions[0])["thread"] if decisions else new_id
+        own = {"thread_id": f"{run.name}/{self._id}", _RUN_KEY: run}
+        self._config: RunnableConfig = {**config, "configurable": {**config.get("configurable", {}), **own}}
+
+    async def answer(
+        self, state: Mapping[str, Any], idempotent: Collection[str]
+    ) -> AsyncGenerator[parts.AnswerPart, None]:
+        run, answer, history = self._run, self._answer, self._history
+        repeated = [*dict.fromkeys([*repeated_ids(run, idempotent), *waiting_ids(run)])]
+        await history.load(run.messages)
+        try:
+            await self._open_thread()
+            starter = Starter(self._graph, self._config, run, answer, history, repeated)
+            self._loop.expect_again(starter.postponed)
+            start: Start | None = await starter.start(state, self._thread.counters if self._thread else {})
+            while start:
+                async with aclosing(self._values_of(start)) as batches:
+                    async for batch in batches:
+                        async with aclosing(self._parts_of(batch)) as values:
+                            async for value in values:
+                                yield value
+                if answer.interrupts and not self._has_saver:
+                    raise InvalidRequestError("The graph has an interrupt. Compile it with a checkpointer.")
+                requests = [*answer.ask(self._id)]
+                start = _with_approvals(start, requests, answer) or await starter.without_repetition(start)
+            if answer.interrupts and self._thread:
+                await self._thread.flush(shares=True)
+            for request in requests:
+                yield request
+        finally:
+            if run._call.run.outcome == "stopped":
+                await self._after_stop()
+        if not answer.interrupts:
+            # The graph has taken another way. Without a result, such a call would be left to the browser.
+            for id in [id for id in answer.open if id in answer.expected]:
+                yield parts.ToolError(id, INTERRUPTED_TEXT)
+            await history.finish()
+            await run._call.when_finished(self._delete_thread)
+
+    @property
+    def _has_saver(self) -> bool:
+        return isinstance(self._graph.checkpointer, BaseCheckpointSaver)
+
+    async def _open_thread(self) -> None:
+        run = self._run
+        if Thread.fits(self._graph, run):
+            thread = Thread(self._graph, run, self._id, copies_of(self._history.before))
+            if await thread.open(exists=bool(run._call.decisions) or (run.continues and run.attempt > 1)):
+                self._thread, self._graph = thread, self._graph.copy({"checkpointer": thread})
+        if self._has_saver and run.continues:
+            # A tool must not start before the thread has the step in front of it.
+            self._options["durability"] = "sync"
+
+    async def _after_stop(self) -> None:
+        if self._thread:
+            self._thread.remove_soon()
+        for id, output in (await self._late.outputs_of(self._answer.open)).items():
+            # The error replaces the result which says that a call waits for another one.
+            results = [*self._answer.of_early_result(output)]
+            is_postponed = result_of(calls_of_answer(self._run).get(id, {})) == POSTPONED_TEXT
+            for result in results or [parts.ToolError(id, INTERRUPTED_TEXT)] * is_postponed:
+                await self._loop.add_late(result)
+
+    async def _delete_thread(self) -> None:
+        if self._thread:
+            await self._thread.remove()
+        if self._has_saver:
+            await self._graph.checkpointer.adelete_thread(self._config["configurable"]["thread_id"])
+
+    # Returns the values of each event of the graph.
+    async def _values_of(self, start: Start) -> AsyncGenerator[list[Value], None]:
+        answer, config, modes = self._answer, self._config, ["messages", "updates"]
+        yield start.first_values
+        # Without a reducer, the state has only what the last node has returned.
+        if not isinstance(start.graph.channels.get("messages"), LastValue | None):
+            modes.append("values")
+        steps = Steps(self._run, self._loop, answer, start.graph, start.last_step, self._thread)
+        config = merge_configs(config, {"callbacks": [self._late]})
+        if self._run.continues:
+            config, modes = merge_configs(config, {"callbacks": [steps, EarlyResults()]}), [*modes, "custom"]
+        options = {"stream_mode": modes, "subgraphs": True, "version": "v1"}
+        async with aclosing(start.graph.astream(start.input, config, **options, **self._options)) as events:
+            with closing(steps):
+                async for namespace, mode, data in events:
+                    if mode == "messages":
+                        yield [*answer.of_message(namespace, *data)]
+                    elif mode == "updates":
+                        if self._thread and not namespace:
+                            self._thread.count(data)
+                        yield [*answer.of_update(namespace, data)]
+                    elif mode == "values":
+                        if not namespace and isinstance(data, dict) and "__interrupt__" not in data:
+                            await self._history.follow(data.get("messages"))
+                    elif isinstance(data, EarlyResult):
+                        yield [*answer.of_early_result(data.output)]
+                    # The run has stored each earlier call and result before it has asked for the next part.
+                    elif isinstance(data, Permit) and data.set_running_or_notify_cancel():
+                        data.set_result(None)
+
+    async def _parts_of(self, values: list[Value]) -> AsyncGenerator[parts.AnswerPart, None]:
+        # The next attempt could not resume a thread that lacks a call of the chat.
+        if self._thread and any(isinstance(one, parts.ToolCall | parts.ToolResult | parts.ToolError) for one in values):
+            await self._thread.flush()
+        waiting: list[parts.AnswerPart] = []
+        for value in [*values, None]:
+            if not isinstance(value, BaseMessage | None):
+                waiting.append(value)
+                continue
+            item = value and self._history.item_of(value)
+            if item and not any(isinstance(part, parts.Data) for part in waiting):
+                self._loop.hold()
+            for part in waiting:
+                if isinstance(part, parts.ToolCall):
+                    self._late.forget(part.id)
+                yield part
+                # The next attempt needs the note that a call only waits.
+                if isinstance(part, parts.Data):
+                    await self._run.save()
+            waiting = []
+            if value:
+                await self._history.keep(value, item)
 
 
 # A new thread asks again for the approvals of the repeated calls, on which the user has decided already.
@@ -124,7 +212,8 @@ def _with_approvals(start: Start, requests: list[parts.AnswerPart], answer: Answ
 
     approved = {call["toolCallId"]: call for call in start.repeated if call.get("approval", {}).get("approved")}
     decisions = []
-    for request in requests:
+    postponed = [one for one in requests if isinstance(one, parts.ToolError) and one.text == POSTPONED_TEXT]
+    for request in [one for one in requests if one not in postponed]:
         call = approved.get(request.call_id) if isinstance(request, parts.ApprovalRequest) else None
         details = getattr(request, "details", None)
         if not call or value_of(details) != value_of(call["approval"].get("descriptor")):
@@ -135,15 +224,3 @@ def _with_approvals(start: Start, requests: list[parts.AnswerPart], answer: Answ
     answer.interrupts = {}
     answer.open |= {decision.call.id: decision.call for decision in decisions}
     return Start(start.graph, Command(resume=responses_of(decisions)), [])
-
-
-# A node that chooses its successor with a `Command` has no edge, so the graph ends after the repeated response.
-def _without_repetition(start: Start, graph: Pregel, run: ModelRun, answer: Answer) -> Start | None:
-    ids = [call["toolCallId"] for call in start.repeated]
-    if not ids or start.responses or answer.interrupts or not all(id in answer.open for id in ids):
-        return None
-    if parts.decisions_of(run.messages):
-        raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
-    answer.open = {}
-    errors: list[parts.AnswerPart] = [parts.ToolError(id, INTERRUPTED_TEXT) for id in ids]
-    return Start(graph, {**start.input, "messages": messages_of(run.messages)}, errors)

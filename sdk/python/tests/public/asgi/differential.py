@@ -19,6 +19,7 @@ import uuid
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, aclosing, suppress
+from contextvars import Context
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -227,7 +228,9 @@ class _Servers:
     async def disturb(self) -> None:
         """Returns when the fault has begun."""
         begun = asyncio.Event()
-        self.change = asyncio.create_task(self._crash(begun) if "crash" in self.fault else self._hand_over(begun))
+        change = self._crash(begun) if "crash" in self.fault else self._hand_over(begun)
+        # In the context of a tool, LangGraph would take the graph of the next server for a subgraph.
+        self.change = Context().run(asyncio.create_task, change)
         await begun.wait()
 
     async def _hand_over(self, begun: asyncio.Event) -> None:

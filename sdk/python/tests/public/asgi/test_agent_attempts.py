@@ -34,6 +34,7 @@ GRAPHS = {
     "langgraph": IN_MEMORY,
     "langgraph shared": SHARED,
     "langgraph none": "new_saver = lambda: None\n",
+    "langgraph off": "new_saver = lambda: False\n",
     "langgraph one task": SHARED_TASK + SHARED,
     "langgraph subgraph": SUBGRAPH + SHARED,
     "langgraph subgraph in memory": SUBGRAPH + IN_MEMORY,
@@ -465,7 +466,7 @@ builder = StateGraph(State).add_sequence([plan, agent, report]).add_edge(START, 
 """
 
 
-@pytest.mark.parametrize(("agent", "plans"), [("langgraph shared", 1), ("langgraph", 2)])
+@pytest.mark.parametrize(("agent", "plans"), [("langgraph shared", 1), ("langgraph", 1), ("langgraph off", 2)])
 async def test_langgraph_resumes_a_thread_that_is_ahead_of_the_chat(deploy: Deploy, agent: str, plans: int) -> None:
     servers = await deploy(agent, more=WORKFLOW)
     servers.script.gate.clear()
@@ -474,9 +475,9 @@ async def test_langgraph_resumes_a_thread_that_is_ahead_of_the_chat(deploy: Depl
     await servers.kill()
     servers.script.gate.set()
     await servers.start()
-    assert await servers.page.texts() == ["hello", "I plan.It rains.Done."]
+    assert await servers.page.texts() == ["hello", "I plan. It rains. Done."]
     assert (servers.effects.count("plan"), len(servers.script.prompts)) == (plans, plans)
-    await eventually(lambda: not servers.page.names["graph"].checkpointer.storage)
+    await eventually(lambda: not getattr(servers.page.names["graph"].checkpointer, "storage", None))
 
 
 async def test_langgraph_begins_again_if_its_thread_lacks_a_call(deploy: Deploy) -> None:
@@ -500,7 +501,7 @@ async def route(state, config):
 builder = StateGraph(MessagesState).add_node(route).add_node(ToolNode(tools))
 builder.add_edge(START, "route").add_edge("tools", "route")
 """
-    servers = await deploy("langgraph none", ["search"], code)
+    servers = await deploy("langgraph off", ["search"], code)
     servers.script.gate.clear()
     servers.ask("use search")
     await servers.until("search Oslo")

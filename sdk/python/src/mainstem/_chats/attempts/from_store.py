@@ -55,6 +55,7 @@ class Attempt(StepwiseCall):
         self._terms = terms
         self._has_started = stored.progress.has_started
         self.unstarted = set(stored.held_in(terms.kept))
+        self.held = set(stored.progress.held)
         self._init_steps(terms.kept)
         self.run.steering.taken.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
         # The run takes over the writer, also if no model is ever called.

@@ -56,11 +56,15 @@ class StepwiseCall(ModelCall):
             if not self._memory:
                 self._leave_if_due()
 
-    async def next_step(self) -> None:
-        if self._has_open_step and self._is_between_tools():
+    @property
+    def is_leaving(self) -> bool:
+        return self.run.is_leaving
+
+    async def next_step(self, keeps_text: bool) -> None:
+        if keeps_text and self._has_open_step and self._is_between_tools():
             await self.save()
         self._leave_if_due()
-        await super().next_step()
+        await super().next_step(keeps_text)
 
     async def wait_for_call(self, id: str) -> None:
         if not self.continues:

@@ -144,6 +144,8 @@ class ModelCall:
     interrupted: Sequence[InterruptedCall] = ()
     unstarted: Collection[str] = ()
     """The IDs of the interrupted calls whose tools have certainly not started."""
+    held: Collection[str] = ()
+    """The same for all calls, also those of `expect_again`."""
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a tab that names its run knows references. Other programs expect the data URLs of their model."""
@@ -284,7 +286,15 @@ class ModelCall:
         if not self.run.is_active:
             self._add_all(self._encoder.encode(value))
 
-    async def next_step(self) -> None:
+    def expect_again(self, ids: Collection[str]) -> None:
+        tools = self.run.tools
+        self._add_records(tools.hold(ids) if tools.holds else tools.start(ids))
+
+    @property
+    def is_leaving(self) -> bool:
+        return False
+
+    async def next_step(self, keeps_text: bool) -> None:
         if not self.run.is_active:
             raise ClosedError("This attempt has ended, so it must not call the model.")
 

@@ -1,0 +1,149 @@
+"""A stream in the folder of a chat, in which an agent keeps its state for another server.
+
+It has one writer at a time: each append is conditional, so the first append of a new writer excludes the earlier one.
+An answer does not need its journal. After a failure, the journal is removed, and the answer goes on without it.
+"""
+
+import asyncio
+import uuid
+from collections.abc import Callable
+from contextlib import suppress
+
+from ... import _times
+from ..._connection import JSON, NO_RULES, Request, impatiently
+from ..._messages import array_of, encode
+from ..._names import path
+from ..._reader import batches
+from ..._tasks import keep
+from ...errors import GoneError, MainstemError, NotFoundError
+from ..format.fields import Json
+from .chat import Chat
+from .files import FILE_LABEL
+from .logger import logger
+from .run_streams import is_removed
+
+_APPEND_BYTES_MAX = 768 * 1024
+_CLAIMS_MAX = 10
+
+
+class Journal:
+    def __init__(self, chat: Chat, id: str, *, is_patient: bool) -> None:
+        """Without `is_patient`, an outage of the store soon counts as a failure."""
+        self.is_given_up = False
+        self._chat = chat
+        self._name = f"{chat.name}/threads/{path('{}', id)}"
+        self._is_patient = is_patient
+        self._waiting: list[bytes] = []
+        self._sending: asyncio.Task[None] | None = None
+        # It is None until the stream exists.
+        self._offset: str | None = None
+        self._producer, self._appends = str(uuid.uuid4()), 0
+
+    async def take_over(self, first: Json, may_follow: Callable[[list[Json]], bool]) -> list[Json]:
+        """Appends a record to an existing journal, and returns those before it. Without a journal, it returns none."""
+        try:
+            taking = self._take_over(first, may_follow)
+            return await (taking if self._is_patient else impatiently(taking))
+        except NotFoundError:
+            self._offset = None
+        except MainstemError as error:
+            self.give_up(error)
+        return []
+
+    def add(self, record: Json) -> None:
+        """Any thread can call it. The record waits for `send`."""
+        if not self.is_given_up:
+            self._waiting.append(encode(record))
+
+    def send(self) -> None:
+        if self._waiting and (not self._sending or self._sending.done()):
+            self._sending = keep(asyncio.create_task(self._send_all()))
+
+    async def flush(self) -> None:
+        """Returns when the store has all records, or the journal is given up."""
+        self.send()
+        while (sending := self._sending) and not sending.done():
+            await asyncio.wait([sending])
+
+    def give_up(self, cause: object) -> None:
+        if not (self.is_given_up or (isinstance(cause, MainstemError) and is_removed(cause))):
+            text = "The state of the agent in %s is not stored, so another server would begin with the messages. %s"
+            logger.warning(text, self._chat.name, cause)
+        self.remove()
+
+    def remove(self) -> None:
+        """Ends the journal. `flush` waits for its deletion."""
+        if not self.is_given_up:
+            self.is_given_up, self._waiting = True, []
+            self._sending = keep(asyncio.create_task(self._remove(self._sending)))
+
+    async def _take_over(self, first: Json, may_follow: Callable[[list[Json]], bool]) -> list[Json]:
+        records: list[Json] = []
+        connection = self._chat.mainstem._connection
+        for _ in range(_CLAIMS_MAX):
+            async for batch in batches(connection, self._name, {"offset": self._offset or "-1"}, False, NO_RULES):
+                # A rule of retention can remove the first records.
+                if (batch.index or 0) > len(records):
+                    raise GoneError("Its journal is incomplete.")
+                records += batch.messages
+                self._offset = batch.offset
+            if not may_follow(records):
+                break
+            if await self._append([encode(first)]):
+                return records
+        self._yield_to_other()
+        return []
+
+    async def _send_all(self) -> None:
+        try:
+            while self._waiting:
+                await (self._send_next() if self._is_patient else impatiently(self._send_next()))
+        except MainstemError as error:
+            self.give_up(error)
+
+    async def _send_next(self) -> None:
+        if not (waiting := self._waiting):
+            return
+        count, size = 1, len(waiting[0])
+        while count < len(waiting) and (size := size + len(waiting[count])) <= _APPEND_BYTES_MAX:
+            count += 1
+        if not ((self._offset or await self._create()) and await self._append(waiting[:count])):
+            self._yield_to_other()
+        del waiting[:count]
+
+    # The request for the log also fails if the chat is deleted.
+    async def _create(self) -> bool:
+        mainstem = self._chat.mainstem
+        log = await mainstem._connection.request(Request("HEAD", mainstem._connection.path_of(self._chat.log_name)))
+        seconds = min(int(log.headers.get("Stream-TTL", _times.JOURNAL_SECONDS)), _times.JOURNAL_SECONDS)
+        # With this label, an append does not wake the lists of chats.
+        info = await mainstem.create(self._name, ttl_seconds=seconds, labels={FILE_LABEL: "application/json"})
+        self._offset = info.offset
+        return not info.next_index
+
+    # Returns False if another writer was first.
+    async def _append(self, texts: list[bytes]) -> bool:
+        connection = self._chat.mainstem._connection
+        producer = {"Producer-Id": self._producer, "Producer-Epoch": "0", "Producer-Seq": str(self._appends)}
+        headers = {**JSON, **NO_RULES, **producer, "If-Match": f'"{self._offset}"'}
+        try:
+            response = await connection.request(
+                Request("POST", connection.path_of(self._name), headers, array_of(texts))
+            )
+        except MainstemError as error:
+            if error.status == 412:
+                return False
+            raise
+        self._offset, self._appends = response.headers["Stream-Next-Offset"], self._appends + 1
+        return True
+
+    def _yield_to_other(self) -> None:
+        self.is_given_up, self._waiting, self._offset = True, [], None
+
+    async def _remove(self, sending: asyncio.Task[None] | None) -> None:
+        if sending:
+            await asyncio.wait([sending])
+        # A key can lack the scope `delete`. The stream then expires.
+        with suppress(MainstemError):
+            if self._offset:
+                await impatiently(self._chat.mainstem.delete(self._name))

@@ -1,0 +1,243 @@
+"""Keeps the field `messages` of a graph's state for later turns, as one thread for the whole chat would.
+
+The chat gets each response and each result with its parts. Nodes can also add, change or remove other messages. So
+after each step of the graph, the difference between its state and these messages is kept as an edit.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import Any
+
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage, messages_from_dict
+
+from .. import ModelRun
+from .._chats.format.fields import Json
+from .._chats.format.prompts import is_call, result_of
+from .._chats.format.results import name_of
+from ._attempts import is_of_answer
+from ._langgraph_answer import INTERRUPT_TOOL, json_of
+from ._langgraph_messages import blocks_or_text, messages_of, result_message_of
+from ._loop import Loop, Step
+
+Key = str | None
+
+
+class History:
+    def __init__(self, run: ModelRun, loop: Loop) -> None:
+        self.messages: list[BaseMessage] = []
+        """What a later turn would get. Pass only copies to the graph, because a node can change a message in place."""
+        self.before: list[BaseMessage] = []
+        """The messages before the answer."""
+        self.is_kept = True
+        """It is false after a message that JSON cannot hold. Later turns convert the rest of the answer."""
+        self._run = run
+        self._loop = loop
+        # It is None until the graph has begun.
+        self._state: list[BaseMessage] | None = None
+        self._steered: set[str] = set()
+        self._denials = {one.call.id: one for one in run._call.decisions if not one.is_approved}
+
+    async def load(self, messages: list[Any]) -> None:
+        steps, replay = await self._loop.history(messages), _Replay()
+        count = next((i for i, step in enumerate(steps) if is_of_answer(self._run, step.message)), len(steps))
+        replay.add_all(steps[:count])
+        replay.end_answer()
+        self.before = [*replay.messages]
+        replay.add_all(steps[count:])
+        self.messages, self._state = replay.messages, None
+        self._steered = {step.message["id"] for step in steps if step.message["role"] == "user"}
+
+    def forget_results(self, call_ids: Iterable[str]) -> None:
+        """The graph is about to return other results for these calls of the last response."""
+        ids, start = {*call_ids}, len(self.messages)
+        while start and not isinstance(self.messages[start - 1], AIMessage):
+            start -= 1
+        self.messages[start:] = [one for one in self.messages[start:] if getattr(one, "tool_call_id", None) not in ids]
+
+    def item_of(self, message: BaseMessage) -> Json | None:
+        """Returns what `keep` stores for a response or a result. Most results need nothing beside their part."""
+        if isinstance(message, ToolMessage):
+            has_form = message.content == blocks_or_text(message.content) and not message.additional_kwargs
+            is_plain = has_form and (message.status == "success" or isinstance(message.content, str))
+            denial = self._denials.get(message.tool_call_id)
+            # `interrupt` returns only False, but later turns get the reason.
+            if (denial.reason or "") not in message.text if denial else is_plain:
+                return None
+        elif message.id and any(one.id == message.id for one in self.messages[len(self.before) :]):
+            return None
+        stored = self._stored(message)
+        return {"answer": self._run.message_id, "message": stored} if self.is_kept else None
+
+    async def keep(self, message: BaseMessage, item: Json | None) -> None:
+        if isinstance(message, ToolMessage):
+            _insert(self.messages, message.model_copy(deep=True))
+            if item:
+                await self._loop.keep_result(message.tool_call_id, [item])
+        elif item:
+            self.messages.append(message.model_copy(deep=True))
+            await self._loop.keep([item])
+
+    async def follow(self, state: object) -> None:
+        """Takes the messages of the graph after a step. They lack those of a subgraph that has not ended."""
+        if not (isinstance(state, list) and all(isinstance(one, BaseMessage) for one in state)):
+            return
+        last, self._state = self._state, [*state]
+        # An equal list is no news. A message that a node has changed in place shows with the next one.
+        if last is not None and not (len(last) == len(state) and all(a is b for a, b in zip(last, state, strict=True))):
+            await self._edit(state)
+
+    async def finish(self) -> None:
+        """Keeps what the last steps of an earlier attempt have changed."""
+        if self._state is not None and _common_length(self._state, self.before) < len(self._state):
+            await self._edit(self._state)
+
+    async def _edit(self, state: list[BaseMessage]) -> None:
+        known = self.messages
+        count = _common_length(known, state)
+        # The chat has the user messages that the answer has taken.
+        taken = self._run._call.run.steering.taken - self._steered
+        if taken:
+            known += [one.model_copy(deep=True) for one in state[count:] if one.id in taken]
+            self._steered |= {one.id for one in state[count:] if one.id in taken}
+            count = _common_length(known, state)
+            # The application can have given such a message another ID.
+            self.is_kept &= taken <= self._steered or not any(isinstance(one, HumanMessage) for one in state[count:])
+        if not self.is_kept or count == len(known) == len(state):
+            return
+        keys = _keys_of(known)
+        while 0 < count < len(known) and keys[count] is None:
+            count -= 1
+        if len({*keys} - {None}) < len(keys) - keys.count(None):
+            return
+        old = {key: one for key, one in zip(keys[count:], known[count:], strict=True) if key}
+        pairs = [*zip(_keys_of(state)[count:], state[count:], strict=True)]
+        then = [key if key in old and _is_same(old[key], one) else self._stored(one) for key, one in pairs]
+        edit = {"last": keys[-1] if keys else None, "cut": keys[count : count + 1], "then": then}
+        known[count:] = [one.model_copy(deep=True) for one in state[count:]]
+        if self.is_kept:
+            await self._loop.keep([{"answer": self._run.message_id, "edit": edit}])
+
+    # An artifact is no input of a model, and can be any object.
+    def _stored(self, message: BaseMessage) -> Any:
+        fields = {key: value for key, value in message if key == "content" or (value and key != "artifact")}
+        stored: Any = json_of({"type": message.type, "data": fields})
+        try:
+            messages_from_dict([stored])
+        except (ValueError, TypeError):
+            self.is_kept = False
+        return stored
+
+
+class _Replay:
+    def __init__(self) -> None:
+        self.messages: list[BaseMessage] = []
+        # An edit waits for the message that was the last one before it: a result, or a user message.
+        self._edits: list[Json] = []
+        self._answer_id = ""
+        self._responses: list[BaseMessage] = []
+        self._uses: Counter[str] = Counter()
+
+    def add_all(self, steps: list[Step]) -> None:
+        for step in steps:
+            if step.own is None:
+                for message in messages_of([self._with_own_id(step.message)]):
+                    self.messages.append(message)
+                    self._apply_edits()
+                continue
+            for item in step.own:
+                if item["answer"] != self._answer_id:
+                    self.end_answer()
+                    self._answer_id = item["answer"]
+                if "edit" in item:
+                    self._edits.append(item["edit"])
+                else:
+                    self.messages.append(self._message_of(item["message"]))
+                self._apply_edits()
+            for call in step.message["parts"]:
+                if is_call(call) and name_of(call) != INTERRUPT_TOOL and result_of(call) is not None:
+                    own = step.results.get(call["toolCallId"])
+                    id = f"{self._with_own_id(step.message)['id']}-result"
+                    _insert(self.messages, self._message_of(own[0]["message"]) if own else result_message_of(call, id))
+                    self._apply_edits()
+
+    def end_answer(self) -> None:
+        """A cache of responses repeats their IDs, and a later response must not count as an earlier one."""
+        for response in self._responses:
+            # In its oldest format, LangChain gives this ID back to OpenAI.
+            if response.id and not (response.id.startswith("msg_") and "id" in response.response_metadata):
+                response.id = f"{response.id}-{self._answer_id}"
+        self._responses, self._edits = [], []
+
+    # The steps of an answer have one ID, from which the converted messages get theirs.
+    def _with_own_id(self, message: Json) -> Json:
+        count = self._uses[message["id"]]
+        self._uses[message["id"]] += 1
+        return {**message, "id": f"{message['id']}-piece-{count}"} if count else message
+
+    def _message_of(self, stored: Json) -> BaseMessage:
+        (message,) = messages_from_dict([stored])
+        if isinstance(message, AIMessage):
+            self._responses.append(message)
+        return message
+
+    def _apply_edits(self) -> None:
+        while self._edits and self.messages:
+            start = len(self.messages) - 1
+            while start and isinstance(self.messages[start], ToolMessage):
+                start -= 1
+            last = _keys_of(self.messages[start:])[-1]
+            if (i := next((i for i, edit in enumerate(self._edits) if edit["last"] == last), None)) is None:
+                return
+            edit, self._edits = self._edits[i], self._edits[i + 1 :]
+            self._apply(edit["cut"], edit["then"])
+
+    def _apply(self, cut: list[Key], then: list[Any]) -> None:
+        keys = _keys_of(self.messages) if cut else []
+        count = len(self.messages) if not cut else keys.index(cut[0]) if cut[0] and cut[0] in keys else 0
+        old = dict(zip(keys[count:], self.messages[count:], strict=False))
+        # The context can lack the oldest messages. Without any other one, a call could lose its result.
+        is_found = [one in old for one in then if isinstance(one, str)]
+        if is_found == sorted(is_found) and (all(is_found) or not count):
+            found = [one for one in then if not isinstance(one, str) or one in old]
+            self.messages[count:] = [old[one] if isinstance(one, str) else self._message_of(one) for one in found]
+
+
+def copies_of(messages: list[BaseMessage]) -> list[BaseMessage]:
+    return [message.model_copy(deep=True) for message in messages]
+
+
+# Puts a result behind its response, in the order of the calls. It replaces an earlier result of its call.
+def _insert(messages: list[BaseMessage], result: ToolMessage) -> None:
+    for start in range(len(messages), 0, -1):
+        ids = [call["id"] for call in getattr(messages[start - 1], "tool_calls", ())]
+        if result.tool_call_id in ids:
+            end = start
+            while end < len(messages) and getattr(messages[end], "tool_call_id", None) in ids:
+                end += 1
+            results = {one.tool_call_id: one for one in [*messages[start:end], result]}
+            messages[start:end] = [results[id] for id in dict.fromkeys(ids) if id in results]
+            return
+
+
+# A result has no ID in the chat.
+def _keys_of(messages: list[BaseMessage]) -> list[Key]:
+    keys: list[Key] = []
+    response: Key = None
+    for message in messages:
+        if isinstance(message, ToolMessage):
+            keys.append(response and f"{response} {message.tool_call_id}")
+        else:
+            keys.append(response := message.id)
+    return keys
+
+
+def _common_length(first: list[BaseMessage], second: list[BaseMessage]) -> int:
+    pairs = enumerate(zip(first, second, strict=False))
+    return next((i for i, (one, other) in pairs if not _is_same(one, other)), min(len(first), len(second)))
+
+
+def _is_same(one: BaseMessage, other: BaseMessage) -> bool:
+    of_result = "tool_call_id", "status"
+    fields = of_result if isinstance(one, ToolMessage) else ("id", "name", "tool_calls", "additional_kwargs")
+    a, b = vars(one), vars(other)
+    return a["type"] == b["type"] and a["content"] == b["content"] and all(a.get(key) == b.get(key) for key in fields)

@@ -1,0 +1,200 @@
+"""The thread of a graph in the folder of its chat, and what a graph does without one."""
+
+import asyncio
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+from test_agent_attempts import UNKNOWN, Deploy, Servers, deploy, then
+from test_agents import PAY, RAINS, SEARCH, Page, open_page
+from workers import eventually
+
+__all__ = ["deploy", "open_page"]
+
+AGENT = """
+from langchain.agents import create_agent
+from langchain.agents.middleware import HumanInTheLoopMiddleware
+builder = create_agent(llm, [search, pay], middleware=[HumanInTheLoopMiddleware({"pay": True})]).builder
+"""
+PLANNER = """
+class State(MessagesState):
+    plan: object
+def plan(state):
+    airline.effects.append("plan")
+    return {"plan": new_plan()}
+async def report(state):
+    await airline.search(type(state["plan"]).__name__)
+builder = StateGraph(State).add_sequence([plan, agent, report]).add_edge(START, "plan")
+"""
+
+
+@dataclass
+class Plan:
+    cities: tuple[str, ...] | list[str]
+
+
+async def threads_of(page: Page) -> list[Any]:
+    return [stream async for stream in page.client.list(f"{page.name}/threads/")]
+
+
+async def has_no_thread(page: Page) -> bool:
+    return not await threads_of(page)
+
+
+async def stop_in_report(servers: Servers, new_plan: Callable[[], object]) -> None:
+    servers.page.names["new_plan"] = new_plan
+    servers.script.gate.clear()
+    servers.ask("hello")
+    await eventually(lambda: len(servers.effects) == 2)
+
+
+@pytest.mark.parametrize("is_approved", [True, False])
+async def test_approval_without_its_thread_keeps_the_other_calls(deploy: Deploy, is_approved: bool) -> None:
+    """A server of version 0.3.0 leaves no thread."""
+    servers = await deploy("langgraph", more=AGENT)
+    await servers.ask("use pay search")
+    await servers.kill()
+    await servers.page.client.delete_prefix(f"{servers.page.name}/threads/")
+    await servers.start()
+    await servers.decide(is_approved)
+    await servers.requests[-1]
+    assert sorted(servers.effects) == [*["pay 90"] * is_approved, "search Oslo"]
+    assert servers.script.prompts[-1][-1] == "result: found"
+    assert "approval" not in (await servers.page.texts())[1]
+
+
+async def test_approval_reaches_another_process_without_runs(open_page: Callable[..., Page]) -> None:
+    page = open_page("langgraph")
+    await page.ask("use search")
+    assert await has_no_thread(page)
+    await page.ask("use pay")
+    await page.texts()
+    assert [stream.ttl_seconds for stream in await threads_of(page)] == [30 * 86_400]
+    page.names["graph"] = page.names["builder"].compile(page.names["InMemorySaver"]())
+    await (await page.decision(True))()
+    assert page.script.prompts[-1][-4:] == [*PAY, "result: receipt"]
+    assert await has_no_thread(page)
+
+
+@pytest.mark.parametrize(
+    ("change", "plans"), [("none", 1), ("unstorable value", 2), ("removed class", 2), ("removed node", 2)]
+)
+async def test_graph_begins_again_without_a_usable_thread(
+    deploy: Deploy, monkeypatch: pytest.MonkeyPatch, change: str, plans: int
+) -> None:
+    servers = await deploy("langgraph none", more=PLANNER)
+    kind = threading.Event if change == "unstorable value" else Plan
+    await stop_in_report(servers, kind if kind is not Plan else lambda: kind(["Oslo"]))
+
+    async def is_stored() -> bool:
+        pages = [await servers.page.client.page(stream.name) for stream in await threads_of(servers.page)]
+        return "rains" in str(await servers.stored()) and (not pages or "branch:to:report" in str(pages[0].messages))
+
+    await eventually(is_stored)
+    await servers.kill()
+    if change == "removed class":
+        monkeypatch.setitem(globals(), "Plan", print)
+    if change == "removed node":
+        exec(PLANNER.replace("report", "finish"), servers.page.names)
+    servers.script.gate.set()
+    await servers.start()
+    assert await servers.page.texts() == ["hello", "It rains."]
+    assert (servers.effects.count("plan"), servers.effects[-1]) == (plans, f"search {kind.__name__}")
+    await eventually(lambda: has_no_thread(servers.page))
+
+
+async def test_stop_deletes_the_thread(deploy: Deploy) -> None:
+    servers = await deploy("langgraph none")
+    then(servers.script, "result: found", "hang")
+    servers.ask("use search")
+    await servers.until_stored("Half")
+    assert await threads_of(servers.page)
+    await servers.page.stop_after("Half")
+    await eventually(lambda: has_no_thread(servers.page))
+
+
+async def test_thread_has_each_message_once_and_no_earlier_turn(deploy: Deploy) -> None:
+    servers = await deploy("langgraph", more=AGENT)
+    await servers.ask("secret")
+
+    async def search(_: str) -> str:
+        return "x" * 100_000
+
+    servers.script.search = search
+    then(servers.script, f"result: {await search('')}", "use pay")
+    await servers.ask("use search")
+    (thread,) = await threads_of(servers.page)
+    # The messages are in Base64.
+    assert 133_000 < thread.size_bytes < 200_000
+    records = [record async for record in servers.page.client.messages(thread.name, live=False)]
+    assert [record for record in records if record["type"] == "message"][0] == {"type": "message", "id": "secret"}  # noqa: RUF015
+
+
+async def test_node_of_another_kind_does_not_run_its_tool_again(deploy: Deploy) -> None:
+    code = """
+async def act(state):
+    call = state["messages"][-1].tool_calls[0]
+    return {"messages": [{"role": "tool", "tool_call_id": call["id"], "content": await search(**call["args"])}]}
+builder = StateGraph(MessagesState).add_node(agent).add_node(act).add_node(ToolNode(tools)).add_edge(START, "agent")
+builder.add_conditional_edges("agent", lambda state: "act" if state["messages"][-1].tool_calls else END)
+builder.add_edge("act", "agent")
+"""
+    servers = await deploy("langgraph none", more=code)
+    servers.script.gate.clear()
+    servers.ask("use search")
+    await servers.until("search Oslo")
+    await servers.kill()
+    assert (await servers.finish(), servers.effects) == ([*SEARCH, UNKNOWN], ["search Oslo"])
+
+
+async def test_result_of_a_tool_in_a_thread_outlasts_a_new_message(open_page: Callable[..., Page]) -> None:
+    code = """
+@tool("search")
+def blocking(city: str) -> str:
+    "Finds a flight."
+    airline.effects.append("search")
+    may_end.wait()
+    return "found"
+builder.nodes.pop("tools")
+graph = builder.add_node(ToolNode([blocking])).compile()
+"""
+    page, may_end = open_page("langgraph", lambda guide: guide + code), threading.Event()
+    page.names["may_end"] = may_end
+    runs = []
+    page.names["model"] = lambda run: runs.append(run) or page.names["langgraph"].stream(page.names["graph"], run)
+    asked = page.ask("use search")
+    try:
+        await eventually(lambda: page.script.effects)
+        stopping = asyncio.create_task(page.stop_after("search"))
+        await eventually(lambda: runs[0].is_stopped)
+    finally:
+        may_end.set()
+    await asyncio.gather(asked, stopping)
+    assert await page.next_prompt() == [*SEARCH, "result: found"]
+
+
+async def test_response_with_the_id_of_an_earlier_turn_is_shown(open_page: Callable[..., Page]) -> None:
+    code = """
+from langchain_core.messages import AIMessage
+async def cached(state):
+    await llm.ainvoke(state["messages"], {"tags": ["nostream"]})
+    return {"messages": [AIMessage("It rains.", id="cached")]}
+graph = StateGraph(MessagesState).add_node(cached).add_edge(START, "cached").compile()
+"""
+    page = open_page("langgraph", lambda guide: guide + code)
+    await page.ask("first")
+    await page.ask("second")
+    assert await page.next_prompt() == ["user: first", RAINS, "user: second", RAINS]
+    assert (await page.texts())[1::2] == ["It rains."] * 3
+
+
+def test_stored_image_of_a_tool_stays_an_image() -> None:
+    from mainstem.frameworks import langgraph
+
+    image = [{"type": "image", "base64": "QQ==", "mime_type": "image/png"}]
+    call = {"type": "tool-look", "toolCallId": "c", "state": "output-available", "input": {}}
+    parts = [{**call, "output": output} for output in (image, [{"type": "hotel"}], [])]
+    _, *results = langgraph.messages_of([{"id": "a", "role": "assistant", "parts": parts}])
+    assert [result.content for result in results] == [image, '[{"type": "hotel"}]', "[]"]

@@ -1,0 +1,191 @@
+"""A graph gets the prompts that it gets alone, with one thread for the whole chat."""
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+import pytest
+from differential import DENIED, PNG, SOAK_SEEDS, UNKNOWN, Stage, Subject, is_approved, seeds, stage
+from providers import FEATURES, FORBIDDEN, Json, Step, seeded_script
+
+from mainstem import ModelRun
+
+__all__ = ["stage"]
+
+APIS = ["messages", "responses", "chat"]
+
+
+class Graph(Subject):
+    """Each server compiles its own graph, and has its own `InMemorySaver`."""
+
+    def __init__(self, stage: Stage, api: str) -> None:
+        from langchain_core.tools import StructuredTool
+
+        def tool_of(name: str) -> StructuredTool:
+            async def tool(key: str) -> Any:
+                if name == "pay" and not self.may_pay(key):
+                    return DENIED
+                result = await stage.tool(name, key)
+                # Chat Completions takes no image from a tool.
+                is_image = name == "screenshot" and api != "chat" and UNKNOWN not in result
+                return [{"type": "image", "base64": PNG, "mime_type": "image/png"}] if is_image else result
+
+            return StructuredTool.from_function(None, tool, name, "A tool.", return_direct=name == "finish")
+
+        self.tools = [*map(tool_of, ["search", "screenshot", "pay", "finish"])]
+        self.config: Json = {}
+        options = {"api_key": "dummy", "max_retries": 0, "streaming": True}
+        if api == "messages":
+            from langchain_anthropic import ChatAnthropic
+
+            self.llm = ChatAnthropic(model="claude-sonnet-4-5", base_url=stage.provider.url, **options)
+        else:
+            from langchain_openai import ChatOpenAI
+
+            options |= {"base_url": f"{stage.provider.url}/v1", "use_responses_api": api == "responses"}
+            self.llm = ChatOpenAI(model="gpt-5", **options)
+
+    def compile(self, saver: object) -> Any:
+        raise NotImplementedError
+
+    def may_pay(self, key: str) -> bool:
+        return True
+
+    def alone(self) -> Callable[[str], Awaitable[None]]:
+        from langgraph.checkpoint.memory import InMemorySaver
+        from langgraph.types import Command
+
+        graph, config = self.compile(InMemorySaver()), {**self.config, "configurable": {"thread_id": "alone"}}
+
+        def response_to(value: Json) -> object:
+            if "tool_call_id" in value:
+                return is_approved(value["tool_call_id"].removeprefix("call_"))
+            keys = [action["args"]["key"] for action in value["action_requests"]]
+            rejection = {"type": "reject", "message": DENIED}
+            return {"decisions": [{"type": "approve"} if is_approved(key) else rejection for key in keys]}
+
+        async def ask(text: str) -> None:
+            result = await graph.ainvoke({"messages": [("user", text)]}, config)
+            while interrupts := result.get("__interrupt__"):
+                responses = {one.id: response_to(one.value) for one in interrupts}
+                result = await graph.ainvoke(Command(resume=responses), config)
+
+        return ask
+
+    def server(self) -> Callable[[ModelRun], AsyncIterator[Any]]:
+        from langgraph.checkpoint.memory import InMemorySaver
+
+        from mainstem.frameworks import langgraph
+
+        graph = self.compile(InMemorySaver())
+        return lambda run: langgraph.stream(graph, run, config=self.config)
+
+
+class Agent(Graph):
+    """LangChain's agent with approvals and a guardrail. It begins each turn with a forced search."""
+
+    def __init__(self, stage: Stage, api: str, *middleware: object, forces: bool = False) -> None:
+        from langchain.agents.middleware import HumanInTheLoopMiddleware, after_model, wrap_model_call
+        from langchain_core.messages import AIMessage
+
+        super().__init__(stage, api)
+
+        @after_model
+        async def guard(state: Json, _: object) -> Json | None:
+            last = state["messages"][-1]
+            return {"messages": [AIMessage("I cannot say this.", id=last.id)]} if FORBIDDEN in last.text else None
+
+        @wrap_model_call
+        async def force(request: Any, call: Any) -> Any:
+            is_first = forces and request.messages[-1].type == "human"
+            return await call(request.override(tool_choice="search") if is_first else request)
+
+        self.middleware = [*middleware, guard, force, HumanInTheLoopMiddleware({"pay": True})]
+
+    def compile(self, saver: object) -> Any:
+        from langchain.agents import create_agent
+
+        return create_agent(self.llm, self.tools, system_prompt="Help.", middleware=self.middleware, checkpointer=saver)
+
+
+class Workflow(Graph):
+    """A node adds a hidden message, and a subgraph loops. Its prompt depends on a field of the state."""
+
+    def may_pay(self, key: str) -> bool:
+        from langgraph.types import interrupt
+
+        return interrupt({"tool_call_id": f"call_{key}"})
+
+    def compile(self, saver: object) -> Any:
+        from langchain_core.messages import HumanMessage
+        from langgraph.graph import END, START, MessagesState, StateGraph
+        from langgraph.prebuilt import ToolNode
+        from langgraph.types import Send
+
+        class State(MessagesState):
+            round: int
+
+        async def plan(_: State) -> Json:
+            return {"round": 0, "messages": [HumanMessage("Be brief.")]}
+
+        async def agent(state: State) -> Json:
+            prompt = [("system", f"This is round {state['round']}."), *state["messages"]]
+            return {"round": state["round"] + 1, "messages": [await self.llm.bind_tools(self.tools).ainvoke(prompt)]}
+
+        def each_call(state: State) -> Any:
+            return [Send("tools", [call]) for call in state["messages"][-1].tool_calls] or END
+
+        inner = StateGraph(State).add_node(agent).add_node(ToolNode(self.tools)).add_edge(START, "agent")
+        inner.add_conditional_edges("agent", each_call).add_edge("tools", "agent")
+        return StateGraph(State).add_sequence([plan, ("work", inner.compile())]).add_edge(START, "plan").compile(saver)
+
+
+@pytest.mark.parametrize("seed", seeds(0))
+async def test_agent(stage: Stage, seed: int) -> None:
+    await stage.compare(Agent(stage, APIS[seed % 3], forces=seed % 4 == 3), seeded_script(seed), faults=2)
+
+
+@pytest.mark.parametrize("seed", seeds(1))
+async def test_workflow(stage: Stage, seed: int) -> None:
+    features = [one for one in FEATURES if one not in ("finish", "forbidden")]
+    await stage.compare(Workflow(stage, APIS[seed % 3]), seeded_script(seed, features), faults=1)
+
+
+async def check(stage: Stage, subject: Subject, script: Any, *faults: str) -> None:
+    """Checks these faults, or all of them in a soak."""
+    if SOAK_SEEDS:
+        await stage.compare(subject, script)
+    for fault in faults:
+        await stage.check(subject, script, fault)
+
+
+async def test_approval_after_a_deploy_keeps_the_other_calls_of_its_step(stage: Stage) -> None:
+    script = [[Step(reasons=True, calls=("pay", "pay", "screenshot")), Step(says=FORBIDDEN)], [Step(says="Done.")]]
+    await check(stage, Agent(stage, "messages"), script, "hand-over at model 0_0 begins")
+
+
+async def test_limit_of_calls_covers_all_attempts(stage: Stage) -> None:
+    from langchain.agents.middleware import ModelCallLimitMiddleware
+
+    agent = Agent(stage, "chat", ModelCallLimitMiddleware(run_limit=2), forces=True)
+    await check(stage, agent, [[Step(calls=("search",))] * 4], "hand-over at tool 0_f0_0 runs")
+
+
+async def test_recursion_limit_covers_all_attempts(stage: Stage) -> None:
+    agent = Agent(stage, "chat")
+    agent.config = {"recursion_limit": 7}
+    await check(stage, agent, [[Step(calls=("search",))] * 4], "hand-over at tool 0_0_0 runs")
+
+
+async def test_later_turn_gets_the_summary_in_place_of_its_messages(stage: Stage) -> None:
+    from langchain.agents.middleware import before_model
+    from langchain_core.messages import HumanMessage, RemoveMessage
+
+    @before_model
+    async def summarize(state: Json, _: object) -> Json | None:
+        messages = state["messages"]
+        summary = HumanMessage(f"Question 0. It had {len(messages)} messages.")
+        is_due = len(messages) == 5 and messages[-1].type == "tool"
+        return {"messages": [RemoveMessage("__remove_all__"), summary, *messages[-2:]]} if is_due else None
+
+    script = [[Step(calls=("search",)), Step(calls=("search",)), Step(says="Done.")], [Step(says="Done.")]]
+    await check(stage, Agent(stage, "chat", summarize), script, "crash at model 0_2 begins")
