@@ -44,7 +44,8 @@ class Previews:
 
     def add(self, event: Json, now: float) -> list[Json]:
         """Returns the events that leave now."""
-        kind, id = type_of(event), event.get("toolCallId")
+        kind = type_of(event)
+        id = event.get("toolCallId") if kind else None
         if kind in _BOUNDARIES:
             return [*self.take(math.inf), event]
         if not isinstance(id, str):

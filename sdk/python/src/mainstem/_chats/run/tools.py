@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from ..format.fields import Json
+from ..format.fields import Json, type_of
 from ..format.progress import CALLS, is_result
 from ..format.starts import held_record, started_record
 
@@ -31,6 +31,9 @@ class Tools:
 
     def add(self, event: Json) -> list[Json]:
         """Takes an event of an active run, and returns it with the message that precedes it."""
+        # A job without a declared format yields any JSON value.
+        if not type_of(event):
+            return [event]
         id = str(event.get("toolCallId"))
         if event["type"] in CALLS and not event.get("providerExecuted") and id not in self.running:
             if not self.running:
