@@ -37,7 +37,7 @@ OTHERS = """
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
-FIXED += ["journal"]
+FIXED += ["journal", "provider_item"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}

@@ -164,6 +164,9 @@ MIDDLEWARE_KEEP_ALIVE_SECONDS = 15.0
 # At a shutdown, the cancelled handlers have this time for their cleanup, and their answers for the store.
 SHUTDOWN_SECONDS = 3.0
 
+# OpenAI stores the items of a response for 30 days. A prompt refers to one only for this time.
+PROVIDER_ITEM_SECONDS = 29 * 86_400
+
 # The TTLs of streams, in whole seconds
 
 # The claim of a tool call passes to another tab after this time without a renewal.

@@ -44,6 +44,8 @@ class Loop:
         self._run = run
         self._call = run._call
         self._framework = framework
+        self.is_first = not self._call._has_had_loop
+        """No other agent has run in this attempt."""
 
     @property
     def is_from_store(self) -> bool:
@@ -78,6 +80,10 @@ class Loop:
         Wait for nothing in between.
         """
         self._call.hold()
+
+    async def release(self) -> None:
+        """Ends `hold` without messages."""
+        await self.keep_result("", [])
 
     async def keep(self, messages: list[Any]) -> None:
         """Stores the messages for all texts, reasoning and calls since the last `keep`. Their results are not included.

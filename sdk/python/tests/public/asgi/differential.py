@@ -100,6 +100,11 @@ class Stage:
         self._servers: _Servers | None = None
         provider.on_point = self.reach
 
+    @property
+    def ledger(self) -> list[str]:
+        """The ledger of the current run of a script."""
+        return self._play.ledger
+
     async def tool(self, name: str, key: str) -> str:
         """Enters a call into the ledger, and returns its result."""
         if not self.provider.is_deaf:
@@ -158,7 +163,7 @@ class Stage:
                     message = _decided(history.messages[-1])
                 play.failed.append(history.messages[-1]["id"] in history.outcomes)
             play.messages = history.messages
-        assert not self.provider.refusals, f"{fault or 'no fault'}: the provider has refused a prompt"
+        assert not self.provider.refusals, f"{fault or 'no fault'}: {self.provider.refusals[0]}"
         return play
 
     def _begin(self, script: Script, unknown: Collection[str]) -> Play:

@@ -72,6 +72,10 @@ class Provider:
         self.prompts: list[Json] = []
         """The body of each request."""
         self.refusals: list[str] = []
+        self.encrypts = True
+        """Otherwise, reasoning of Responses is only a reference to what OpenAI has stored."""
+        self.is_lenient = False
+        """A prompt may end with the assistant, as some APIs allow."""
         self.is_deaf = False
         """Requests fail and leave no trace, as if their process had died before it sent them."""
         self.on_point: Callable[[str], Awaitable[None]] | None = None
@@ -95,10 +99,13 @@ class Provider:
         try:
             _CHECKS[api](body, self._step_of)
         except RefusedError as error:
-            self.refusals.append(f"{error} {json.dumps(body)}")
-            return _refusal(str(error))
+            if not (self.is_lenient and "ends with the assistant" in str(error)):
+                self.refusals.append(f"{error} {json.dumps(body)}")
+                return _refusal(str(error))
         key, step = self._next(body)
         whole, blocks = _RESPONSES[api](body["model"], key, step)
+        for item in () if self.encrypts else whole.get("output", ()):
+            item.pop("encrypted_content", None)
         await self._reach(f"model {key} begins")
         if not body.get("stream"):
             return web.json_response(whole)
@@ -124,7 +131,7 @@ class Provider:
         if forced := _forced_tool(body):
             count = len(set(re.findall(rf"call_{turn}_(f\d+)_", text)))
             return f"{turn}_f{count}", Step(calls=(forced,))
-        index = max(map(int, re.findall(rf"(?:call_|\[){turn}_(\d+)[_\]]", text)), default=-1) + 1
+        index = max(map(int, re.findall(rf"(?:call_|ws_|\[){turn}_(\d+)", text)), default=-1) + 1
         return f"{turn}_{index}", self._step_of(f"{turn}_{index}")
 
     def _step_of(self, key: str) -> Step:

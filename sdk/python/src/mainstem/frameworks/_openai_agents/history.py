@@ -1,0 +1,207 @@
+"""Rebuilds what a `Session` and a `RunState` of the OpenAI Agents SDK would have.
+
+The own messages of a step are entries with these fields:
+
+    output   The items of a response. With `until`, OpenAI can read its reasoning only before this time.
+    goes_on  The loop has asked for another step after the last response.
+    is_last  The loop has ended with the last response.
+    kept     The items of the last response with its results, if the SDK has changed them.
+    input    What a handoff has left of all items so far. It applies only within its answer.
+    refused  A guardrail has refused the "input" or the "output".
+"""
+
+import time
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from agents import Agent, Handoff
+
+from ..._chats.format.fields import Json
+from ..._chats.format.formats import json_or_text
+from ..._chats.format.input.model_input import with_content
+from ..._chats.format.prompts import steps_of
+from ..._chats.format.results import approved_of
+from ...errors import InvalidRequestError
+from .._content import calls_of, text_of
+from .._loop import Step
+from .._signatures import reasoning_of, signature_of
+from ..openai import call_item_of, result_item_of
+
+FRAMEWORK = "openai-agents"
+CALL, RESULT = "function_call", "function_call_output"
+
+
+@dataclass
+class Response:
+    """One response of the model, with the results of its calls."""
+
+    output: list[Json]
+    results: dict[str, Json] = field(default_factory=dict)
+    decisions: dict[str, bool | None] = field(default_factory=dict)
+    end: Json = field(default_factory=dict)
+    """The fields of the entries that follow it."""
+    is_of_run: bool = True
+    has_expired: bool = False
+
+    @property
+    def calls(self) -> list[Json]:
+        return [item for item in self.output if item.get("type") == CALL]
+
+    @property
+    def open_calls(self) -> list[Json]:
+        return [call for call in self.calls if call["call_id"] not in self.results]
+
+    def items(self) -> list[Json]:
+        """Returns the items for a model. The SDK has the results that needed a decision after the others."""
+        ids = [call["call_id"] for call in self.calls if call["call_id"] in self.results]
+        ids.sort(key=lambda id: self.decisions.get(id) is not None)
+        output = [item for item in self.output if item.get("type") != CALL or item["call_id"] in self.results]
+        items: list[Json] = self.end.get("kept", [*output, *map(self.results.__getitem__, ids)])
+        return _portable(items) if self.has_expired or _has_open_request(items) else items
+
+
+class History:
+    def __init__(self, steps: list[Step], of_answer: Collection[int] = (), reopened: Collection[str] = ()) -> None:
+        """`of_answer` has the positions of the steps of the current answer. The calls `reopened` lose their results."""
+        self.answer: list[Response] = []
+        self._all: list[Json | Response] = []
+        for i, step in enumerate(steps):
+            if step.message["role"] != "assistant":
+                self._all.append(message_item_of(step.message))
+            elif step.own is None:
+                for parts in steps_of(step.message):
+                    self._add(_converted(parts), parts, step, i in of_answer)
+            else:
+                for entry in step.own:
+                    self._add_entry(entry, step, i in of_answer)
+        for id in reopened if self.answer else ():
+            self.answer[-1].results.pop(id, None)
+
+    def items(self, *, with_answer: bool = True) -> list[Json]:
+        items: list[Json] = []
+        of_answer = {*map(id, self.answer)}
+        for one in self._all:
+            if id(one) in of_answer and not with_answer:
+                break
+            if isinstance(one, dict):
+                items.append(one)
+            elif id(one) in of_answer and "input" in one.end:
+                items = [*one.end["input"]]
+            else:
+                items += one.items()
+        return with_distinct_ids(items)
+
+    def agents(self, first: Agent[Any]) -> list[Agent[Any]]:
+        """Returns the agent of each response of the answer, and then that of the next one."""
+        targets = set()
+        for one in (one for agent in _agents_from(first) for one in agent.handoffs):
+            is_agent = isinstance(one, Agent)
+            targets.add((Handoff.default_tool_name(one), one.name) if is_agent else (one.tool_name, one.agent_name))
+        agents = [first]
+        for response in self.answer:
+            agents.append(agents[-1])
+            for call in response.calls:
+                # Of several handoffs in one response, only the first has this result.
+                result = json_or_text(str(response.results.get(call["call_id"], {}).get("output")))
+                if isinstance(result, dict) and (call["name"], str(result.get("assistant"))) in targets:
+                    agents[-1] = agent_of(first, result["assistant"])
+        return agents
+
+    def _add_entry(self, entry: Json, step: Step, is_of_answer: bool) -> None:
+        if "output" in entry:
+            has_expired = not is_of_answer and time.time() > entry.get("until", float("inf"))
+            self._add(Response(entry["output"], has_expired=has_expired), step.message["parts"], step, is_of_answer)
+        if entry.get("refused") == "input":
+            while self._all and isinstance(self._all[-1], Response):
+                self._all.pop()
+            self.answer.clear()
+        elif self._all and isinstance(last := self._all[-1], Response):
+            last.end |= entry
+
+    def _add(self, response: Response, parts: list[Json], step: Step, is_of_answer: bool) -> None:
+        calls = {call["toolCallId"]: call for call in calls_of(parts)}
+        for id in (call["call_id"] for call in response.calls if call["call_id"] in calls):
+            response.decisions[id] = approved_of(calls[id])
+            if result := step.results[id][0] if id in step.results else result_item_of(calls[id]):
+                response.results[id] = result
+        response.is_of_run = step.is_of_run
+        self._all.append(response)
+        self.answer += [response] * is_of_answer
+
+
+def message_item_of(message: Any) -> Json:
+    content = []
+    for part in with_content(message["parts"]):
+        url = str(part.get("url"))
+        if part["type"] == "text":
+            content.append({"type": "input_text", "text": part.get("text", "")})
+        elif part["type"] == "file" and str(part.get("mediaType")).startswith("image/"):
+            content.append({"type": "input_image", "image_url": url, "detail": "auto"})
+        elif part["type"] == "file" and url.startswith("data:"):
+            content.append({"type": "input_file", "file_data": url, "filename": part.get("filename") or "file"})
+        elif part["type"] == "file":
+            content.append({"type": "input_file", "file_url": url})
+    is_text = [part["type"] for part in content] == ["input_text"]
+    return {"role": message["role"], "content": content[0]["text"] if is_text else content}
+
+
+def with_distinct_ids(items: list[Json]) -> list[Json]:
+    """The SDK keeps only the last call with each ID, and some providers use the same IDs in each turn."""
+    places = [i for i, item in enumerate(items) if item.get("type") == CALL]
+    last = {items[i]["call_id"]: i for i in places}
+    numbers, current, distinct = {place: number for number, place in enumerate(places)}, {}, []
+    for i, item in enumerate(items):
+        id = item.get("call_id")
+        if i in numbers:
+            current[id] = id if last[id] == i else f"{id}_h{numbers[i]}"
+        distinct.append({**item, "call_id": current[id]} if current.get(id, id) != id else item)
+    return distinct
+
+
+def agent_of(first: Agent[Any], name: object) -> Agent[Any]:
+    for agent in _agents_from(first):
+        if agent.name == name:
+            return agent
+    raise InvalidRequestError(f"The answer continues at the agent {name!r}. Add it to the handoffs.")
+
+
+def _agents_from(first: Agent[Any]) -> list[Agent[Any]]:
+    agents = [first]
+    for agent in agents:
+        for handoff in agent.handoffs:
+            reference = getattr(handoff, "_agent_ref", None)
+            target = reference() if reference else handoff
+            agents += [target] if isinstance(target, Agent) and all(target is not one for one in agents) else []
+    return agents
+
+
+def _converted(step: list[Json]) -> Response:
+    output: list[Json] = [*(reasoning_of(step, FRAMEWORK) or ())]
+    # At the short form of a message, the SDK drops the reasoning before it.
+    if (text := text_of(step)) and output:
+        content = [{"type": "output_text", "text": text, "annotations": []}]
+        output.append({"type": "message", "role": "assistant", "status": "completed", "content": content})
+    elif text:
+        output.append({"role": "assistant", "content": text})
+    return Response([*output, *_calls_of(step)])
+
+
+def _calls_of(step: list[Json]) -> Iterator[Json]:
+    for call in calls_of(step):
+        signature = signature_of(call)
+        yield {**call_item_of(call), **({"provider_data": {"thought_signature": signature}} if signature else {})}
+
+
+# The result of a tool that the answer does not show, such as a shell, is lost if its step was interrupted.
+def _has_open_request(items: list[Json]) -> bool:
+    ended = {item.get("call_id") for item in items if item.get("type", "").endswith("_output")}
+    ended |= {item.get("approval_request_id") for item in items}
+    requests = (item.get("id") if item.get("type") == "mcp_approval_request" else item.get("call_id") for item in items)
+    return any(id and id not in ended for id in requests)
+
+
+# Returns the items that refer to nothing that OpenAI has stored.
+def _portable(items: list[Json]) -> list[Json]:
+    plain = [item for item in items if item.get("type", "message") in ("message", CALL, RESULT)]
+    return [{key: value for key, value in item.items() if key != "id"} for item in plain]
