@@ -8,7 +8,7 @@ from langchain_core.tools.base import TOOL_MESSAGE_BLOCK_TYPES
 
 from .._chats.format.fields import Json, present, type_of
 from .._chats.format.input.model_input import with_content
-from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, steps_of
+from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, result_parts_of, steps_of
 from .._chats.format.results import name_of
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES
 from ._signatures import reasoning_of, signature_of
@@ -58,7 +58,10 @@ def _of_step(step: list[Json], id: str) -> Iterator[BaseMessage]:
         yield response_of(text, calls, id)
     for call in calls:
         if result_of(call) is not None:
-            yield result_message_of(call, f"{id}-{call['toolCallId']}")
+            message = result_message_of(call, f"{id}-{call['toolCallId']}")
+            # The files of another framework must not become a text.
+            message.content = _content_of(files) if (files := result_parts_of(call)) else message.content
+            yield message
 
 
 def _content_of(all_parts: list[Json]) -> str | list[Any]:

@@ -18,7 +18,7 @@ from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIM
 from .. import ModelRun
 from .._chats.format.fields import Json
 from .._chats.format.input.model_input import with_content
-from .._chats.format.prompts import denial_of, prompt_of
+from .._chats.format.prompts import denial_of, inline_data_of, prompt_of, result_parts_of
 from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
@@ -171,11 +171,23 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
         parts = []
         for part in with_content(message["parts"]) if message["role"] == "user" else message["parts"]:
             with suppress(ValidationError):
-                parts.append(_PART.validate_python(_with_denial(part, "approval"), extra="ignore"))
+                parts.append(_PART.validate_python(_with_files(_with_denial(part, "approval")), extra="ignore"))
         converted.append(
             UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts)
         )
     return converted
+
+
+# Pydantic AI knows only its own form of a file in a result, and would give a model any other as a text.
+def _with_files(part: Json) -> Json:
+    content = result_parts_of(part)
+    if not content or (not isinstance(part["output"], str) and b'"kind":"binary"' in encode(part["output"])):
+        return part
+    output = [
+        one.get("text", {"kind": "binary", "data": inline_data_of(one), "media_type": one.get("mediaType")})
+        for one in content
+    ]
+    return {**part, "output": output}
 
 
 # Pydantic AI ignores a decision if its message has a result with the same ID, even that of an earlier step.

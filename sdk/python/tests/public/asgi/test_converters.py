@@ -73,6 +73,17 @@ async def test_image_of_a_tool_is_no_text(api: str) -> None:
     assert (request.count(PNG), request.count("See")) == (len(OUTPUTS), 2)
 
 
+@pytest.mark.parametrize("output", OUTPUTS.values(), ids=OUTPUTS)
+def test_each_framework_gets_the_image_of_another(output: object) -> None:
+    from mainstem.frameworks import langgraph, openai_agents, pydantic_ai
+
+    messages = [message("assistant", call("c", output=output))]
+    assert openai_agents.messages_of(messages)[-1]["output"][-1] == {"type": "input_image", "image_url": URL}
+    assert langgraph.messages_of(messages)[-1].content[-1]["base64"] == PNG
+    (result,) = pydantic_ai.messages_of(messages)[-1].parts
+    assert [file.base64 for file in result.files] == [PNG]
+
+
 @pytest.mark.parametrize(
     "output",
     [
