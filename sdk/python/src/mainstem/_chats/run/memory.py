@@ -9,7 +9,7 @@ from typing import Any
 from ..._connection import impatiently
 from ..._messages import decode, encode
 from ...errors import MainstemError
-from ..format.fields import Json
+from ..format.fields import Json, type_of
 from ..format.file_parts import hash_of
 from ..format.own_messages import Digests, Section, digests_of, notes_of, record_of, sections_of
 from ..format.records import Format
@@ -62,7 +62,7 @@ class Memory:
         """Takes a value of the model with its events, and returns the events that go to the run now."""
         if self._expected and self._expected[0] is value:
             self._expected = []
-            for event in events:
+            for event in filter(type_of, events):
                 self._digests.add(event)
         if self._held is None or not can_hold:
             return [*self.release(), *events]

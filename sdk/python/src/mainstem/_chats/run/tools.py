@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from ..format.fields import Json, type_of
+from ..format.fields import Json, type_of, type_of
 from ..format.progress import CALLS, is_result
 from ..format.starts import held_record, started_record
 
@@ -34,8 +34,8 @@ class Tools:
         # A job without a declared format yields any JSON value.
         if not type_of(event):
             return [event]
-        id = str(event.get("toolCallId"))
-        if event["type"] in CALLS and not event.get("providerExecuted") and id not in self.running:
+        id = _id_of(event)
+        if type_of(event) in CALLS and not event.get("providerExecuted") and id not in self.running:
             if not self.running:
                 self.results = {}
             self.results.pop(id, None)
@@ -45,8 +45,13 @@ class Tools:
 
     def add_late(self, event: Json) -> None:
         """Takes an event that the stream may not get."""
-        id = str(event.get("toolCallId"))
-        if id in self.running and (is_result(event) or event["type"] == "tool-approval-request"):
+        id = _id_of(event)
+        if id in self.running and (is_result(event) or type_of(event) == "tool-approval-request"):
             self.running.remove(id)
             if is_result(event):
                 self.results[id] = event
+
+
+# A job without a declared format has strings in place of events.
+def _id_of(event: object) -> str:
+    return str(event.get("toolCallId")) if isinstance(event, dict) else ""
