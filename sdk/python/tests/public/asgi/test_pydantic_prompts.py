@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from calls import Call
 from differential import DENIED, PNG, UNKNOWN, Stage, Subject, is_approved, seeds, stage
 from providers import FORBIDDEN, Step, seeded_script
 from pydantic_ai import (
@@ -26,6 +27,7 @@ from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
 from pydantic_ai.providers.openai import OpenAIProvider
 
+from mainstem import Chats
 from mainstem.frameworks import pydantic_ai
 
 __all__ = ["stage"]
@@ -40,8 +42,8 @@ class PydanticAI(Subject):
             provider = AnthropicProvider(base_url=stage.provider.url, api_key="dummy")
             model: Any = AnthropicModel("claude-sonnet-5-5", provider=provider)
         else:
-            kind = OpenAIResponsesModel if api == "responses" else OpenAIChatModel
-            model = kind("gpt-6.1-sol", provider=OpenAIProvider(base_url=f"{stage.provider.url}/v1", api_key="dummy"))
+            kind, name = (OpenAIResponsesModel, "gpt-6.1-sol") if api == "responses" else (OpenAIChatModel, "mock")
+            model = kind(name, provider=OpenAIProvider(base_url=f"{stage.provider.url}/v1", api_key="dummy"))
 
         async def finish(key: str) -> str:
             return await stage.tool("finish", key)
@@ -131,3 +133,18 @@ async def test_limit_covers_all_attempts(stage: Stage) -> None:
     subject = PydanticAI(stage, "chat", usage_limits=UsageLimits(request_limit=2))
     play = await stage.check(subject, [[Step(calls=("search",))] * 3], "hand-over at tool 0_0_0 runs")
     assert (len(play.prompts), play.failed) == (2, [True])
+
+
+@pytest.mark.parametrize("is_job", [False, True])
+async def test_system_note_keeps_its_role_beside_the_system_prompt(stage: Stage, name: str, is_job: bool) -> None:
+    chats, model = Chats(stage.client), PydanticAI(stage, "chat").server()
+    await chats.add_messages(name, [{"role": "system", "content": "Answer in French."}])
+    for text in "Hi", "Thanks":
+        if is_job:
+            await chats.write(name, await chats.reserve(name, text, format="ai-sdk"), model, is_last=True)
+        else:
+            await Call(await chats.answer(name, text, model, format="ai-sdk"), "POST /")
+    for prompt in stage.provider.prompts:
+        notes = [one["content"] for one in prompt["messages"] if one["role"] in ("system", "developer")]
+        assert sorted(notes) == ["Answer in French.", "Be brief.", "Use tools."]
+    assert len(stage.provider.prompts) == 2

@@ -135,6 +135,7 @@ class _AttemptTurn(ContinuingTurn):
             options = replace(options, silence_seconds=0)
         format: Format = stored_format(job["format"]) if "format" in job else "sse"
         super().__init__(Chat(chat.mainstem, chat.name, options), request, format)
+        self.trusts_browser = options.trusts_browser if waits else chat.options.trusts_browser
         self.events = [*terms.kept]
         """The answer so far."""
         self.notes = stored.notes.list if terms.kept else []

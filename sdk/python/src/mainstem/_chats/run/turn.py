@@ -68,6 +68,8 @@ class Turn:
             chat.options = dataclasses.replace(chat.options, context=request.context)
         self.id = request.answer_id or secrets.token_hex(8)
         self.chat = chat
+        self.trusts_browser = chat.options.trusts_browser
+        """A browser can have written any message of the context."""
         self.request = request
         self.format = format
         self.overlap = chat.options.overlap if request.is_new_user_message else "replace"
