@@ -175,4 +175,4 @@ async def test_loop_around_a_plain_client_gets_the_same_prompts(stage: Stage) ->
     script = [[Step(reasons=True, says="Wait.", calls=("search",)), Step(says="Done.")], [Step(says="Done.")]]
     subject = PlainLoop(stage)
     async with subject.client:
-        await stage.check(subject, script, "hand-over at tool 0_0_0 runs")
+        await stage.check(subject, script, "crash at model 0_1 begins")
