@@ -18,7 +18,14 @@ import {
 import { MainstemPubSub } from "../../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
 import { createStreams } from "../../src/adapters/workflow.ts"
-import { AuthenticationError, createToken, Mainstem, path, PermissionError } from "../../src/index.ts"
+import {
+  AuthenticationError,
+  createToken,
+  InvalidRequestError,
+  Mainstem,
+  path,
+  PermissionError,
+} from "../../src/index.ts"
 import { type Reader, UnavailableError } from "../../src/browser.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
@@ -26,7 +33,7 @@ import { handlerOf } from "./devices.ts"
 import { examples, isSnippet, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
 import { testOwnLoop } from "./own-loop-example.ts"
-import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
+import { Agent, answer, message, openServer, question, routesOf, summary } from "./pages.ts"
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
 import { valuesOf } from "./streams.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
@@ -70,6 +77,11 @@ function fetchOf(handlers: Handlers): typeof fetch {
 
 const requestOf = (body: object) =>
   new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
+
+const wrongRequests = () =>
+  ["", "{", "null", "[]", "{}", '{"id":"c","messages":[null]}'].map(
+    (body) => new Request("http://localhost/api/chat", { method: "POST", body }),
+  )
 
 /** Returns a model that waits between its two tokens, until the gate opens or its signal is aborted. */
 function pausing(gate = new Promise<void>(() => {})) {
@@ -230,6 +242,8 @@ describe("the examples of the manual", () => {
     assert.equal((await all(tanstackTokens(asked))).join(""), "Hello world")
     await until("the stream", () => isStored(connect(), "TanStack AI", undefined, runId))
     assert.equal((await all(tanstackTokens((await open()).joinRun(runId)))).join(""), "Hello world")
+    const { POST } = await run<Handlers>({ mainstem: connect(), adapter })
+    for (const request of wrongRequests()) assert.equal((await POST!(request)).status, 400)
   })
 
   example("javascript.md: resumable-stream", async (run) => {
@@ -298,6 +312,17 @@ describe("the examples of the manual", () => {
     assert.equal((await handlers.POST!(requestOf({ ...question(id, "Free"), plan: "free" }))).status, 402)
     await (await handlers.POST!(requestOf(question(id, "Hi")))).text().then(idle)
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
+  })
+
+  example("javascript-chats.md: `chats.answer`", async (run) => {
+    for (const history of [true, false]) {
+      const { chats, idle } = openServer({ history })
+      const respond = async (request: Request) =>
+        (await run<{ response: Response }>({ chats, request, generate: answer("a"), InvalidRequestError })).response
+      for (const request of wrongRequests()) assert.equal((await respond(request)).status, 400)
+      assert.match(await (await respond(requestOf(question(unique(), "Hi")))).text(), /"delta":"a"/)
+      await idle()
+    }
   })
 
   example("javascript-chats.md: Metadata of an answer", async (run) => {
