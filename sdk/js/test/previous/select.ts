@@ -41,6 +41,11 @@ const omissions: [RegExp, string, string][] = [
     "",
     "two calls of inner functions in a blocked folder",
   ],
+  [
+    /(?<!left = )\b((?:first|server)\.runs\.handOver)\(\)/g,
+    "$1({ graceSeconds: 0 })",
+    "the wait of a hand-over for a model that the test has paused",
+  ],
 ]
 
 const root = resolve(process.argv[2]!)

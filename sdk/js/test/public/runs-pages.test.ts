@@ -174,7 +174,7 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
           })
           const read = resumed.resumeStream()
           await shows(resumed, "q", "step 1 output-available step ")
-          await (ending === "crash" ? site.crash(first) : first.runs.handOver())
+          await (ending === "crash" ? site.crash(first) : first.runs.handOver({ graceSeconds: 0 }))
           for (const tab of [page, resumed]) await shows(tab, "q", "step 1 output-available step 2 output-available do")
           last.open()
           await Promise.all([sent, read, other.rests(...whole)])
@@ -202,7 +202,7 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
         const sent = page.sendMessage({ text: "q" })
         await gate.reached
         await shows(page, "q", "step 1 output-available step ")
-        await first.runs.handOver()
+        await first.runs.handOver({ graceSeconds: 0 })
         const second = await site.start(worker.generate)
         await sent
         const { messages } = await site.ended()
@@ -229,7 +229,7 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
         const sent = page.sendMessage({ text: "q" })
         await shows(page, "q", "a b")
         await site.start(generate)
-        await first.runs.handOver()
+        await first.runs.handOver({ graceSeconds: 0 })
         await shows(page, "q", "new")
         assert.equal(page.status, "streaming")
         gate.resolve()
@@ -255,7 +255,7 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
         const sent = page.sendMessage({ text: "q" })
         await gate.reached
         await site.start(worker.generate)
-        await first.runs.handOver()
+        await first.runs.handOver({ graceSeconds: 0 })
         await sent
         await shows(page, ...whole)
       } finally {

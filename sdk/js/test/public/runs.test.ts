@@ -402,7 +402,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       const runId = await site.ask(server)
       for (const attempt of [1, 2, 3, 4]) {
         await site.stores(`"r${attempt}"`)
-        await (attempt <= 2 ? server.runs.handOver() : site.crash(server))
+        await (attempt <= 2 ? server.runs.handOver({ graceSeconds: 0 }) : site.crash(server))
         server = await site.start(generate, {}, { maxAttempts: 2 })
       }
       const { outcomes, attempts } = await site.ended()

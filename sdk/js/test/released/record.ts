@@ -119,7 +119,7 @@ async function startRun(id: string) {
   const stored = (text: string) =>
     until(text, async () => JSON.stringify((await mainstem.page(name)).messages).includes(text))
   await stored("lost")
-  await first.handOver()
+  await first.handOver({ graceSeconds: 0 })
   return { newRuns, stored }
 }
 const paid = (toolCallId: string): UIMessageChunk => ({ type: "tool-output-available", toolCallId, output: "paid" })

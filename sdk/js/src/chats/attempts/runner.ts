@@ -50,8 +50,8 @@ export interface RunsControls {
   /** Checks the rights of the token, and from then on continues the runs of other servers. It ends with `handOver`. */
   start: () => Promise<void>
   /**
-   * Leaves all runs to other servers, also those of later requests. A running tool gets `graceSeconds` (20) for its
-   * result. When it returns, the process can exit.
+   * Leaves all runs to other servers, also those of later requests. A running step gets `graceSeconds` (20) to
+   * finish. When it returns, the process can exit.
    */
   handOver: (options?: { graceSeconds?: number }) => Promise<void>
   /** Responds to the webhook of a subscription to the folder, for hosts without `start`. The runs go to `waitUntil`. */
