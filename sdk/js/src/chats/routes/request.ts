@@ -13,7 +13,8 @@ export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): C
   return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
 }
 
-export function requestOf(chat: string | ChatRequest, { history, fileUrls }: ChatsOptions): ChatRequest {
+export function requestOf(chat: string | ChatRequest, options: ChatsOptions): ChatRequest {
+  const { history } = options
   if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
   const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
@@ -40,7 +41,7 @@ export function requestOf(chat: string | ChatRequest, { history, fileUrls }: Cha
   }
   if (history || isFields(mainstem)) {
     messages.forEach(checkJson)
-    checkUserMessage(request.messages.at(-1)!, fileUrls, !isNewUserMessage(request))
+    checkUserMessage(request.messages.at(-1)!, options, !isNewUserMessage(request))
   }
   return request
 }

@@ -168,6 +168,14 @@ async def test_route_follows_the_cases(
                 assert stored[0] == message_of(case), title
 
 
+async def test_context_of_a_page_takes_parts_of_an_answer(routes: list[Python | Handler], name: str) -> None:
+    cases = [case for case in CASES.values() if case.get("refused") == "part of an answer"]
+    for route in routes:
+        for i, case in enumerate(cases):
+            result = await route.post(f"{name}/{route.language}/{i}/", case, [message_of(case)], "page")
+            assert result["messages"][-1]["parts"] == case["model"]
+
+
 async def test_stored_messages_reach_a_model_as_the_cases_say(
     routes: list[Python | Handler], client: Mainstem, js: JavaScript, name: str
 ) -> None:

@@ -3,6 +3,7 @@
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../../errors.ts"
 import { type Fields, isFields } from "../fields.ts"
+import type { ChatsOptions } from "../options.ts"
 import { base64Of, dataUrlOf, isPermittedUrl } from "./file-urls.ts"
 
 /**
@@ -21,7 +22,7 @@ interface Table {
   otherParts: Record<string, Rule>
   /** No model gets these. With the data parts among them, a browser would control Pydantic AI. */
   storedParts: string[]
-  /** These are refused, because tabs and applications would take them for the model's. */
+  /** No model gets these. The context of the store refuses them, because tabs would take them for the model's. */
   answerParts: string[]
   named: Record<string, Rule>
 }
@@ -117,13 +118,18 @@ interface Reading {
 }
 
 /** Throws if a message that a browser has sent last is a user message that does not fit the table. */
-export function checkUserMessage(message: UIMessage, fileUrls: Reading["fileUrls"], isRevision: boolean): void {
+export function checkUserMessage(
+  message: UIMessage,
+  { fileUrls, context }: Pick<ChatsOptions, "fileUrls" | "context">,
+  isRevision: boolean,
+): void {
   if (message.role !== "user") return
   if (message.parts.length > table.limits.parts) {
     throw new InvalidRequestError(`The user message has too many parts. Send at most ${table.limits.parts}.`)
   }
   for (const part of message.parts) {
-    if (isOfAnswer(part)) {
+    // A browser that supplies the context can also send whole answers.
+    if (context === "store" && isOfAnswer(part)) {
       throw new InvalidRequestError(
         "The user message has a part of an answer, such as a tool call. Send text, files and data.",
       )

@@ -53,7 +53,12 @@ def check_last_message(request: ChatRequest, options: Options) -> None:
     if resume and resume.user_message and resume.ends_with_user_message:
         check_user_message(resume.user_message, options.file_urls)
     elif request.messages:
-        check_user_message(request.messages[-1], options.file_urls, is_revision=not request.is_new_user_message)
+        check_user_message(
+            request.messages[-1],
+            options.file_urls,
+            is_revision=not request.is_new_user_message,
+            trusts_browser=options.trusts_browser and _has_context(request),
+        )
 
 
 def chat_for(request: ChatRequest, chat: Chat) -> Chat:

@@ -18,7 +18,7 @@ from .file_urls import base64_of, data_url_of, is_permitted_url, length_of
 # parts        the parts of the AI SDK that a model gets
 # otherParts   the content of AG-UI, OpenAI and Anthropic, which only a model in Python gets
 # storedParts  no model gets these; with the data parts among them, a browser would control Pydantic AI
-# answerParts  these are refused, because tabs and applications would take them for the model's
+# answerParts  no model gets these; the context of the store refuses them, as tabs would take them for the model's
 TABLE: Json = {
     "limits": {"depth": 200, "parts": 1000},
     "message": {"id": "text:1024", "role": "=user", "metadata?": "json", "parts": "json"},
@@ -107,14 +107,17 @@ class Flaw:
     field: str = ""
 
 
-def check_user_message(message: Json, file_urls: Collection[str] | None, *, is_revision: bool = False) -> None:
+def check_user_message(
+    message: Json, file_urls: Collection[str] | None, *, is_revision: bool = False, trusts_browser: bool = False
+) -> None:
     """Raises an error if a message that a browser has sent last is a user message that does not fit the table."""
     if message["role"] != "user":
         return
     if len(message["parts"]) > TABLE["limits"]["parts"]:
         raise InvalidRequestError(f"The user message has too many parts. Send at most {TABLE['limits']['parts']}.")
     for part in message["parts"]:
-        if _is_of_answer(part):
+        # A browser that supplies the context can also send whole answers.
+        if not trusts_browser and _is_of_answer(part):
             cause = "The user message has a part of an answer, such as a tool call."
             raise InvalidRequestError(f"{cause} Send text, files and data.")
         flaw = read_part(part, file_urls, is_strict=True)
