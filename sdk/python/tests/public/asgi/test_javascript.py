@@ -381,8 +381,9 @@ class Tabs:
         self._worker = Chats(client)
         route = """
 @app.post("/api/chat")
-async def ask(body: ChatRequest, user: User):
-    name, overlap = path("users/{}/chats/{}", user, body.id), getattr(body, "overlap", "replace")
+async def ask(request: Request, user: User):
+    body = await request.json()
+    name, overlap = path("users/{}/chats/{}", user, body["id"]), body.get("overlap", "replace")
     return await chats.answer(name, body, format="parts", overlap=overlap, **source)
 """
         source = {"job": self._send_job} if has_jobs else {"model": self._model}
