@@ -86,7 +86,8 @@ REPLACED = {
     r'monkeypatch.setattr\(_reader.random, "random", lambda: 0\)': "monkeypatch.setattr('random.random', lambda: 0)",
     r"scope: _http.Scope(.*\n +return) wire.header.*": r"scope\1 dict(scope['headers']).get(b'x-user', b'').decode()",
     # These tests pause a model for ever, and have a grace of an hour. A hand-over now waits for the step.
-    r"old\.hand_over\(\)": "old.hand_over(grace_seconds=0)",
+    # An approval that waits for another run has no step.
+    r"(?<!approved\.status\)\n    await )old\.hand_over\(\)": "old.hand_over(grace_seconds=0)",
     # The programs that servers run.
     r"serving._wait_of = .*\nmodels.*\n.*\ndelivery.*": "today.change(cleanup=0.01, end=90, poll_max=3600)",
     r"kind\(mainstem, lease_seconds=3600": r"\g<0>, poll_seconds=3600",

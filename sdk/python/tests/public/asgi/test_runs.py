@@ -591,7 +591,7 @@ async def test_approval_that_waits_is_not_interrupted(site: Site) -> None:
     await site.until_stored(answer["id"], "tool-approval-request")
     approved = site.ask(old := site.server(model), approving(answer))
     await eventually(lambda: approved.status)
-    await old.hand_over(grace_seconds=0)
+    await old.hand_over()
     await site.server(model).start()
     model.after_tool.set()
     assert (await site.settled(), model.count) == ((["q", f"{DONE} paid"], []), 1)
