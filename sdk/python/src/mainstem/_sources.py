@@ -9,13 +9,24 @@ from . import _times
 
 
 async def pull(
-    source: AsyncIterable[object], take: Callable[[object], Awaitable[object] | None], ended: asyncio.Event
+    source: AsyncIterable[object],
+    take: Callable[[object], Awaitable[object] | None],
+    ended: asyncio.Event,
+    is_ending: Callable[[], bool] = lambda: False,
 ) -> None:
     """Passes each value to `take`. After `ended`, it cancels the source once, and waits for its cleanup.
 
     It raises the exception of the source or of `take`, unless `ended` is set.
+    `is_ending` says that `take` has scheduled the end with `call_soon`. The source then gets no further than its next
+    wait. Otherwise it runs for a few more turns of the event loop, in which it can send a request.
     """
     is_closing = False
+
+    def interrupt() -> None:
+        nonlocal is_closing
+        if ended.is_set() and not is_closing:
+            is_closing = True
+            copying.cancel()
 
     # The source runs in one task from its first value to its cleanup, as the cancel scopes of anyio require.
     async def copy() -> None:
@@ -29,6 +40,8 @@ async def pull(
                     return
                 if pause := take(value):
                     await pause
+                if is_ending():
+                    asyncio.get_running_loop().call_soon(interrupt)
         finally:
             is_closing = True
             for part in _parts_of(source, values):

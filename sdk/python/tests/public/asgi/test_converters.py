@@ -171,8 +171,9 @@ class PlainLoop(Subject):
         return model
 
 
-async def test_loop_around_a_plain_client_gets_the_same_prompts(stage: Stage) -> None:
+@pytest.mark.parametrize("fault", ["crash at model 0_1 begins", "hand-over at tool 0_0_0 runs"])
+async def test_loop_around_a_plain_client_gets_the_same_prompts(stage: Stage, fault: str) -> None:
     script = [[Step(reasons=True, says="Wait.", calls=("search",)), Step(says="Done.")], [Step(says="Done.")]]
     subject = PlainLoop(stage)
     async with subject.client:
-        await stage.check(subject, script, "crash at model 0_1 begins")
+        await stage.check(subject, script, fault)

@@ -110,3 +110,33 @@ async def test_hand_over_lets_a_generator_end_after_its_last_tool(site: Site) ->
     gate.set()
     await asyncio.gather(leaving, asked)
     assert (await site.leases(), await site.settled()) == ([], (["q", DONE], []))
+
+
+async def test_hand_over_cancels_a_generator_at_its_first_wait_after_a_result(site: Site) -> None:
+    is_running, gate, steps = asyncio.Event(), asyncio.Event(), []
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        if run.attempt > 1:
+            return
+        yield parts.ToolCall("c", "search", {})
+        is_running.set()
+        await gate.wait()
+        yield parts.ToolResult("c", "ok")
+        try:
+            # HTTP clients wait like this before they write to an open connection.
+            await asyncio.sleep(0)
+            steps.append("request")
+        finally:
+            await asyncio.sleep(0.01)
+            steps.append("cleanup")
+
+    asked = site.ask(runs := site.server(model))
+    await is_running.wait()
+    leaving = asyncio.create_task(runs.hand_over())
+    await asyncio.sleep(0)
+    gate.set()
+    await asyncio.gather(leaving, asked)
+    await site.server(model).start()
+    assert await site.settled() == (["q", DONE], [])
+    await eventually(lambda: steps)
+    assert steps == ["cleanup"]

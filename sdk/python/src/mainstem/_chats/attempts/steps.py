@@ -34,8 +34,6 @@ class StepwiseCall(ModelCall):
         self._has_start = any(event["type"] in STARTS for event in kept)
         self._has_events = bool(kept)
         self._has_end = False
-        # A loop of the application has ended its step during a hand-over.
-        self._is_due = False
         self._generator: Any = None
         # The next attempt would discard the last text.
         self._has_open_step = False

@@ -165,6 +165,8 @@ class ModelCall:
         # It is present while an adapter of ../../frameworks runs its loop.
         self._memory: Memory | None = None
         self._has_had_loop = False
+        # A loop of the application has ended its step during a hand-over.
+        self._is_due = False
 
     async def drive(self, model: Model) -> None:
         """Calls the model if the log takes the request. It raises the exception of the model."""
@@ -445,7 +447,8 @@ class ModelCall:
             await self._room()
 
         try:
-            await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
+            values = source if isinstance(source, AsyncIterable) else _awaited(source)
+            await pull(values, take, self.ended, lambda: self._is_due)
         finally:
             # After an early stop, nothing has awaited it.
             if inspect.iscoroutine(source):
