@@ -20,9 +20,10 @@ pytestmark = pytest.mark.usefixtures("errors")
 class Adapter(Agent):
     """Calls a tool, and then answers. Its own messages have what the browser must not get."""
 
-    def __init__(self, framework: str = "toy", result: str = "secret result") -> None:
+    def __init__(self, framework: str = "toy", result: Any = "secret result") -> None:
         super().__init__()
         self.framework, self.result, self.ends_after_tool = framework, result, False
+        self.can_take: Any = None
         self.histories: list[list[Any]] = []
 
     def __call__(self, run: ModelRun) -> AsyncIterator[Any]:
@@ -30,7 +31,7 @@ class Adapter(Agent):
         return loop.watch(self._values(loop))
 
     async def _values(self, loop: Loop) -> Any:
-        steps = await loop.history()
+        steps = await loop.history(can_take=self.can_take)
         self.histories.append(
             [step.message["role"] if step.own is None else (step.own, step.results) for step in steps]
         )
@@ -108,6 +109,22 @@ async def test_large_messages_are_files_that_last_as_long_as_the_chat(site: Site
     await site.client.delete(file.name)
     await answer(site, agent)
     assert agent.histories[3][1] == (FIRST[0], {})
+
+
+@pytest.mark.parametrize("can_take", [lambda step: not step.results, lambda step: not step.results or step.own[9]])
+async def test_step_that_the_model_cannot_take_has_no_messages(site: Site, can_take: Any) -> None:
+    agent = Adapter()
+    agent.can_take = can_take
+    await answer(site, agent)
+    await answer(site, agent)
+    assert agent.histories[1] == ["user", "assistant", LAST, "user"]
+
+
+async def test_messages_that_are_no_json_fail_no_answer(site: Site) -> None:
+    agent = Adapter(result=object())
+    await answer(site, agent)
+    await answer(site, agent)
+    assert agent.histories[1] == ["user", (FIRST[0], {}), LAST, "user"]
 
 
 async def test_another_framework_and_a_changed_value_get_no_messages(site: Site) -> None:

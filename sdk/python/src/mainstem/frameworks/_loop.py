@@ -19,6 +19,7 @@
 
 Call `hold`, `keep` and `keep_result` in the generator, between its values and before the event that ends the answer.
 Messages are JSON values that only the adapter reads. Keep no user messages, because the chat has them.
+If building them can fail, pass a function that returns them. Its error costs only these messages.
 """
 
 from collections.abc import AsyncGenerator, Collection
@@ -26,7 +27,7 @@ from contextlib import aclosing
 from typing import Any, TypeVar
 
 from .. import ModelRun
-from .._chats.run.memory import Step
+from .._chats.run.memory import CanTake, Messages, Step
 
 __all__ = ["Loop", "Step"]
 
@@ -64,15 +65,18 @@ class Loop:
                     self._call.expect(value)
                     yield value
 
-    async def history(self, messages: list[Any] | None = None) -> list[Step]:
+    async def history(self, messages: list[Any] | None = None, *, can_take: CanTake | None = None) -> list[Step]:
         """Returns `run.messages`, or a changed copy, as steps, oldest first. Call it before the first `keep`.
 
         A step has own messages only while its texts and calls are unchanged. Its results are separate, because they
         can come from a browser, a denial or an interruption. A call of the last step can be open, as in `run.messages`.
         To repeat interrupted calls, find them in the `message` of the last steps, where they have their error.
+
+        An application can change its model or its version of the framework at any time. So `can_take` gets each step
+        with own messages. Unless it returns True, the step loses them, also after an error.
         """
         given: list[Any] = self._run.messages if messages is None else messages
-        return await self._call.for_model(self._call.recall(given))
+        return await self._call.for_model(self._call.recall(given, can_take))
 
     def hold(self) -> None:
         """Holds the next values back until `keep` or `keep_result`, so that a crash leaves all of them or none.
@@ -85,7 +89,7 @@ class Loop:
         """Ends `hold` without messages."""
         await self.keep_result("", [])
 
-    async def keep(self, messages: list[Any]) -> None:
+    async def keep(self, messages: Messages) -> None:
         """Stores the messages for all texts, reasoning and calls since the last `keep`. Their results are not included.
 
         Pass no messages for values that the framework has taken back. Without such values, the messages are hidden
@@ -93,7 +97,7 @@ class Loop:
         """
         await self._call.for_model(self._call.keep(messages, None))
 
-    async def keep_result(self, call_id: str, messages: list[Any]) -> bool:
+    async def keep_result(self, call_id: str, messages: Messages) -> bool:
         """Stores the messages for the result, error or denial that the adapter has just yielded for a call.
 
         Returns False if it cannot, as for a result that the user does not see.

@@ -1,7 +1,7 @@
 """Stores and loads the own messages of a framework for one attempt. ../format/own_messages.py has the rules."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
@@ -37,6 +37,10 @@ class Step:
     """With `own`, what the framework has kept for each result. Convert the other results from `message`."""
     is_of_run: bool = False
     """An earlier attempt of this run has made the step, so it counts towards the limits of the loop."""
+
+
+CanTake = Callable[[Step], bool]
+Messages = list[Any] | Callable[[], list[Any]]
 
 
 class Memory:
@@ -76,7 +80,7 @@ class Memory:
         held, self._held = self._held, None
         return held or []
 
-    async def history(self, messages: list[Json]) -> list[Step]:
+    async def history(self, messages: list[Json], can_take: CanTake | None) -> list[Step]:
         """Divides messages of `Turn.prompt` into steps."""
         turn, notes = self._turn, await self._stored_notes(messages)
         notes[turn.message_id] = [*notes.get(turn.message_id, ()), *turn.notes]
@@ -98,12 +102,12 @@ class Memory:
             sections += divided.get(id(message)) or [Section(message, False)]
         used = {id(note) for section in sections for note in _notes_in(section)}
         self._index = max((i + 1 for i, note in enumerate(turn.notes) if id(note) in used), default=0)
-        steps = await self._steps_of(sections)
+        steps = await self._steps_of(sections, can_take)
         current = [step for step in steps if _answer_of(step.message, notes) == turn.message_id]
         self._follows_note = not current or current[-1].own is not None
         return steps
 
-    async def record(self, messages: list[Any], call_id: str | None) -> Json | None:
+    async def record(self, messages: Messages, call_id: str | None) -> Json | None:
         """Returns the message with a note for the stream of the run, unless later turns must convert these parts."""
         digests = self._digests.take() if call_id is None else self._digests.take_result(call_id)
         is_hidden = call_id is None and digests == []
@@ -114,19 +118,21 @@ class Memory:
             self._follows_note = bool(record)
         return record
 
-    async def _record_of(self, fields: Json, messages: list[Any]) -> Json | None:
+    async def _record_of(self, fields: Json, messages: Messages) -> Json | None:
         chat = self._turn.chat
         if not chat.options.history:
             return None
-        note, data = {"framework": self._framework, **fields}, encode(messages)
-        if len(data) <= _INLINE_BYTES_MAX:
-            note["messages"] = decode(data)
-        else:
-            try:
+        note = {"framework": self._framework, **fields}
+        # The messages can have any object of the application, and the answer does not need them.
+        try:
+            data = encode(messages() if callable(messages) else messages)
+            if len(data) <= _INLINE_BYTES_MAX:
+                note["messages"] = decode(data)
+            else:
                 note |= {"file": await impatiently(chat.files.add(data, "application/json")), "size": len(data)}
-            except MainstemError as error:
-                logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
-                return None
+        except Exception as error:
+            logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
+            return None
         self._index += 1
         return record_of({**note, "index": self._index - 1})
 
@@ -146,7 +152,7 @@ class Memory:
         return {node.id: notes_of(node.steps) for node in reversed(nodes)}
 
     # The newest files have precedence, as for the files of messages.
-    async def _steps_of(self, sections: list[Section]) -> list[Step]:
+    async def _steps_of(self, sections: list[Section], can_take: CanTake | None) -> list[Step]:
         files, turns = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
         room = files.room().bytes
         wanted = set()
@@ -168,12 +174,22 @@ class Memory:
         steps = []
         for section in sections:
             own = [*map(messages_of, section.notes)]
-            if not own or None in own:
-                steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []
-                continue
-            results = {id: one for id, note in section.results.items() if (one := messages_of(note)) is not None}
-            steps.append(Step(section.message, [one for some in own for one in some], results, section.is_new))
+            if own and None not in own:
+                results = {id: one for id, note in section.results.items() if (one := messages_of(note)) is not None}
+                step = Step(section.message, [one for some in own for one in some], results, section.is_new)
+                if self._passes(step, can_take):
+                    steps.append(step)
+                    continue
+            steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []
         return steps
+
+    # Another version of the framework can have written the messages.
+    def _passes(self, step: Step, can_take: CanTake | None) -> bool:
+        try:
+            return not can_take or can_take(step)
+        except Exception as error:
+            logger.warning("The model of %s gets a step as the browser has it. %s", self._turn.chat.name, error)
+            return False
 
 
 def _notes_in(section: Section) -> list[Json]:

@@ -30,7 +30,7 @@ from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import SAVED
 from ..store.logger import logger
-from .memory import Memory, Step
+from .memory import CanTake, Memory, Messages, Step
 from .run import Run
 
 T = TypeVar("T")
@@ -259,15 +259,15 @@ class ModelCall:
         assert self._memory
         self._memory.expect(value)
 
-    async def recall(self, messages: list[Json]) -> list[Step]:
+    async def recall(self, messages: list[Json], can_take: CanTake | None) -> list[Step]:
         assert self._memory
-        return await self._memory.history(messages)
+        return await self._memory.history(messages, can_take)
 
     def hold(self) -> None:
         assert self._memory
         self._memory.hold()
 
-    async def keep(self, messages: list[Any], call_id: str | None) -> bool:
+    async def keep(self, messages: Messages, call_id: str | None) -> bool:
         assert self._memory
         record = await self._memory.record(messages, call_id) if self.run.is_active else None
         events = [*self._memory.release(), *(self._encoder.end_response() if record and call_id is None else ())]
