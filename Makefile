@@ -199,6 +199,7 @@ soak-attack soak-apps: build npm-packages
 soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
+	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
 soak-prompts: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=10 "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
 	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k same_prompts

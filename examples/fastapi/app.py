@@ -49,6 +49,7 @@ async def ask(request: Request, user: User) -> Response:
 
 
 @app.get("/api/chat/{id:text}/stream")
+@app.head("/api/chat/{id:text}/stream")
 @app.post("/api/chat/{id:text}/stream")
 @app.put("/api/chat/{id:text}/stream")
 @app.patch("/api/chat/{id:text}/stream")

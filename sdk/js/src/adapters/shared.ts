@@ -165,7 +165,7 @@ export async function* entriesOf<T>(
  * If the stream ends before it, the result is the last message, provided that `isInterruption` accepts it.
  */
 export async function* entriesFrom<T>(
-  reader: Reader,
+  reader: Pick<Reader, "info" | "read">,
   name: string,
   first: number,
   options: {

@@ -127,6 +127,49 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
     await idle()
   })
 
+  it("limit the files of a model, and count a text with its escapes", async () => {
+    const { chats, ask } = open({ maxContextBytes: 5000, maxFileBytes: 4000 })
+    const kindsWith = async (...contents: [string, string][]) => {
+      const files = contents.map(([text, type]) => chats.addFile("c", new File([text], "f", { type })))
+      let kinds = ""
+      const generate: GenerateRun = (_, messages) => {
+        kinds = messages.flatMap(({ role, parts }) => (role === "user" ? parts.map(({ type }) => type) : [])).join(" ")
+        return answer("fine")()
+      }
+      await (await ask({ id: unique(), role: "user", parts: await Promise.all(files) }, generate)).text()
+      return kinds
+    }
+    const lines = (line: string): [string, string] => [line.repeat(2000), "text/plain"]
+    assert.equal(await kindsWith(lines("a\n"), lines("b\n")), "file file")
+    assert.equal(await kindsWith(lines("c\n")), "text file file")
+    assert.equal(await kindsWith(["\x01".repeat(2000), "text/plain"]), "text text text file")
+  })
+
+  it("let the large requests of a prefix take turns, and no others", async () => {
+    const [mainstem, folder, gate, begun] = [connect(), unique(), deferred(), [] as string[]]
+    const ask = async (user: string, id: string, bytes: number) => {
+      const chats = createChats(mainstem, { prefix: `${folder}/${user}/`, history: true, maxContextBytes: 25_000 })
+      const body = JSON.stringify({ id, messages: [large("q", bytes)] })
+      const init = { method: "POST", body, headers: { "Content-Length": `${body.length}` } }
+      return chats.handle(new Request("http://localhost/api/chat", init), () => {
+        begun.push(id)
+        return streamOf(...say("a"), gate.promise)
+      })
+    }
+    const responses = []
+    for (const id of ["a", "b", "third"]) responses.push(await ask("ada", id, 20_000))
+    responses.push(await ask("ada", "small", 10))
+    await until("the small request", () => begun.includes("small"))
+    let isRead = false
+    const fourth = ask("ada", "fourth", 20_000).finally(() => (isRead = true))
+    responses.push(await ask("bob", "other", 20_000))
+    await until("the other user", () => begun.includes("other"))
+    assert.deepEqual([begun.toSorted(), isRead], [["a", "b", "other", "small"], false])
+    gate.resolve()
+    await Promise.all([...responses, await fourth].map((response) => response.text()))
+    assert.deepEqual(begun.slice(4).toSorted(), ["fourth", "third"])
+  })
+
   it("have options that are checked", () => {
     for (const options of [{ maxContextBytes: 0 }, { maxLiveReads: NaN }]) {
       assert.throws(() => createChats(connect(), options), InvalidRequestError)
@@ -193,6 +236,26 @@ describe("the polls of tabs", { concurrency: true, timeout }, () => {
     assert.equal(readsOf("ada"), 2)
     await addMessages("c", [message("q")])
     for (const view of await Promise.all(views)) assert.equal(view?.chats?.length, 1)
+  })
+
+  it("count the tabs that read a running answer, each of which gets all of it", async () => {
+    const { chatsOf, readsOf } = openUsers({ maxLiveReads: 2 })
+    const [chats, gate, answerId] = [chatsOf("ada"), deferred(), "r".repeat(16)]
+    const body = { id: "c", messages: [message("q")], mainstem: { answerId } }
+    const ask = () => chats.answer(body, () => streamOf(...say("early"), gate.promise, ...say("late")))
+    const own = (await ask()).text()
+    await until("the read of the run", () => readsOf("ada"))
+    const ways = [ask, () => chats.resume("c"), () => chats.serve("c", requestOf({ answer: answerId, from: "0" }))]
+    const texts = range(0, 9).map(() => "")
+    const tabs = texts.map(async (_, i) => {
+      for await (const text of (await ways[i % 3]!()).body!.pipeThrough(new TextDecoderStream())) texts[i] += text
+    })
+    await until("the first events", () => texts.every((text) => text.includes("early")))
+    await poll(chats, "c")
+    assert.ok(readsOf("ada") <= 3, `${readsOf("ada")} live reads`)
+    gate.resolve()
+    await Promise.all([own, ...tabs])
+    for (const text of texts) assert.deepEqual(text.match(/"delta":"\w+/g), ['"delta":"early', '"delta":"late'])
   })
 
   for (const [users, reads] of [[["ada"], 34] as const, [["bob", "ada"], 32] as const]) {

@@ -36,10 +36,12 @@ from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
 from ._chats.store.files import StoredFile, media_type_of
+from ._chats.store.large_requests import take_memory
 from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
 from ._messages import listed
+from ._names import escape_name
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
 
@@ -68,7 +70,8 @@ class Chats:
             chats are checked each second. Default: 32, or no limit as long as the client has served only one folder.
         max_body_bytes: The size of the largest JSON body that the package reads from a request.
         max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
-        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
+        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB,
+            or twice `max_context_bytes` if that is less.
         file_urls: The prefixes of the URLs that a file in a message may have. Your server or the provider downloads
             such a file. `[]` permits only uploads and data URLs. Default: "http://" and "https://".
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
@@ -334,7 +337,16 @@ class Chats:
         return Chat(self._mainstem, name, replace(self._options, **options) if options else self._options)
 
     # Returns the run of a request, or the response to a bad one.
-    async def _ask(
+    async def _ask(self, name: str, argument: object, *more: Any) -> Answering | Reservation | Reply:
+        size = argument.expected_bytes(self._options.max_body_bytes) if isinstance(argument, Request) else 0
+        prefix = escape_name(name[: name.rfind("/") + 1]) if size and "/" in name else ""
+        release = await take_memory(self._mainstem, prefix, self._options, "body", size)
+        try:
+            return await self._read_and_ask(name, argument, *more)
+        finally:
+            release()
+
+    async def _read_and_ask(
         self,
         name: str,
         argument: object,

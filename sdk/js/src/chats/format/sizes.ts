@@ -41,6 +41,29 @@ export function sizeOfJson(json: string): number {
   return Math.max(new TextEncoder().encode(json).length, containersIn(json) * containerBytes)
 }
 
+/**
+ * Returns the size with which a file counts for a model. A provider gets a text as JSON, in which a control character
+ * has six bytes. Such a text counts like a file whose Base64 is as long.
+ */
+export function sizeInPrompt(bytes: Uint8Array, mediaType: string): number {
+  if (!mediaType.startsWith("text/") && !isUtf8(bytes)) return bytes.length
+  let escaped = bytes.length
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i]!
+    if (byte < 32 && byte !== 9 && byte !== 10 && byte !== 13) escaped += 5
+  }
+  return Math.max(bytes.length, Math.floor((escaped * 3) / 4))
+}
+
+function isUtf8(bytes: Uint8Array): boolean {
+  try {
+    new TextDecoder("utf-8", { fatal: true }).decode(bytes)
+    return true
+  } catch {
+    return false
+  }
+}
+
 function tooLarge(text: string): Error {
   return new InvalidRequestError(text, { reason: "BODY_TOO_LARGE" })
 }

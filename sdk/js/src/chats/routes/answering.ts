@@ -11,6 +11,7 @@ import type { Attempt, FirstAttempts } from "../run/attempt-interface.ts"
 import { createRun } from "../run/create.ts"
 import type { Generate } from "../run/model-call.ts"
 import type { Run } from "../run/run.ts"
+import { Polls } from "../store/polls.ts"
 import { refuse } from "./errors.ts"
 import { forAsker } from "./joining.ts"
 import { unlessDown } from "./outages.ts"
@@ -79,7 +80,7 @@ export async function answer(
   return mainstem?.answerId && id ? unlessDown(scope.chat(id), start()) : start()
 }
 
-function responseToSender({ mainstem, options }: ChatScope, run: Run): Response {
+function responseToSender({ mainstem, prefix, options }: ChatScope, run: Run): Response {
   const conflict = conflictOf(run)
   if (conflict) return refuse(reasons[run.refusal!] ?? "CONFLICT", conflict)
   const { attempt, request } = run
@@ -91,9 +92,11 @@ function responseToSender({ mainstem, options }: ChatScope, run: Run): Response 
     const errorText = errorTextOf(run.refusal)
     if (errorText && last?.type !== "error") yield { type: "error", errorText } as const
   }
+  // A tab can repeat its request any number of times.
+  const reader = run.refusal === "repeated" ? Polls.readerOf(mainstem, prefix, options) : mainstem
   const response =
     options.storedOnly || options.direct || run.refusal === "repeated"
-      ? responseOfRun(mainstem, { stream: run.name, continues }, options)
+      ? responseOfRun(reader, { stream: run.name, continues }, options)
       : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
   withAnswerId(response, run.id)
   return attempt ? cutAt(response, (cut) => onAbort(attempt.left, cut), !!(request.mainstem ?? request.seen)) : response

@@ -1,6 +1,5 @@
 // The chunks for a tab that joins a run. They must build the message without running its tools again.
 import type { UIMessage, UIMessageChunk } from "ai"
-import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { Events } from "../format/events.ts"
 import { typeOf } from "../format/fields.ts"
@@ -9,10 +8,11 @@ import { replay, withoutCalls } from "../format/messages.ts"
 import { abortChunk, controlOf, Copies, isAttempt, will } from "../format/records.ts"
 import { type ToolPart, toolsOf } from "../format/results.ts"
 import { restartChunk, Rewinder } from "../format/rewinder.ts"
+import { messagesOf, type RunReader } from "../store/polls.ts"
 
 /** Returns `earlier` and the events of a run from its start. A run in another format follows whole at its end. */
 export async function* joinRun(
-  reader: Reader,
+  reader: RunReader,
   name: string,
   earlier: UIMessageChunk[],
   signal: AbortSignal,
@@ -67,7 +67,7 @@ export async function* forAsker(
 
 /** Returns the events of a run, and adds the last one if a full folder had room only for the outcome. */
 export async function* withOutcome(
-  reader: Reader,
+  reader: RunReader,
   name: string,
   events: AsyncIterable<UIMessageChunk>,
   signal: AbortSignal,
@@ -94,10 +94,10 @@ export async function chunksOf({ id, metadata, parts }: UIMessage): Promise<UIMe
 }
 
 // Returns the chunks from which the history builds the message of a run in another format.
-async function* translate(reader: Reader, name: string, earlier: UIMessageChunk[], signal: AbortSignal) {
+async function* translate(reader: RunReader, name: string, earlier: UIMessageChunk[], signal: AbortSignal) {
   const events = new Events()
   let format = "raw"
-  for await (const record of reader.messages<{ format: string }>(name, { signal })) {
+  for await (const record of messagesOf<{ format: string }>(reader, name, { signal })) {
     if (controlOf(record) === "response") format = record.format
     events.add(record)
   }

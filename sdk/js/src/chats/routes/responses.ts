@@ -9,6 +9,7 @@ import { showFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { movedChunk } from "../format/records.ts"
 import { answerHeader } from "../format/request.ts"
+import { messagesOf, type RunReader } from "../store/polls.ts"
 import { failureOf } from "./errors.ts"
 import { forAsker, joinRun, withOutcome } from "./joining.ts"
 
@@ -26,11 +27,11 @@ interface Direct {
  * Returns the response with the events of a run, or with the option `direct` the one that names its stream. With
  * `streamUrl`, the files of the chat get URLs that a browser can load.
  */
-export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
+export function responseOfRun(reader: RunReader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
   if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
   const { stream, earlier, continues = false } = direct
   const events = (signal: AbortSignal) =>
-    earlier ? joinRun(reader, stream, earlier, signal) : forAsker(reader.messages(stream, { signal }), continues)
+    earlier ? joinRun(reader, stream, earlier, signal) : forAsker(messagesOf(reader, stream, { signal }), continues)
   const chunks = (signal: AbortSignal) => withOutcome(reader, stream, events(signal), signal)
   return responseOf(streamUrl ? (signal) => withUrls(chunks(signal), streamUrl) : chunks, options)
 }

@@ -58,7 +58,8 @@ export function responseOfEvents(chat: Chat, id: string, from: string, request: 
     }
     let isExact: boolean | undefined
     let abridger: Abridger | undefined
-    const entries = entriesFrom(mainstem, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })
+    const reader = Polls.readerOf(mainstem, chat.prefix, options)
+    const entries = entriesFrom(reader, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })
     // The field job has the data of the application.
     const shown = (record: unknown) =>
       controlOf(record)
@@ -111,7 +112,7 @@ async function replay(chat: Chat, id: string, request: Request | undefined): Pro
   const continued = chat.options.history ? await chat.read((log) => continuedBy(chat, log, id)) : undefined
   const earlier = continued ? await chunksOf(continued) : []
   return responseOfRun(
-    chat.mainstem,
+    Polls.readerOf(chat.mainstem, chat.prefix, chat.options),
     { stream: chat.runs.nameOf(id), earlier },
     chat.options,
     request && streamUrlOf(request),

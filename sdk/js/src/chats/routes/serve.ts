@@ -11,7 +11,9 @@ import { checkContainers, checkMessageSize } from "../format/sizes.ts"
 import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
+import { defaultFileBytes } from "../store/files.ts"
 import { describe, openBranch } from "../store/history.ts"
+import { takeMemory } from "../store/large-requests.ts"
 import { waitMsOf } from "../store/listing.ts"
 import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
@@ -76,6 +78,10 @@ export async function handle<M extends UIMessage>(
   const [, parent = path, segment] = (path !== base && /^(.*)\/([^/]+)\/stream$/.exec(path)) || []
   if (base !== undefined && parent !== base) return refuse("NO_ROUTE", `The chats at ${api} have no such route.`)
   if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) return wrongMethod("GET, POST, PATCH, DELETE")
+  // A body without a length can have any. One beyond its limit is refused at once.
+  const bytesMax = method === "PUT" ? (scope.options.maxFileBytes ?? defaultFileBytes) : maxBodyBytes
+  const bytes = headers.has("Transfer-Encoding") ? bytesMax : Number(headers.get("Content-Length"))
+  const release = await takeMemory(scope, "body", bytes > bytesMax ? 0 : bytes, signal)
   try {
     if (segment && asksForFile(request)) {
       const id = idOf(segment)
@@ -93,6 +99,8 @@ export async function handle<M extends UIMessage>(
     return await (segment ? serve(idOf(segment), request) : serveList(request))
   } catch (error) {
     return responseOfError(error)
+  } finally {
+    release()
   }
 }
 
@@ -231,8 +239,8 @@ async function readBody({ method, headers, body }: Request, bytesMax: number): P
   if (method === "POST" && headers.has("Origin") && !isJson) {
     return refuse("NOT_JSON", "The body is no JSON. Send it with the Content-Type application/json.")
   }
-  const tooLarge = () =>
-    refuse("BODY_TOO_LARGE", `The request has more than ${bytesMax} bytes. Send less text or smaller files.`)
+  const remedy = "Send less text or smaller files. If the request has all messages of the chat, start a new chat."
+  const tooLarge = () => refuse("BODY_TOO_LARGE", `The request has more than ${bytesMax} bytes. ${remedy}`)
   if (Number(headers.get("Content-Length")) > bytesMax) return tooLarge()
   try {
     return (await textWithin(body, bytesMax)) ?? tooLarge()

@@ -322,6 +322,7 @@ export class Run implements LocalRun {
       recording,
       attempt,
       data,
+      modelEnd: this.modelEnd.signal,
       isCurrent: () => this.isCurrent,
       onCall: () => (this.#heardAt = performance.now()),
     })

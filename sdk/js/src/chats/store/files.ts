@@ -15,6 +15,7 @@ import { within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
+import { sizeInPrompt } from "../format/sizes.ts"
 import type { Entry } from "../log/log.ts"
 
 /** The chat that has the files. */
@@ -47,6 +48,10 @@ export class Room {
     return this.bytes < 0 || this.count < 0
   }
 
+  fits(size: number): boolean {
+    return this.count > 0 && size <= this.bytes
+  }
+
   /** After one file that does not fit, no further one does. */
   take(size: number): boolean {
     this.bytes -= size
@@ -57,6 +62,7 @@ export class Room {
 
 /** The label with the media type. The list of chats omits the streams that have it. */
 export const fileLabel = "file"
+export const defaultFileBytes = 10 * 2 ** 20
 export const binaryType = "application/octet-stream"
 /**
  * The time in which a tab must send the user message for an upload. Until then, no user can free its part of a quota.
@@ -87,11 +93,21 @@ export class Files {
   }
 
   get bytesMax(): number {
-    return this.#chat.options.maxFileBytes ?? 10 * 2 ** 20
+    return this.#chat.options.maxFileBytes ?? defaultFileBytes
   }
 
   room(): Room {
-    return new Room(this.#chat.options.maxContextFileBytes ?? Math.max(32 * 2 ** 20, this.bytesMax))
+    const { maxContextFileBytes, maxContextBytes = Infinity } = this.#chat.options
+    return new Room(maxContextFileBytes ?? Math.max(Math.min(32 * 2 ** 20, 2 * maxContextBytes), this.bytesMax))
+  }
+
+  /** Returns the most bytes of files that a model gets with these messages. */
+  async bytesFor(messages: UIMessage[], signal: AbortSignal): Promise<number> {
+    const wanted = messages.flatMap(filesOf)
+    if (!wanted.length) return 0
+    const { files } = await this.#list(signal)
+    const total = wanted.reduce((sum, { hash }) => sum + (files.get(hash)?.size_bytes ?? 0), 0)
+    return Math.min(total, this.room().bytes)
   }
 
   /** Throws if a file with this size is too large. */
@@ -198,18 +214,20 @@ export class Files {
     if (!wanted.length) return messages
     const { files } = await this.#list(signal)
     const urls = new Map<string, string | undefined>()
+    const sizes = new Map<string, number>()
     const parts: UIMessage["parts"] = []
     for (const { part, hash } of wanted.reverse()) {
       const file = files.get(hash)
-      if (file && !room.take(file.size_bytes)) {
-        parts.push(noteOf(part, "is omitted, because the chat has too many files"))
-        continue
-      }
-      if (file && !urls.has(hash)) {
+      if (file && !urls.has(hash) && room.fits(file.size_bytes)) {
         // A server of 0.2.0 stores a reference, and does not keep its file.
         if (!file.closed) await this.#close(hash, part).catch(unlessRefused)
         const bytes = await this.bytesOf(hash, signal)
+        if (bytes) sizes.set(hash, sizeInPrompt(bytes, mediaTypeOf(file.labels?.[fileLabel])))
         urls.set(hash, bytes && `data:${mediaTypeOf(file.labels?.[fileLabel])};base64,${toBase64(bytes)}`)
+      }
+      if (file && !room.take(sizes.get(hash) ?? file.size_bytes)) {
+        parts.push(noteOf(part, "is omitted, because the chat has too many files"))
+        continue
       }
       const url = urls.get(hash)
       parts.push(url ? { ...part, url } : noteOf(part, "is no longer stored"))

@@ -1,6 +1,8 @@
 // The requests of tabs that wait for a change. The nodes see the application as one client, so they cannot keep one user
 // from taking all its live reads. Here, equal polls share one read, and a prefix has a limited number of live reads.
+// The tabs that read a running answer count towards this number.
 import type { Mainstem } from "../../mainstem.ts"
+import type { Batch, Reader, ReadOptions } from "../../reader.ts"
 import { childOf, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { type ChatsOptions, pollSecondsMax } from "../format/options.ts"
@@ -15,6 +17,9 @@ export interface Watch<T> {
   /** Looks once, without a live read. */
   check: (signal: AbortSignal) => Promise<T | undefined>
 }
+
+/** What a response needs to follow the stream of a run. */
+export type RunReader = Pick<Reader, "info" | "read">
 
 /** Some hosts end a request without running its remaining code, so what it holds expires. */
 interface Held {
@@ -41,12 +46,39 @@ export class Polls {
     return ofClients.get(mainstem)!
   }
 
+  /** Returns a reader that checks its stream at each beat while the prefix has no live read left. */
+  static readerOf(mainstem: Mainstem, prefix: string, options: ChatsOptions): RunReader {
+    const polls = Polls.of(mainstem)
+    async function* read<T>(
+      name: string,
+      { from = "start", signal }: ReadOptions = {},
+    ): AsyncGenerator<Batch<T>, void> {
+      while (!signal?.aborted) {
+        const release = polls.#takeLiveRead(prefix, polls.#limitOf(prefix, options))
+        const end = childOf(signal)
+        if (release) {
+          // Like a poll, the read gives its place back after a time, also if its tab has stopped receiving.
+          end.signal.addEventListener("abort", release)
+          void sleep(pollSecondsMax * 1000, end.signal).then(() => end.abort())
+        }
+        try {
+          for await (const batch of mainstem.read<T>(name, { from, live: !!release, signal: end.signal })) {
+            from = { offset: batch.offset }
+            yield batch
+            if (batch.closed) return
+          }
+        } finally {
+          end.abort()
+        }
+        if (!release) await sleep(times.beatMs, signal)
+      }
+    }
+    return { info: (name, more) => mainstem.info(name, more), read }
+  }
+
   /** Returns the change, or nothing after the time or the abort. */
   async wait<T>(watch: Watch<T>, options: ChatsOptions, ms: number, signal: AbortSignal): Promise<T | undefined> {
-    this.#firstPrefix ??= watch.prefix
-    this.#hasSeveralPrefixes ||= watch.prefix !== this.#firstPrefix
-    // If all users share one prefix, a limit would protect none of them.
-    const limit = options.maxLiveReads ?? (this.#hasSeveralPrefixes ? defaultLiveReads : Infinity)
+    const limit = this.#limitOf(watch.prefix, options)
     const end = childOf(signal)
     void sleep(ms, end.signal).then(() => end.abort())
     try {
@@ -96,6 +128,13 @@ export class Polls {
     }
   }
 
+  #limitOf(prefix: string, { maxLiveReads }: ChatsOptions): number {
+    this.#firstPrefix ??= prefix
+    this.#hasSeveralPrefixes ||= prefix !== this.#firstPrefix
+    // If all users share one prefix, a limit would protect none of them.
+    return maxLiveReads ?? (this.#hasSeveralPrefixes ? defaultLiveReads : Infinity)
+  }
+
   // Returns the function that gives the read back, or nothing if the prefix has all of its own.
   #takeLiveRead(prefix: string, limit: number): (() => void) | undefined {
     const reads = this.#liveReads.get(prefix) ?? new Set()
@@ -105,6 +144,16 @@ export class Polls {
     const read = hold()
     this.#liveReads.set(prefix, reads.add(read))
     return () => void (reads.delete(read) && !reads.size && this.#liveReads.delete(prefix))
+  }
+}
+
+/** Like `Reader.messages`. */
+export async function* messagesOf<T>(reader: RunReader, name: string, options: ReadOptions): AsyncGenerator<T, void> {
+  for await (const { messages } of reader.read<T>(name, options)) {
+    for (const message of messages) {
+      if (options.signal?.aborted) return
+      yield message
+    }
   }
 }
 

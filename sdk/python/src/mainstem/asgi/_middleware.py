@@ -26,7 +26,7 @@ from .._chats.routes.ag_ui import is_ag_ui
 from .._chats.routes.answer_ids import has_event, split_id
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
-from .._chats.routes.errors import reply_to_error
+from .._chats.routes.errors import refuse, reply_to_error
 from .._chats.routes.request import check_last_message
 from .._chats.routes.responses import Reply, Request, header, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
@@ -140,10 +140,10 @@ class Resumable:
         # With Last-Event-ID, a client can repeat its request to get the rest of the answer.
         method = "GET" if last and not answer_id and scope["method"] != "DELETE" else scope["method"]
         if answer_id and last_text and not (last and has_event(answer_id, last)):
-            return await reply(send, 400, serve.FOREIGN_EVENT)
+            return await send_reply(send, refuse("INVALID_REQUEST", serve.FOREIGN_EVENT))
         answer_id = last.answer if last else answer_id or header(scope["headers"], b"answer-id")
         if answer_id and not re.fullmatch(ANSWER_ID, answer_id):
-            return await reply(send, 400, _INVALID_ID)
+            return await send_reply(send, refuse("INVALID_REQUEST", _INVALID_ID))
 
         try:
             owner = await self._owner_of(scope)
@@ -173,12 +173,12 @@ class Resumable:
                 if has_history:
                     check_last_message(request, self._options)
             except InvalidRequestError as error:
-                return await reply(send, 400, str(error))
+                return await send_reply(send, refuse("INVALID_REQUEST", str(error)))
             except Exception as error:
                 return await _refuse(error, scope, receive, send)
         answer_id = answer_id or chat_id or secrets.token_urlsafe(12)
         if not re.fullmatch(ANSWER_ID, answer_id):
-            return await reply(send, 400, _INVALID_ID)
+            return await send_reply(send, refuse("INVALID_REQUEST", _INVALID_ID))
         place = self._place(owner.id, route, split_id(answer_id)[0])
         if has_history and (refusal := await refusal_of_files(place.chat, request)):
             return await send_reply(send, refusal)

@@ -88,7 +88,7 @@ class Waiting:
         # The running answer shows whether its route labels plain text as an event stream.
         with suppress(MainstemError):
             id = (await turn.chat.state()).run.get("id")
-            replay = id and await Replay(turn.chat.mainstem, turn.chat.runs.name_of(id), sse.EventId("", id, 0)).open()
+            replay = id and await Replay(turn.chat, turn.chat.runs.name_of(id), sse.EventId("", id, 0)).open()
             if replay and replay.has_begun:
                 headers = replay.headers if replay.has_events() else None
         return headers and (own or [*headers, NO_STORE, (b"x-accel-buffering", b"no")])

@@ -4,12 +4,14 @@ import asyncio
 import gc
 import json
 import logging
+import re
 import uuid
 import weakref
 from collections.abc import AsyncIterator
 from typing import Any
 from urllib.parse import unquote, urlencode
 
+import httpx
 import pytest
 from aiohttp import web
 from calls import Call
@@ -191,6 +193,71 @@ async def test_messages_that_wait_have_a_size(connect: Connect, errors: list[log
     gate.set()
     assert [(await call).status for call in calls] == [200, 200, 200, 409]
     assert "25000 bytes" in errors.pop().getMessage()
+
+
+async def test_files_of_a_model_follow_the_context_and_count_with_escapes(connect: Connect) -> None:
+    user, kinds = User(connect(), max_context_bytes=5000, max_file_bytes=4000), []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        kinds.append(" ".join(part["type"] for one in run.messages if one["role"] == "user" for part in one["parts"]))
+        yield "fine"
+
+    for i, contents in enumerate([[b"a\n", b"b\n"], [b"c\n"], [b"\x01"]]):
+        parts = [await user.chats.add_file(user.name, line * 2000, "text/plain") for line in contents]
+        await user.ask({"id": f"q{i}", "role": "user", "parts": parts}, model)
+    assert kinds == ["file file", "text file file", "text text text file"]
+
+
+async def test_large_requests_of_a_prefix_take_turns(connect: Connect) -> None:
+    client, gate, begun, calls = connect(), asyncio.Event(), [], []
+    ada, bob = User(client, max_context_bytes=25_000), User(client, max_context_bytes=25_000)
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        begun.append(run.messages[-1]["id"])
+        yield "a"
+        await gate.wait()
+
+    async def post(user: User, id: str, size: int) -> httpx.Response:
+        async def route(request: Request) -> Any:
+            response = await user.chats.answer(user.folder, request, model)
+            read.append(id)
+            return response
+
+        transport = httpx.ASGITransport(Starlette(routes=[Route("/", route, methods=["POST"])]))
+        async with httpx.AsyncClient(transport=transport) as http:
+            return await http.post("http://127.0.0.1/", json={"id": id, "messages": [large(id, size)]})
+
+    read: list[str] = []
+    for user, id in (ada, "a"), (ada, "b"), (ada, "third"), (ada, "small"), (ada, "fourth"), (bob, "other"):
+        calls.append(asyncio.create_task(post(user, id, 10 if id == "small" else 20_000)))
+        await eventually(lambda id=id: id == "fourth" or id in (read if id == "third" else begun))  # type: ignore[misc]
+    assert (begun, "fourth" in read) == (["a", "b", "small", "other"], False)
+    gate.set()
+    assert [response.status_code for response in await asyncio.gather(*calls)] == [200] * 6
+    assert sorted(begun[4:]) == ["fourth", "third"]
+
+
+async def test_readers_of_an_answer_count_as_live_reads(connect: Connect, proxy: Proxy) -> None:
+    user, reads, gate = User(connect(proxy.url), max_live_reads=2), LiveReads(proxy), asyncio.Event()
+
+    async def model(_: ModelRun) -> AsyncIterator[str]:
+        yield "early"
+        await gate.wait()
+        yield "late"
+
+    async def route(request: Request) -> Any:
+        return await user.chats.serve(user.name, request)
+
+    own = user.ask(large("q"), model)
+    await eventually(lambda: own.status and reads.of(user))
+    app, id = Starlette(routes=[Route("/", route)]), own.headers["mainstem-answer"]
+    tabs = [Call(app, line) for line in ["GET /", f"GET /?answer={id}&from=0"] * 4]
+    await eventually(lambda: all(b"early" in tab.body for tab in tabs) and reads.of(user) >= 3)
+    await user.get("c", after="")
+    assert reads.of(user) == 3  # One is that of the run.
+    gate.set()
+    for tab in own, *tabs:
+        assert re.findall(rb'"delta":"(\w+)', (await tab).body) == [b"early", b"late"]
 
 
 @pytest.mark.parametrize("option", ["max_body_bytes", "max_context_bytes", "max_live_reads"])

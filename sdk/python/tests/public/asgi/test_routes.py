@@ -35,7 +35,7 @@ from support import Proxy
 
 ROUTES = json.loads((ROOT / "sdk" / "chat-routes.json").read_text())
 CASES = {name: case for name, case in ROUTES["cases"].items() if case.get("only") != "javascript"}
-METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"]
+METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"]
 OPTIONS: dict[str, Any] = {"page_tools": [], "max_file_bytes": 1000, "lease_seconds": 3600}
 OPTIONS |= {"max_body_bytes": 256 * 1024, "max_context_bytes": 200_000}
 urlpatterns: list[Any] = []

@@ -63,3 +63,18 @@ def _too_large(text: str) -> InvalidRequestError:
 # Counts the objects and lists in JSON without parsing it. A bracket within a string counts too.
 def _containers_in(data: bytes) -> int:
     return data.count(b"{") + data.count(b"[")
+
+
+def size_in_prompt(data: bytes, media_type: str) -> int:
+    """Returns the size with which a file counts for a model.
+
+    A provider gets a text as JSON, in which a control character has six bytes. Such a text counts like a file whose
+    Base64 is as long.
+    """
+    if not media_type.startswith("text/"):
+        try:
+            data.decode()
+        except UnicodeDecodeError:
+            return len(data)
+    controls = len(data) - len(data.translate(None, bytes({*range(32)} - {*b"\t\n\r"})))
+    return max(len(data), (len(data) + 5 * controls) * 3 // 4)

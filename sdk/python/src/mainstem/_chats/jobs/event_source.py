@@ -31,7 +31,7 @@ async def response(chat: Chat, id: str, last_event_id: str | None) -> Reply:
         return text_reply(204)  # EventSource then stops reconnecting.
     after, replay = last or EventId(_ANSWER_ID, id, 0), None
     try:
-        replay = await Replay(chat.mainstem, chat.runs.name_of(id), after).open()
+        replay = await Replay(chat, chat.runs.name_of(id), after).open()
         if not replay:
             return refuse("ANSWER_NOT_FOUND", _MISSING)
     except InvalidRequestError:
@@ -47,7 +47,7 @@ async def response(chat: Chat, id: str, last_event_id: str | None) -> Reply:
 async def _events_of(chat: Chat, after: EventId, replay: Replay | None) -> AsyncGenerator[bytes, None]:
     while not replay and not shutdown.has_begun():
         try:
-            if not (replay := await Replay(chat.mainstem, chat.runs.name_of(after.run), after).open()):
+            if not (replay := await Replay(chat, chat.runs.name_of(after.run), after).open()):
                 yield closing_event("sse", "incomplete", b"", after.at(None), False)
                 return
         except (UnavailableError, WrongUrlError):

@@ -146,7 +146,7 @@ class Delivery:
     async def _stored_chunks(self) -> AsyncGenerator[bytes, None]:
         _connection.impatience()
         chat = self._turn.chat
-        stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
+        stored = Replay(chat, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
         try:
             replay = await stored.open(_times.KNOWN_RUN_SECONDS)
         except MainstemError as error:

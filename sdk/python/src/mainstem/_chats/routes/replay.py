@@ -7,13 +7,14 @@ from contextlib import aclosing
 from typing import Any, Literal, TypeVar
 
 from ... import _times
-from ..._client import Mainstem
 from ..._connection import NO_RULES
 from ..._reader import Batch, batches
 from ...errors import GoneError, MainstemError, NotFoundError
 from ..format.fields import Json, type_of
 from ..format.records import ABORT, FAILURE, WILL, Copies, Format, control_of, has_direct_sender, number_of
+from ..store.chat import Chat
 from ..store.logger import logger
+from ..store.polls import Polls
 from ..store.run_streams import is_removed, stated_outcome
 from . import sse
 from .joining import without_calls
@@ -33,7 +34,7 @@ class Replay:
     """Reads from the start and skips the known events, because the first messages have the format."""
 
     def __init__(
-        self, mainstem: Mainstem, name: str, after: EventId, earlier: list[Json] | None = None, view: View | None = None
+        self, chat: Chat, name: str, after: EventId, earlier: list[Json] | None = None, view: View | None = None
     ) -> None:
         """With `earlier`, a tab of the AI SDK joins the run, and these chunks precede its events."""
         self.headers: Headers = sse.AI_SDK_HEADERS
@@ -43,7 +44,8 @@ class Replay:
         self.end: Interruption | Literal["complete"] | None = None
         self.after = after
         """The last event that the client has."""
-        self._mainstem = mainstem
+        self._chat = chat
+        self._mainstem = chat.mainstem
         self._name = name
         # Up to the current end of the stream, this generator holds no connection.
         self._batches = self._read_stream()
@@ -135,7 +137,12 @@ class Replay:
             self._batches = self._read_stream()
 
     def _read_stream(self) -> AsyncGenerator[Batch, None]:
-        return batches(self._mainstem._connection, self._name, {}, True, NO_RULES)
+        connection, name = self._mainstem._connection, self._name
+
+        def source(offset: str | None) -> AsyncGenerator[Batch, None]:
+            return batches(connection, name, {"offset": offset} if offset else {}, True, NO_RULES)
+
+        return Polls.of(self._mainstem).read(self._chat.prefix, self._chat.options, source)
 
     async def _take_batch(self) -> None:
         batch = await anext(self._batches)

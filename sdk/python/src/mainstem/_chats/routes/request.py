@@ -36,7 +36,7 @@ async def chat_and_question(name: str, argument: object, bytes_max: int) -> tupl
 def request_of(argument: object, format: DeclaredFormat | None, options: Options) -> ChatRequest:
     """Takes the argument `question` of `Chats`. It raises an InvalidRequestError whose text suits the tab."""
     value = _plain(argument)
-    request = request_in(value) if is_body(value) else ChatRequest([message_of(value)])
+    request = request_in(value, options.max_body_bytes) if is_body(value) else ChatRequest([message_of(value)])
     # The messages of such a tab are no UI messages, so a model can get only the stored ones.
     if request.format == "ag-ui":
         request.context, request.heeds_interrupts = "store", True
@@ -76,14 +76,12 @@ def is_body(argument: object) -> bool:
     return "role" not in value or (has_messages and "parts" not in value)
 
 
-def request_in(body: Json) -> ChatRequest:
+def request_in(body: Json, bytes_max: int = BODY_BYTES_MAX) -> ChatRequest:
     """Knows the bodies of useChat and of AG-UI. Any other body needs a list of messages."""
     format, messages, last = format_of_body(body), body.get("messages", [body.get("message")]), last_message_in(body)
     resume = body.get("resume") if format == "ag-ui" and isinstance(body.get("messages"), list) else None
     if last is None and not (isinstance(resume, list) and resume):
-        raise InvalidRequestError(
-            f"The request has no question. Post up to {BODY_BYTES_MAX} bytes of JSON with messages."
-        )
+        raise InvalidRequestError(f"The request has no question. Post up to {bytes_max} bytes of JSON with messages.")
     encode([messages, resume])  # Python reads numbers that JSON cannot hold.
     role = last.get("role") if isinstance(last, dict) else None
     if format == "ai-sdk":
@@ -121,8 +119,8 @@ async def _read_body(request: Request, bytes_max: int) -> bytes:
     is_too_large = re.fullmatch("[0-9]{1,15}", declared) and int(declared) > bytes_max
     body = None if is_too_large else await request.read(bytes_max)
     if body is None:
-        text = f"The request has more than {bytes_max} bytes. Send less text or smaller files."
-        raise InvalidRequestError(text, reason="BODY_TOO_LARGE")
+        remedy = "Send less text or smaller files. If the request has all messages of the chat, start a new chat."
+        raise InvalidRequestError(f"The request has more than {bytes_max} bytes. {remedy}", reason="BODY_TOO_LARGE")
     if request.is_incomplete(body):
         raise InvalidRequestError("The body of the request is incomplete. Send it again.", reason="BODY_INCOMPLETE")
     return body

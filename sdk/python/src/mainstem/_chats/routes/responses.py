@@ -69,6 +69,13 @@ class Request:
         declared = header(self.headers, b"content-length")
         return bool(re.fullmatch("[0-9]{1,15}", declared)) and len(body) < int(declared)
 
+    def expected_bytes(self, bytes_max: int) -> int:
+        """Returns how much `read` can return. A body without a length can have any."""
+        declared = header(self.headers, b"content-length")
+        if re.fullmatch("[0-9]{1,15}", declared):
+            return int(declared) if int(declared) <= bytes_max else 0
+        return bytes_max if header(self.headers, b"transfer-encoding") else 0
+
     async def json(self, bytes_max: int) -> Any:
         """Returns None if the body is too large or is no JSON. It raises if the body has too many objects."""
         body = await self.read(bytes_max)

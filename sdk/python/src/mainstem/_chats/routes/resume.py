@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from ... import _times
+from ..._reader import Batch
 from ...errors import InvalidRequestError, MainstemError
 from ..format.fields import Json, type_of
 from ..format.known import Abridger
@@ -117,8 +118,12 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
         abridger = None
         # The sender gets tokens before the store does. The stream can then end before `first`.
         number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
+
+        def source(offset: str | None) -> AsyncGenerator[Batch, None]:
+            return mainstem.read(name, offset=offset) if offset else mainstem.read(name, index=number)
+
         try:
-            async with aclosing(mainstem.read(name, index=number)) as batches:
+            async with aclosing(Polls.of(mainstem).read(place.chat.prefix, place.chat.options, source)) as batches:
                 async for batch in batches:
                     for index, record in enumerate(batch.messages, number):
                         if is_attempt(record) and (info.next_index or 0) <= index < first:
@@ -202,7 +207,7 @@ async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
     chat, seconds = place.chat, _times.KNOWN_RUN_SECONDS
     if released.is_released(last.run):
         return await released.open_answer(chat, last, seconds)
-    replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last, view=view).open(seconds)
+    replay = await Replay(chat, chat.runs.name_of(last.run), last, view=view).open(seconds)
     if replay:
         await replay.wait_for_response()
     return replay
@@ -230,7 +235,7 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
         return None
     earlier = chunks_of_message(continued) if continued else []
     start = EventId(place.answer_id, run["id"], 0)
-    replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), start, earlier, view)
+    replay = Replay(chat, chat.runs.name_of(run["id"]), start, earlier, view)
     if not await replay.open(_times.KNOWN_RUN_SECONDS if place.run else 0):
         return None
     await replay.wait_for_response()

@@ -29,6 +29,8 @@ from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import SAVED
+from ..format.sizes import size_of
+from ..store.large_requests import take_memory
 from ..store.logger import logger
 from .memory import CanTake, Memory, Messages, Step
 from .run import Run
@@ -344,10 +346,18 @@ class ModelCall:
     async def _begin(self) -> ModelRun | None:
         await self.run.ready()
         await self._open()
+        if self.run.is_active and self.run.turn.chat.options.max_context_bytes:
+            await self._take_memory()
         if self.run.is_active:
             await self.run.turn.load_files()
         self._argument = ModelRun(self) if self.run.is_active else None
         return self._argument
+
+    async def _take_memory(self) -> None:
+        run, chat, messages = self.run, self.run.turn.chat, self.run.turn.stored_prompt
+        size = size_of(messages) + await impatiently(chat.files.bytes_for(messages))
+        release = await take_memory(chat.mainstem, chat.prefix, chat.options, "prompt", size, lambda: run.is_active)
+        run.task.add_done_callback(lambda _: release())
 
     def _finish(self) -> None:
         if self.run.is_active:

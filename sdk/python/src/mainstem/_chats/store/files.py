@@ -29,6 +29,7 @@ from ..format.fields import Json, present
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
 from ..format.options import Options
 from ..format.own_messages import notes_of
+from ..format.sizes import size_in_prompt
 from .run_streams import is_blocked
 
 # The label with the media type. The list of chats omits the streams that have it.
@@ -46,7 +47,7 @@ _RENEWAL_FACTOR = 0.125
 _REMEMBERED_CHATS_MAX = 10_000
 _CONCURRENT_RENEWALS = 16
 
-# The size of each stored file by its hash, and its data URL if a model can take the file.
+# The size with which each stored file counts, by its hash, and its data URL if a model can take the file.
 Loaded = dict[str, tuple[int, str | None]]
 
 # When each client has to renew the files of a chat again, by the name of the chat.
@@ -78,6 +79,9 @@ class Room:
     bytes: int
     count: int = _FILES_MAX
 
+    def fits(self, size: int) -> bool:
+        return self.count > 0 and size <= self.bytes
+
     def take(self, size: int) -> bool:
         """After one file that does not fit, no further one does."""
         self.bytes -= size
@@ -98,7 +102,14 @@ class Files:
 
     def room(self) -> Room:
         options = self._options
-        return Room(options.max_context_file_bytes or max(_CONTEXT_BYTES_MAX, options.max_file_bytes))
+        usual = min(_CONTEXT_BYTES_MAX, 2 * (options.max_context_bytes or _CONTEXT_BYTES_MAX))
+        return Room(options.max_context_file_bytes or max(usual, options.max_file_bytes))
+
+    async def bytes_for(self, messages: list[Json]) -> int:
+        """Returns the most bytes of files that a model gets with these messages."""
+        wanted = files_of(messages)
+        stored = (await self._list())[1] if wanted else {}
+        return min(sum(stored[hash].size_bytes for _, hash in wanted if hash in stored), self.room().bytes)
 
     @property
     def too_large(self) -> str:
@@ -193,15 +204,17 @@ class Files:
         for part, hash in reversed(wanted):
             if not (file := stored.get(hash)):
                 continue
-            url = None
-            if room.take(file.size_bytes):
-                url = (loaded.get(hash) or known.get(hash) or (0, None))[1] or await self._data_url(hash, file)
+            size, url = loaded.get(hash) or known.get(hash) or (file.size_bytes, None)
+            if room.fits(size):
+                if not url:
+                    size, url = await self._read_for_model(hash, file)
                 if not url:
                     continue
                 # A server of version 0.2.0 stores a reference, and does not keep its file.
                 if are_logged and not file.closed:
                     await self._close(hash, part)
-            loaded.setdefault(hash, (file.size_bytes, url))
+            is_taken = room.take(size)
+            loaded.setdefault(hash, (size, url if is_taken else None))
         return loaded
 
     async def inline(self, messages: list[Json], room: Room | None = None) -> list[Json]:
@@ -244,9 +257,11 @@ class Files:
         for start in range(0, len(mortal), _CONCURRENT_RENEWALS):
             await asyncio.gather(*map(self.info_of, mortal[start : start + _CONCURRENT_RENEWALS]))
 
-    async def _data_url(self, hash: str, file: StreamEntry) -> str | None:
+    async def _read_for_model(self, hash: str, file: StreamEntry) -> tuple[int, str | None]:
         data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
-        return None if data is None else f"data:{media_type};base64,{base64.b64encode(data).decode()}"
+        if data is None:
+            return 0, None
+        return size_in_prompt(data, media_type), f"data:{media_type};base64,{base64.b64encode(data).decode()}"
 
     async def _close(self, hash: str, part: Json) -> None:
         labels = label_headers({"name": name}) if (name := _filename_of(part)) else {}

@@ -1,21 +1,23 @@
 """The requests of tabs that wait for a change.
 
 The nodes see the application as one client, so they cannot keep one user from taking all its live reads. Here, equal
-polls share one read, and a prefix has a limited number of live reads.
+polls share one read, and a prefix has a limited number of live reads. The tabs that read a running answer count towards
+this number.
 """
 
 import asyncio
 import math
 import weakref
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine, Hashable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Hashable, Iterator
+from contextlib import ExitStack, aclosing, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from ... import _times
 from ..._client import Mainstem
 from ..._connection import Connection
+from ..._reader import Batch
 from ..format.options import Options
 
 T = TypeVar("T")
@@ -56,13 +58,34 @@ class Polls:
 
     async def wait(self, watch: Watch[T], options: Options, seconds: float) -> T | None:
         """Returns the change, or None after the time."""
-        self._first_prefix = watch.prefix if self._first_prefix is None else self._first_prefix
-        self._has_several_prefixes |= watch.prefix != self._first_prefix
-        # If all users share one prefix, a limit would protect none of them.
-        limit = options.max_live_reads or (_DEFAULT_LIVE_READS if self._has_several_prefixes else math.inf)
+        limit = self._limit_of(watch.prefix, options)
         with suppress(asyncio.TimeoutError):
             return await asyncio.wait_for(self.share(watch.key, lambda: self._watch(watch, limit)), seconds)
         return None
+
+    async def read(
+        self, prefix: str, options: Options, source: Callable[[str | None], AsyncGenerator[Batch, None]]
+    ) -> AsyncGenerator[Batch, None]:
+        """Follows a stream, and only checks it while the prefix has no live read left.
+
+        `source` gets the offset, which is None at first. It must hold no live read until it has reached the end.
+        """
+        offset = None
+        while True:
+            with ExitStack() as place:
+                async with aclosing(source(offset)) as batches:
+                    async for batch in batches:
+                        offset = batch.offset
+                        yield batch
+                        if batch.closed:
+                            return
+                        if batch.up_to_date:
+                            # The limit can have begun to apply since the last batch.
+                            place.close()
+                            if self._live_reads[prefix] >= self._limit_of(prefix, options):
+                                break
+                            place.enter_context(self._live_read(prefix))
+            await asyncio.sleep(_times.CHECK_SECONDS)
 
     async def share(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Calls `work`, or takes the result of the call that is doing the same. The work ends with its last request."""
@@ -88,13 +111,24 @@ class Polls:
             if (change := await watch.check()) is not None:
                 return change
             await asyncio.sleep(_times.CHECK_SECONDS)
-        self._live_reads[watch.prefix] += 1
-        try:
+        with self._live_read(watch.prefix):
             return await watch.follow()
+
+    def _limit_of(self, prefix: str, options: Options) -> float:
+        self._first_prefix = prefix if self._first_prefix is None else self._first_prefix
+        self._has_several_prefixes |= prefix != self._first_prefix
+        # If all users share one prefix, a limit would protect none of them.
+        return options.max_live_reads or (_DEFAULT_LIVE_READS if self._has_several_prefixes else math.inf)
+
+    @contextmanager
+    def _live_read(self, prefix: str) -> Iterator[None]:
+        self._live_reads[prefix] += 1
+        try:
+            yield
         finally:
-            self._live_reads[watch.prefix] -= 1
-            if not self._live_reads[watch.prefix]:
-                del self._live_reads[watch.prefix]
+            self._live_reads[prefix] -= 1
+            if not self._live_reads[prefix]:
+                del self._live_reads[prefix]
 
 
 _of_connections: weakref.WeakKeyDictionary[Connection, Polls] = weakref.WeakKeyDictionary()

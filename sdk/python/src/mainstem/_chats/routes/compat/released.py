@@ -62,7 +62,7 @@ async def find_answer(chat: Chat, log: Log) -> StreamInfo | None:
 
 async def open_answer(chat: Chat, after: EventId, seconds: float = 0) -> Replay | None:
     """Returns None if the stream is missing, or if `after` names another run."""
-    replay = await _ReleasedReplay(chat.mainstem, chat.name, after).open(seconds)
+    replay = await _ReleasedReplay(chat, chat.name, after).open(seconds)
     return replay if replay and replay.has_begun and after.run in ("", replay.end_id.run) else None
 
 
