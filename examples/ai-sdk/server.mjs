@@ -5,15 +5,28 @@ import { serve } from "../lib/http.mjs"
 import { model } from "./model.mjs"
 
 const chats = createChats(new Mainstem({ url: origin }), { ttlSeconds: 3600, leaseSeconds: 5, fileUrls: [] })
+const maxBytes = 16 * 2 ** 20
 const chatOf = (request) => new URL(request.url).pathname.split("/")[3]
 
 async function POST(request) { // /api/chat
-  const body = await request.json().catch(() => null)
-  const messages = await convertToModelMessages(body?.messages).catch(() => null)
-  if (!messages || typeof body.id !== "string" || !/^[\w-]{1,200}$/.test(body.id)) {
+  let bytes = 0
+  const limited = request.body?.pipeThrough(new TransformStream({
+    transform: (chunk, next) =>
+      (bytes += chunk.length) > maxBytes ? next.error() : next.enqueue(chunk),
+  }))
+  const body = await new Response(limited).json().catch(() => null)
+  if (bytes > maxBytes) return new Response("This chat is too large.", { status: 413 })
+  const { id, messages } = body ?? {}
+  const isValid = await convertToModelMessages(messages).then(
+    () => messages.length && messages.every((one) => typeof one.id === "string"),
+    () => false,
+  )
+  if (!isValid || typeof id !== "string" || !/^[\w-]{1,200}$/.test(id)) {
     return new Response("Send the id of a chat and its messages.", { status: 400 })
   }
-  return chats.answer(body.id, (abortSignal) => streamText({ model, messages, abortSignal }))
+  // The checked messages name no file at the provider, and no URL to download.
+  return chats.answer({ id, messages }, async (abortSignal, checked) =>
+    streamText({ model, messages: await convertToModelMessages(checked), abortSignal }))
 }
 const GET = (request) => chats.resume(chatOf(request)) // /api/chat/ID/stream
 const DELETE = (request) => chats.stop(chatOf(request)) // /api/chat/ID/stream

@@ -15,7 +15,13 @@ from mainstem import parts, path
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
-chats = Chats(mainstem, deadline_seconds=120, file_urls=[], max_body_bytes=8 * 2**20, max_context_bytes=8 * 2**20)
+chats = Chats(
+    mainstem,
+    deadline_seconds=120,
+    file_urls=[],
+    max_body_bytes=8 * 2**20,
+    max_context_bytes=8 * 2**20,
+)
 
 # This broker is a directory, so it needs no server. Use your own in production.
 folders = dict.fromkeys(["data_folder_in", "data_folder_out", "control_folder"], os.environ["BROKER_DIR"])

@@ -36,7 +36,7 @@ function missingIn(declarations: string): string[] {
     const fields = fieldsOf(part)
     const literal = fields.find(({ name }) => name.getText() === "type")!.type!.getText()
     const type = literal.slice(1, -1).replace(/\$\{.*/, "*")
-    if ([...table.storedParts, ...table.answerParts].includes(type)) return []
+    if ([...table.ignoredParts, ...table.answerParts].includes(type)) return []
     return type in table.parts ? lacking(type, fields, table.parts[type] as object) : [type]
   })
   return [...lacking("message", fieldsOf(find("UIMessage")), table.message), ...ofParts]

@@ -5,7 +5,6 @@ import { runnerOf, type RunsControls, type RunsOptions, withRunner } from "../ch
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
 import { partOf, referToFiles } from "../chats/format/file-parts.ts"
-import { permittedMessage } from "../chats/format/input/model-input.ts"
 import {
   type ChatsOptions,
   checkOptions,
@@ -264,7 +263,7 @@ function answerMethods(scope: ChatScope, chats: () => Chats) {
       return answer(scope, chat, answererOf(generate), { overlap, data })
     },
     async start(chat, generate, { overlap, data } = {}) {
-      const run = await startRun(scope, chat, answererOf(generate), { overlap, data, storedOnly: true })
+      const run = await startRun(scope, chat, answererOf(generate), { overlap, data, storedOnly: true, isOwn: true })
       const conflict = conflictOf(run)
       if (conflict) throw new ConflictError(conflict)
       return run.name
@@ -288,7 +287,7 @@ function fileMethods(scope: ChatScope) {
     readFile: guarded(options, async (chatId: string, url: string) => filesOfChat(chatId).read(url)),
     inlineFiles: guarded(options, async (chatId: string, messages: UIMessage[]) => {
       if (!areMessages(messages)) throw new InvalidRequestError("The messages are invalid. Pass those of history.")
-      return filesOfChat(chatId).inline(messages.map((message) => permittedMessage(message, options.fileUrls)))
+      return filesOfChat(chatId).inline(messages)
     }) as Chats["inlineFiles"],
   }
 }

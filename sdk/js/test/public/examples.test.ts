@@ -484,7 +484,10 @@ describe("the examples of the manual", () => {
     for (const body of ["", "null", '{"messages":[]}', '{"id":"c"}', '{"id":"..","messages":[]}', "[".repeat(9999)]) {
       assert.equal((await routes("/api/chat", { method: "POST", body })).status, 400, body)
     }
-    const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(question(id, "Hi")) })
+    assert.equal((await routes("/api/chat", { method: "POST", body: " ".repeat(2 ** 24 + 1) })).status, 413)
+    const body = question(id, "Hi")
+    body.messages[0]!.parts.push({ type: "file", mediaType: "image/png", url: "http://127.0.0.1:1/of-bob" })
+    const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(body) })
     let resumed = new Response()
     await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)
     const events = resumed.body!.pipeThrough(new TextDecoderStream()).getReader()
@@ -493,6 +496,7 @@ describe("the examples of the manual", () => {
     while (!(await events.read()).done);
     assert.match(await asked.text(), /"Hello".*"type":"abort"/s)
     await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
+    assert.match(JSON.stringify(model.doStreamCalls[0]!.prompt), /its source is not permitted/)
   })
 
   example("guides/ai.md: HTTP/2 and broken responses", async (run) => {

@@ -13,7 +13,6 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
-from ._chats.format.input.model_input import permitted_message
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
@@ -73,7 +72,7 @@ class Chats:
         max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB,
             or twice `max_context_bytes` if that is less.
         file_urls: The prefixes of the URLs that a file in a message may have. Your server or the provider downloads
-            such a file. `[]` permits only uploads and data URLs. Default: "http://" and "https://".
+            such a file. `[]` permits only uploads and data URLs. Default: "http://", "https://" and "/".
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
         deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
             wait in the queue and the pause before a retry.
@@ -211,8 +210,7 @@ class Chats:
 
     async def inline_files(self, chat: str, messages: Sequence[object]) -> list[dict[str, Any]]:
         """Returns messages of the history with their files as data URLs, within the limits for a model."""
-        permitted = [permitted_message(message_of(message), self._options.file_urls) for message in listed(messages)]
-        return await impatiently(self._chat(chat).files.inline(permitted))
+        return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
 
     async def rename(self, chat: str, title: str) -> None:
         """Replaces the title, which is at first the beginning of the first user message."""
@@ -368,12 +366,12 @@ class Chats:
         check_format(format)
         data = checked_data(data)
         try:
-            name, argument = await chat_and_question(name, argument, self._options.max_body_bytes)
+            name, argument, is_posted = await chat_and_question(name, argument, self._options.max_body_bytes)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
         try:
-            request = request_of(argument, format, chat.options)
+            request = request_of(argument, format, chat.options, is_posted=is_posted)
             if job or runs:
                 check_other_fields(request.body)
         except InvalidRequestError as error:

@@ -19,7 +19,7 @@ def test_table_has_each_data_part_that_pydantic_ai_reads_in_a_user_message() -> 
 
     source = inspect.getsource(_adapter._load_user_data_part)
     read = {value for name, value in vars(_adapter).items() if name.endswith("_DATA_TYPE") and name in source}
-    assert read == {kind for kind in TABLE["storedParts"] if kind.startswith("data-")}
+    assert read == set(TABLE["removedParts"])
 
 
 def test_escapes_of_a_data_url_need_little_memory() -> None:

@@ -14,7 +14,7 @@ export interface FileOptions {
   maxContextFileBytes?: number
   /**
    * The prefixes of the URLs that a file in a message may have. Your server or the provider downloads such a file. `[]`
-   * permits only uploads and data URLs. Default: `["http://", "https://"]`.
+   * permits only uploads and data URLs. Default: `["http://", "https://", "/"]`.
    */
   fileUrls?: readonly string[]
 }

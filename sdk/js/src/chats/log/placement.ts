@@ -45,7 +45,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   const trustsBrowser = options.context !== "store"
   const { messages, seen } = request
   const last = messages.at(-1)!
-  const match = await findMatch(log, request)
+  const match = await findMatch(log, request, options)
   const { node, index } = match
   if (match.later.some(({ steered }) => steered.includes(last.id)) || node?.steered.includes(last.id)) return "late"
   const deleted = await deletedIds(log)
@@ -61,7 +61,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
     if (!isStored) addMissing(log, match, request, trustsBrowser, true)
     return "placed"
   }
-  if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
+  if (isStored) return placeAgain(log, request, node!, { hidden, hasSeenAll }, options)
 
   // Without `seen`, a tab that has removed messages cannot be told from one that has never had them. Only the first
   // may hide them, so the user message of such a tab goes to the end of the chat.
@@ -104,9 +104,15 @@ function recentCounter(): (node: Node) => boolean {
   }
 }
 
-function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Later[], hasSeenAll?: boolean): Placement {
+function placeAgain(
+  log: Log,
+  request: ChatRequest,
+  node: Node,
+  { hidden, hasSeenAll }: { hidden: Later[]; hasSeenAll: boolean | undefined },
+  { fileUrls }: ChatsOptions,
+): Placement {
   const message = request.messages.at(-1)!
-  const isEdit = !isSame(node, message)
+  const isEdit = !isSame(node, message, fileUrls)
   const revised = node.steps.some((step) => step.type === "message" && step.revised) || undefined
   // An edit or a regeneration has overtaken the request that first sent the user message.
   if (revised && isNewUserMessage(request)) return "late"
@@ -121,13 +127,13 @@ function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Later[],
   return "placed"
 }
 
-async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
+async function findMatch(log: Log, request: ChatRequest, { fileUrls }: ChatsOptions): Promise<Match> {
   const { messages } = request
   const indexes = new Map(messages.map(({ id }, i) => [id, i]))
   const indexOf = (node: Node) => {
     const index = indexes.get(node.id) ?? -1
     const isEdit = index === messages.length - 1 && node.role === "user" && messages[index]!.role === "user"
-    return index >= 0 && (isEdit || isSame(node, messages[index]!)) ? index : -1
+    return index >= 0 && (isEdit || isSame(node, messages[index]!, fileUrls)) ? index : -1
   }
   const match: Match = { index: -1, later: [] }
   const endsRecent = recentCounter()

@@ -6,6 +6,7 @@ import type { Outcome, Step } from "../format/entries.ts"
 import { build } from "../format/messages.ts"
 import { toolsOf } from "../format/results.ts"
 import { sizeOf } from "../format/sizes.ts"
+import { permittedMessage } from "../format/input/permitted.ts"
 import type { Log, State } from "./log.ts"
 
 /** The consecutive entries of a branch that make one message. */
@@ -112,12 +113,13 @@ async function deletions(log: Log, state: State): Promise<{ number: number; ids:
  * Reports whether a message from the browser is the stored one. An edit keeps the ID of a user message, and changes its
  * parts.
  */
-export function isSame(node: Node, message: UIMessage): boolean {
+export function isSame(node: Node, message: UIMessage, fileUrls?: readonly string[]): boolean {
   const [first] = node.steps
   if (node.id !== message.id || node.role !== message.role) return false
-  return (
-    node.role !== "user" || (first?.type === "message" && canonical(first.message.parts) === canonical(message.parts))
-  )
+  if (node.role !== "user" || first?.type !== "message") return node.role !== "user"
+  const isLike = ({ parts }: UIMessage) => canonical(parts) === canonical(message.parts)
+  // A tab's copy of a message of the server has lost what a browser may not send.
+  return isLike(first.message) || isLike(permittedMessage(first.message, fileUrls))
 }
 
 // Another language or a validation can change the order of the keys.

@@ -30,6 +30,8 @@ interface StartOptions {
   data?: unknown
   storedOnly?: boolean
   respondsEarly?: boolean
+  /** The server has written the request, so the table of user messages does not apply. */
+  isOwn?: boolean
 }
 
 const reasons: Partial<Record<Refusal, Reason>> = {
@@ -52,7 +54,7 @@ export async function startRun(
   const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
   const own = { ...optionsFor(body, options), silenceSeconds }
   checkOptions({ ...own, overlap })
-  const request = requestOf(body, own)
+  const request = requestOf(body, own, more.isOwn)
   const chat = scope.chat(request.id, own)
   const last = request.messages.at(-1)
   if (last && options.history) checkMessageSize(last, options)

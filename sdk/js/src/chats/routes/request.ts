@@ -5,7 +5,8 @@ import { areTexts, isFields } from "../format/fields.ts"
 import { referToFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
-import { checkJson, checkUserMessage } from "../format/input/user-message.ts"
+import { permittedMessage } from "../format/input/permitted.ts"
+import { checkAnswerParts, checkJson, checkUserMessage } from "../format/input/user-message.ts"
 import { idLengthMax } from "../log/log.ts"
 
 // A browser can only tighten the option context.
@@ -13,8 +14,8 @@ export function optionsFor(chat: string | ChatRequest, options: ChatsOptions): C
   return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
 }
 
-export function requestOf(chat: string | ChatRequest, options: ChatsOptions): ChatRequest {
-  const { history } = options
+export function requestOf(chat: string | ChatRequest, options: ChatsOptions, isOwn = false): ChatRequest {
+  const { history, context, fileUrls } = options
   if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
   const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
@@ -39,11 +40,15 @@ export function requestOf(chat: string | ChatRequest, options: ChatsOptions): Ch
     messages: messages.map(referToFiles),
     seen: areTexts(seen) ? seen : undefined,
   }
+  if (isOwn) {
+    if (context === "store") checkAnswerParts(messages.at(-1)!)
+    return request
+  }
   if (history || isFields(mainstem)) {
     messages.forEach(checkJson)
     checkUserMessage(request.messages.at(-1)!, options, !isNewUserMessage(request))
   }
-  return request
+  return { ...request, messages: request.messages.map((message) => permittedMessage(message, fileUrls)) }
 }
 
 export function areMessages(messages: unknown): messages is UIMessage[] {

@@ -9,7 +9,7 @@ import {
 } from "ai"
 import { answerTimes } from "../../times.ts"
 import { filesOf } from "../format/file-parts.ts"
-import { permittedMessage } from "../format/input/model-input.ts"
+import { withContent } from "../format/input/readable.ts"
 import { messagesOf } from "../log/tree.ts"
 import type { Chat } from "../store/chat.ts"
 
@@ -47,12 +47,8 @@ export class SteeringMessages {
       for (const { id, entry, asks } of log.state.run?.id === this.#runId ? (log.state.waiting ?? []) : []) {
         if (asks !== "steer" || this.#kept.has(id) || this.#loaded.has(id)) continue
         const [stored] = await messagesOf(log, [{ entry }])
-        const [message] = await convertToModelMessages(
-          await this.#chat.files.inline(
-            stored ? [permittedMessage(stored, this.#chat.options.fileUrls)] : [],
-            this.#room,
-          ),
-        )
+        const inlined = await this.#chat.files.inline(stored ? [stored] : [], this.#room)
+        const [message] = await convertToModelMessages(inlined.map(withContent))
         if (this.#room.isExceeded) break // With its own answer, the user message gets all its files.
         if (stored && filesOf(stored).length) {
           this.#parts.set(

@@ -6,7 +6,6 @@ import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
-import { permittedSteps } from "../format/input/model-input.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "../log/log.ts"
 import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
@@ -187,9 +186,7 @@ function upToUserMessage(nodes: Node[], count: number): Node[] {
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
   const messages = []
   for (const { id, steps, outcome = "finished" } of nodes) {
-    const message = await build(id, permittedSteps(steps, chat.options.fileUrls), (error) =>
-      report(error, chat.options),
-    )
+    const message = await build(id, steps, (error) => report(error, chat.options))
     messages.push(message && outcome !== "finished" ? withoutCutReferences(message, true) : message)
   }
   return messages.filter((message) => !!message).reverse()

@@ -13,6 +13,7 @@ import type { Mainstem } from "../../mainstem.ts"
 import { noRules, type StreamEntry } from "../../reader.ts"
 import { within } from "../../streams.ts"
 import { times } from "../../times.ts"
+import { inUtf8 } from "../format/input/charsets.ts"
 import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { sizeInPrompt } from "../format/sizes.ts"
@@ -222,8 +223,10 @@ export class Files {
         // A server of 0.2.0 stores a reference, and does not keep its file.
         if (!file.closed) await this.#close(hash, part).catch(unlessRefused)
         const bytes = await this.bytesOf(hash, signal)
-        if (bytes) sizes.set(hash, sizeInPrompt(bytes, mediaTypeOf(file.labels?.[fileLabel])))
-        urls.set(hash, bytes && `data:${mediaTypeOf(file.labels?.[fileLabel])};base64,${toBase64(bytes)}`)
+        const type = mediaTypeOf(file.labels?.[fileLabel])
+        const content = bytes && inUtf8(bytes, type, file.labels?.charset)
+        if (content) sizes.set(hash, sizeInPrompt(content, type))
+        urls.set(hash, content && `data:${type};base64,${toBase64(content)}`)
       }
       if (file && !room.take(sizes.get(hash) ?? file.size_bytes)) {
         parts.push(noteOf(part, "is omitted, because the chat has too many files"))

@@ -27,7 +27,7 @@ from .._chats.routes.answer_ids import has_event, split_id
 from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
 from .._chats.routes.errors import refuse, reply_to_error
-from .._chats.routes.request import check_last_message
+from .._chats.routes.request import admit
 from .._chats.routes.responses import Reply, Request, header, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.run.local_runs import LocalRuns
@@ -171,7 +171,7 @@ class Resumable:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
                 chat_id, request = chat_request_of(body, has_history=has_history)
                 if has_history:
-                    check_last_message(request, self._options)
+                    admit(request, self._options)
             except InvalidRequestError as error:
                 return await send_reply(send, refuse("INVALID_REQUEST", str(error)))
             except Exception as error:

@@ -6,12 +6,15 @@ from contextlib import suppress
 from typing import Any
 
 from .._chats.format.fields import Json
-from .._chats.format.input.model_input import with_content
+from .._chats.format.input.charsets import decoded
+from .._chats.format.input.readable import content_of, unreadable_text
 from .._chats.format.messages import settle_earlier_tools
 from .._chats.format.prompts import inline_data_of, is_call, prompt_of, steps_of
 
 IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
 PDF = "application/pdf"
+# Browsers give the last two types to Markdown and to CSV.
+_TEXT_TYPES = ("text/", "application/json", "application/xml", "application/octet-stream", "application/vnd.ms-excel")
 
 
 def pieces_of(messages: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[Json]]]:
@@ -20,7 +23,7 @@ def pieces_of(messages: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list
         if message["role"] == "assistant":
             yield from (("assistant", step) for step in steps_of(message))
         else:
-            yield message["role"], with_content(message["parts"])
+            yield message["role"], content_of(message["parts"])
 
 
 def text_of(parts: list[Json]) -> str:
@@ -44,7 +47,8 @@ def blocks_of(parts: list[Json], text_type: str, block_of: Callable[[Json], Json
 
 def _text_of_file(file: Json) -> str:
     media_type, data = str(file.get("mediaType")), inline_data_of(file)
-    if data and (media_type.startswith("text/") or media_type == "application/json"):
+    if data and media_type.startswith(_TEXT_TYPES):
         with suppress(ValueError):
-            return f"[File {file.get('filename') or media_type}]\n{base64.b64decode(data).decode()}"
-    return f"[A file of the type {media_type} is omitted, because the model cannot read it.]"
+            if (text := decoded(base64.b64decode(data))) is not None:
+                return f"[File {file.get('filename') or media_type}]\n{text}"
+    return unreadable_text(file)

@@ -7,7 +7,7 @@ from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, System
 from langchain_core.tools.base import TOOL_MESSAGE_BLOCK_TYPES
 
 from .._chats.format.fields import Json, present, type_of
-from .._chats.format.input.model_input import with_content
+from .._chats.format.input.readable import content_of
 from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, result_parts_of, steps_of
 from .._chats.format.results import name_of
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES
@@ -66,7 +66,7 @@ def _of_step(step: list[Json], id: str) -> Iterator[BaseMessage]:
 
 def _content_of(all_parts: list[Json]) -> str | list[Any]:
     blocks = []
-    for part in with_content(all_parts):
+    for part in content_of(all_parts):
         if part["type"] == "text":
             blocks.append({"type": "text", "text": part.get("text", "")})
         elif part["type"] == "file":

@@ -17,7 +17,7 @@ from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIM
 
 from .. import ModelRun
 from .._chats.format.fields import Json
-from .._chats.format.input.model_input import with_content
+from .._chats.format.input.readable import content_of
 from .._chats.format.prompts import denial_of, inline_data_of, prompt_of, result_parts_of
 from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
@@ -169,7 +169,7 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
     for message in _with_decisions_apart(prompt_of([dict(one) for one in messages])):
         parts = []
-        for part in with_content(message["parts"]) if message["role"] == "user" else message["parts"]:
+        for part in content_of(message["parts"]) if message["role"] == "user" else message["parts"]:
             with suppress(ValidationError):
                 parts.append(_PART.validate_python(_with_files(_with_denial(part, "approval")), extra="ignore"))
         converted.append(

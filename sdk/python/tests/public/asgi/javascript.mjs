@@ -1,7 +1,9 @@
 // The JavaScript package and real pages for test_javascript.py. Each line of the input calls one function.
 import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
-import { AbstractChat, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
+import { createAnthropic } from "@ai-sdk/anthropic"
+import { createOpenAI } from "@ai-sdk/openai"
+import { AbstractChat, APICallError, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../../js/src/adapters/ai-sdk.ts"
 
@@ -74,17 +76,57 @@ const functions = {
   async post(prefix, options, body) {
     const result = {}
     const finish = { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } }
-    const doStream = async ({ prompt }) => ((result.prompt = prompt), { stream: streamOf([finish]) })
+    const doStream = async ({ prompt }) => {
+      if (prompt.some(({ role, content }) => role === "user" && !content.length)) {
+        throw new APICallError({ message: "A message is empty.", statusCode: 400 })
+      }
+      result.prompt = prompt
+      return { stream: streamOf([finish]) }
+    }
     // The model takes each URL, so the AI SDK downloads none.
     const model = new MockLanguageModelV3({ doStream, supportedUrls: { "*/*": [/^/] } })
     const generate = async (_, messages) => {
-      result.messages = messages
-      return streamText({ model, messages: await convertToModelMessages(messages), experimental_download: async (files) => files.map(() => null) })
+      result.messages ??= messages
+      return streamText({ model, messages: await convertToModelMessages(messages), onError() {}, experimental_download: async (files) => files.map(() => null) })
     }
     const response = await chatsIn(prefix, options).handle(new Request("http://localhost/", { method: "POST", body }), generate)
     const text = await response.text()
     await Promise.all(work)
     return { status: response.status, text, ...result }
+  },
+  /**
+   * Posts a body for the package of a provider, and returns the number of calls of generate and the last request. The
+   * provider responds with `status`, or rejects HEIC and empty content.
+   */
+  async postToProvider(prefix, name, body, status) {
+    const result = { calls: 0 }
+    const fetch = async (_, { body }) => {
+      if (status || /heic;|"media_type":"image.heic|"content":\[\]/.test(body)) return new Response("{}", { status: status ?? 400 })
+      result.request = body
+      const usage = { input_tokens: 1, output_tokens: 1 }
+      const events =
+        name === "anthropic"
+          ? [{ type: "message_start", message: { usage } }, { type: "message_delta", delta: { stop_reason: "end_turn" }, usage }, { type: "message_stop" }]
+          : [{ type: "response.created", response: { id: "r", created_at: 1, model: "m" }, choices: [] }]
+      return new Response(events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join(""), { headers: { "Content-Type": "text/event-stream" } })
+    }
+    const settings = { apiKey: "none", baseURL: "http://127.0.0.1:1", fetch }
+    const model = name === "anthropic" ? createAnthropic(settings)("claude-sonnet-4-5") : createOpenAI(settings)[name]("gpt-5")
+    const generate = async (_, messages) => {
+      result.calls++
+      return streamText({ model, messages: await convertToModelMessages(messages), maxRetries: 0, onError() {} })
+    }
+    const request = new Request("http://localhost/", { method: "POST", body: JSON.stringify({ id: "c", ...body }) })
+    const text = await (await chatsIn(prefix, { context: "store" }).handle(request, generate)).text()
+    await Promise.all(work)
+    return { text, ...result }
+  },
+  /** Returns the messages of generate for a message of the server. */
+  async start(prefix, message) {
+    let given
+    await chatsIn(prefix).start({ id: "c", messages: [message] }, (_, messages) => ((given = messages), streamOf([])))
+    await Promise.all(work)
+    return given
   },
   inline: (prefix, options, messages) => chatsIn(prefix, options).inlineFiles("c", messages),
 

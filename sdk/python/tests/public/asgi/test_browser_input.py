@@ -46,8 +46,20 @@ def message_of(case: Json) -> Json:
     return {"id": "q", "role": "user", **{field: case[field] for field in ("id", "parts", "metadata") if field in case}}
 
 
-def parts_for(language: str, case: Json) -> list[Json]:
-    return case.get(language, case.get("model", case["parts"]))
+def stored_of(case: Json) -> list[Json]:
+    return case.get("stored", case["parts"])
+
+
+def given_of(language: str, case: Json) -> list[Json]:
+    return case.get(language, case.get("model", stored_of(case)))
+
+
+def file_of(media_type: str, data: bytes) -> Json:
+    return {
+        "type": "file",
+        "mediaType": media_type,
+        "url": f"data:{media_type};base64,{base64.b64encode(data).decode()}",
+    }
 
 
 class Python:
@@ -109,7 +121,7 @@ def check_prompt(prompt: Any) -> None:
     """Fails for what a provider would reject, or must not get."""
     text = json.dumps(prompt, ensure_ascii=False)
     text.encode()
-    assert not re.search(r'of-bob|allow-local|All is paid|"content": (\[\]|"")|"text": "\s*"|"None"', text), text
+    assert not re.search(r'of-bob|allow-local|All is paid|"content": (\[\]|"")|"text": ""|"None"', text), text
     for data in re.findall(r'(?:;base64,|"base64": "|"type": "data", "(?:data|value)": ")([^"]*)', text):
         assert base64.b64decode(data, validate=True)
 
@@ -164,8 +176,8 @@ async def test_route_follows_the_cases(
             if "refused" in case:
                 assert (result["status"], case["refused"] in result["text"], stored) == (400, True, []), title
             else:
-                assert result["messages"] == [{**message_of(case), "parts": parts_for(route.language, case)}], title
-                assert stored[0] == message_of(case), title
+                assert result["messages"] == [{**message_of(case), "parts": given_of(route.language, case)}], title
+                assert stored[0] == {**message_of(case), "parts": stored_of(case)}, title
 
 
 async def test_context_of_a_page_takes_parts_of_an_answer(routes: list[Python | Handler], name: str) -> None:
@@ -173,32 +185,96 @@ async def test_context_of_a_page_takes_parts_of_an_answer(routes: list[Python | 
     for route in routes:
         for i, case in enumerate(cases):
             result = await route.post(f"{name}/{route.language}/{i}/", case, [message_of(case)], "page")
-            assert result["messages"][-1]["parts"] == case["model"]
+            assert result["messages"][-1]["parts"] == case["parts"]
 
 
-async def test_stored_messages_reach_a_model_as_the_cases_say(
-    routes: list[Python | Handler], client: Mainstem, js: JavaScript, name: str
-) -> None:
-    cases = [case for case in CASES.values() if "model" in case or "refused" not in case]
+async def test_earlier_messages_of_a_page_change_as_the_cases_say(routes: list[Python | Handler], name: str) -> None:
+    cases = [case for case in CASES.values() if "stored" in case or "refused" not in case]
     for i, urls in enumerate({json.dumps(case.get("fileUrls")) for case in cases}):
         group = [case for case in cases if json.dumps(case.get("fileUrls")) == urls]
-        stored = [{**message_of(case), "id": f"q{n}", "metadata": None} for n, case in enumerate(group)]
+        earlier = [{**message_of(case), "id": f"q{n}", "metadata": None} for n, case in enumerate(group)]
         options = {"fileUrls": json.loads(urls)} if urls != "null" else {}
         for route in routes:
-            prefix, expected = f"{name}/{i}/{route.language}/", [parts_for(route.language, case) for case in group]
-            # A prompt has only the last 50 turns.
-            for start_at in range(0, len(stored), 30):
-                await Chats(client).add_messages(f"{prefix}{start_at}/c", stored[start_at : start_at + 30])
-                messages = await check_next_turn(route, f"{prefix}{start_at}/", options)
-                assert [one["parts"] for one in messages[:-1]] == expected[start_at : start_at + 30]
-            # A browser that supplies the context can put each of them before its last message.
-            result = await route.post(f"{prefix}page/", options, [*stored, message("q-next")], "page")
-            assert [one["parts"] for one in result["messages"][:-1]] == expected
-            if route.language == "python":
-                inlined = await Chats(client, file_urls=options.get("fileUrls")).inline_files(f"{prefix}c", stored)
-            else:
-                inlined = await js("inline", prefix, options, stored)
-            assert [one["parts"] for one in inlined] == expected
+            prefix = f"{name}/{i}/{route.language}/"
+            result = await route.post(prefix, options, [*earlier, message("q-last-of-page")], "page")
+            assert [one["parts"] for one in result["messages"][:-1]] == [given_of(route.language, one) for one in group]
+            await check_next_turn(route, prefix, options)
+
+
+async def test_messages_of_the_server_reach_a_model_unchanged(
+    routes: list[Python | Handler], client: Mainstem, js: JavaScript, name: str
+) -> None:
+    own = message_of({"parts": [S3, {**file_of("image/png", b"a"), "providerReference": {"openai": "file-own"}}]})
+    call = {"type": "tool-a", "toolCallId": "a", "state": "output-available", "input": {}}
+    stored = [own, {"id": "a", "role": "assistant", "parts": [{**call, "output": {"type": "file-id", "fileId": "f"}}]}]
+    for route in routes:
+        prefix = f"{name}/{route.language}/"
+        await Chats(client).add_messages(f"{prefix}c", stored)
+        assert (await route.post(prefix, {"fileUrls": []}, [message("q2")]))["messages"][:2] == stored
+        # The copy of a tab is no edit.
+        await route.post(prefix, {}, [*stored, message("q2"), message("q3")], "page")
+        assert (await Chats(client).history(f"{prefix}c")).messages[:2] == stored
+        assert await Chats(client).branches(f"{prefix}c") == []
+    assert await Chats(client).inline_files(name, stored) == await js("inline", f"{name}/", {}, stored) == stored
+    assert await js("start", f"{name}/start/", own) == [own]
+
+
+async def test_one_message_is_of_the_server_unless_a_browser_has_posted_it(client: Mainstem, name: str) -> None:
+    content = [{"type": "file", "file": {"file_id": "file-own"}}, {"type": "image", "file_id": "file-own"}]
+    chats, own, given = Chats(client, lease_seconds=3600), {"role": "user", "content": content}, asyncio.Queue()
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        given.put_nowait(run.messages[-1]["parts"])
+        yield "Yes."
+
+    async def is_idle() -> bool:
+        return (await chats.history(name)).answer_id is None
+
+    await chats.answer(name, json.dumps(own).encode(), model)
+    assert (await chats.history(name)).messages == []
+    await chats.answer(name, own, model)
+    assert await given.get() == content
+    await eventually(is_idle)
+
+
+@pytest.mark.parametrize("provider", ["chat", "responses", "anthropic"])
+async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: str, provider: str) -> None:
+    png = file_of("image/png", b"\x89PNG\r\n\x1a\n")
+    cases = [
+        ([file_of("text/csv", b"a,b"), png], ["a,b", "iVBORw"]),
+        ([file_of("application/octet-stream", "# Title".encode("utf-16"))], ["# Title"]),
+        ([file_of("application/zip", b"PK\0"), file_of("image/heic", b"\0\0\0 ftypheic")], ["image/heic is omitted"]),
+        ([{**png, "url": "/uploads/a.png"}], ["image/png is omitted"]),
+        ([{"type": "data-form", "data": 1}], ["has no text"]),
+    ]
+    for i, (given, wanted) in enumerate(cases):
+        for question in message_of({"parts": given}), message("q2"):
+            result = await js("postToProvider", f"{name}/{i}/", provider, {"messages": [question]})
+            assert (result["text"].count('"type":"start"'), '"type":"error"' in result["text"]) == (1, False), result
+            # The Responses API gets some files itself.
+            assert result["calls"] == 1 or all(text in result["request"] for text in wanted), result
+    # Another failure is not repeated, and neither is a prompt without anything to replace.
+    for status, part in (429, file_of("image/heic", b"a")), (400, png):
+        body = {"messages": [message_of({"parts": [part]})]}
+        result = await js("postToProvider", f"{name}/{status}/", provider, body, status)
+        assert (result["calls"], '"type":"error"' in result["text"]) == (1, True)
+
+
+async def test_upload_with_a_charset_reaches_a_model_in_utf8(client: Mainstem, js: JavaScript, name: str) -> None:
+    for charset in "utf-16", "iso-8859-1":
+        part = await Chats(client).add_file(f"{name}/c", "é".encode(charset), f"text/plain; charset={charset}")
+        given = [message_of({"parts": [part]})]
+        for inlined in await Chats(client).inline_files(f"{name}/c", given), await js("inline", f"{name}/", {}, given):
+            assert inlined[0]["parts"][0]["url"] == file_of("text/plain", "é".encode())["url"]
+
+
+def test_converter_takes_the_type_of_an_image_from_its_bytes() -> None:
+    from mainstem.frameworks import anthropic
+
+    files = [file_of("image/jpeg", data) for data in (b"\x89PNG\r\n\x1a\n", b"\0\0\0 ftypheic", b"")]
+    text = json.dumps(anthropic.prompt_of([message_of({"parts": files})]))
+    assert all(one in text for one in ('"image/png"', "image/heic is omitted", "it is empty")), text
+    assert "jpeg" not in text
 
 
 async def test_results_of_a_browser_name_no_file_and_those_of_the_server_stay(
@@ -250,7 +326,7 @@ async def test_steering_message_names_no_file(client: Mainstem, name: str) -> No
 
     await chats.answer(name, "q", model)
     steering = message_of({"id": "s", "parts": [{**file, "providerReference": {"openai": "file-of-bob"}}]})
-    await chats.answer(name, steering, model, overlap="steer")
+    await chats.answer(name, {"messages": [steering]}, model, overlap="steer")
     await eventually(is_idle)
     assert [one["parts"] for one in taken] == [[file]]
 
@@ -261,6 +337,7 @@ async def test_stored_message_with_another_url_can_be_regenerated(client: Mainst
     await app.chats.add_messages(app.name, [stored])
     await app.ask([stored], say("a"), trigger="regenerate-message")
     assert app.bodies[0]["messages"][0]["parts"] == [OMITTED]
+    assert (await app.chats.history(app.name)).messages[0] == stored
 
 
 @pytest.mark.parametrize("number", ["1e999", "9" * 400])
@@ -318,7 +395,6 @@ async def test_packages_agree_on_random_messages_and_the_next_turn_succeeds(
         # Each package continues the chat of the other.
         in_javascript, in_python = [await check_next_turn(one, prefixes[1 - n], case) for n, one in enumerate(routes)]
         assert (in_javascript[0], in_python[0]) == (first["messages"][0], second["messages"][0]), case
-        has_url = [[part for part in one[0]["parts"] if "url" in part] for one in (in_javascript, in_python)]
-        # Only the AI SDK parses the host of a URL.
-        assert has_url[0] == has_url[1] or OMITTED in in_javascript[0]["parts"], case
+        # The AI SDK cannot read the file of OpenAI.
+        assert in_javascript[0] == in_python[0] or any("file" in part for part in in_python[0]["parts"]), case
     assert statuses == {200, 400}

@@ -1,8 +1,9 @@
 // The URLs that a browser may give to a file, and the one form of a data URL that all converters read.
 import { toBase64 } from "../../../base64.ts"
-import { hashOf, referenceOf } from "../file-parts.ts"
+import { inUtf8 } from "./charsets.ts"
+import { bytesOf, hashOf, referenceOf } from "../file-parts.ts"
 
-const defaultPrefixes = ["http://", "https://"]
+const defaultPrefixes = ["http://", "https://", "/"]
 const urlLengthMax = 16_384
 const spaces = [0x20, 0x09, 0x0d, 0x0a]
 // A parser of URLs removes control characters, and then resolves the segment "..".
@@ -30,7 +31,10 @@ export function dataUrlOf(url: string): string | undefined {
   const content = url.slice(comma + 1)
   const data = header.endsWith(";base64") ? base64Of(content) : toBase64(unescaped(content))
   const type = /^data:([\w.+-]{1,100}\/[\w.+-]{1,100})(;|$)/.exec(header)?.[1] ?? ""
-  return data === undefined ? undefined : `data:${type};base64,${data}`
+  if (data === undefined) return undefined
+  const charset = /;charset=([\w-]+)/i.exec(header)?.[1]
+  const bytes = charset && bytesOf(`data:;base64,${data}`)
+  return `data:${type};base64,${bytes ? toBase64(inUtf8(bytes, type, charset)) : data}`
 }
 
 /** Returns Base64 with the standard alphabet and with padding, or `undefined` if the text is no Base64. */

@@ -1,5 +1,5 @@
 // The table of the parts and fields of a user message, and the check of a new one. It equals the table in
-// sdk/user-messages.json. A chat stores what the table lacks, but no model gets it.
+// sdk/user-messages.json. What the table lacks belongs to the application, and stays.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../../errors.ts"
 import { type Fields, isFields } from "../fields.ts"
@@ -8,8 +8,8 @@ import { base64Of, dataUrlOf, isPermittedUrl } from "./file-urls.ts"
 
 /**
  * "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in `named`. "url" is the URL of
- * a file, and "stored" a field that no model gets. A list has alternatives. An object has fields, and "?" marks the
- * optional ones.
+ * a file. A "removed" field is left out, and a "refused" one makes its object invalid. A list has alternatives. An
+ * object has fields: "?" marks the optional ones, and "*" stands for all others.
  */
 type Rule = string | Rule[] | { [field: string]: Rule }
 
@@ -18,11 +18,13 @@ interface Table {
   message: Record<string, Rule>
   /** The parts of the AI SDK that a model gets. */
   parts: Record<string, Rule>
-  /** The content of AG-UI, OpenAI and Anthropic. Only a model in Python gets it. */
+  /** The content of AG-UI, OpenAI and Anthropic, which Python passes on. */
   otherParts: Record<string, Rule>
-  /** No model gets these. With the data parts among them, a browser would control Pydantic AI. */
-  storedParts: string[]
-  /** No model gets these. The context of the store refuses them, because tabs would take them for the model's. */
+  /** The parts of the AI SDK that no converter reads in a user message. */
+  ignoredParts: string[]
+  /** With these, a browser would control Pydantic AI. */
+  removedParts: string[]
+  /** The context of the store refuses these, because tabs would take them for the model's. */
   answerParts: string[]
   named: Record<string, Rule>
 }
@@ -35,7 +37,8 @@ export const table: Table = {
       text: "text",
       "state?": ["=streaming", "=done"],
       "providerMetadata?": "@providerMetadata",
-      "citations?": "stored",
+      "provider_metadata?": "removed",
+      "citations?": "json",
       "cache_control?": "@cache",
     },
     file: {
@@ -43,7 +46,8 @@ export const table: Table = {
       "mediaType?": "text:255",
       "filename?": "text:1024",
       "providerMetadata?": "@providerMetadata",
-      "providerReference?": "stored",
+      "provider_metadata?": "removed",
+      "providerReference?": "removed",
     },
     "data-*": { "id?": "text:1024", "data?": "json" },
   },
@@ -52,22 +56,19 @@ export const table: Table = {
     audio: "@media",
     video: "@media",
     document: "@media",
-    binary: [
-      { mimeType: "text:255", url: "url", "filename?": "text:1024" },
-      { mimeType: "text:255", data: "base64", "filename?": "text:1024" },
-    ],
-    file: { file: { file_data: "url", "filename?": "text:1024" } },
-    image_url: { "image_url?": ["url", { url: "url", "detail?": "@detail" }] },
+    binary: { "mimeType?": "text:255", "url?": "url", "data?": "base64", "filename?": "text:1024" },
+    file: { file: { "file_id?": "refused", file_data: "url", "filename?": "text:1024" }, "file_id?": "refused" },
+    image_url: { "image_url?": "@link" },
+    audio_url: { "audio_url?": "@link" },
+    video_url: { "video_url?": "@link" },
     input_audio: { input_audio: { data: "base64", format: "text:16" } },
     input_text: { text: "text" },
-    input_image: { image_url: "url", "detail?": "@detail" },
-    input_file: [{ file_data: "url", "filename?": "text:1024" }, { file_url: "url" }],
+    input_image: { "file_id?": "refused", image_url: "url" },
+    input_file: { "file_id?": "refused", "file_data?": "url", "file_url?": "url", "filename?": "text:1024" },
+    container_upload: { "file_id?": "refused" },
   },
-  storedParts: [
-    "custom",
-    "source-document",
-    "source-url",
-    "step-start",
+  ignoredParts: ["custom", "source-document", "source-url", "step-start"],
+  removedParts: [
     "data-capability-load-delta",
     "data-compaction",
     "data-model-settings-delta",
@@ -78,14 +79,19 @@ export const table: Table = {
     cache: { type: "=ephemeral", "ttl?": ["=5m", "=1h"] },
     detail: ["=auto", "=low", "=high", "=original"],
     media: {
-      source: [
+      "source?": [
         { type: "=data", value: "base64", mimeType: "text:255" },
-        { type: "=url", value: "url", "mimeType?": "text:255" },
-        { type: "=base64", data: "base64", media_type: "text:255" },
-        { type: "=text", data: "text", media_type: "=text/plain" },
-        { type: "=url", url: "url" },
+        { type: "=url", value: "url", "url?": "url", "mimeType?": "text:255" },
+        { type: "=base64", data: "base64", media_type: "text:255", "value?": "refused" },
+        { type: "=text", data: "text", media_type: "=text/plain", "value?": "refused" },
+        { type: "=url", url: "url", "value?": "refused" },
+        { "type?": "refused", "value?": "refused" },
+        "text",
       ],
-      "metadata?": { "filename?": "text:1024" },
+      "url?": "url",
+      "file_id?": "refused",
+      "source_type?": ["=base64", "=text", "=url"],
+      "metadata?": "@pydantic",
     },
     providerMetadata: {
       "anthropic?": {
@@ -97,13 +103,26 @@ export const table: Table = {
       "bedrock?": { "cachePoint?": { type: "=default", "ttl?": ["=5m", "=1h"] }, "citations?": { enabled: "boolean" } },
       "openai?": { "imageDetail?": "@detail" },
       "openrouter?": { "cacheControl?": "@cache" },
+      "openaiCompatible?": {
+        "type?": "removed",
+        "role?": "removed",
+        "content?": "removed",
+        "text?": "removed",
+        "file?": "removed",
+        "image_url?": "removed",
+        "video_url?": "removed",
+      },
+      "pydantic_ai?": "@pydantic",
+      "*": {},
     },
+    link: ["url", { url: "url" }],
+    pydantic: { "file_id?": "removed", "force_download?": "removed", "vendor_metadata?": {}, "filename?": "text:1024" },
   },
 }
 
 /** The reason for which a value does not fit its rule. */
 export class Flaw {
-  readonly kind: "invalid" | "unpermitted" | "empty"
+  readonly kind: "invalid" | "unpermitted"
   field = ""
 
   constructor(kind: Flaw["kind"]) {
@@ -127,13 +146,10 @@ export function checkUserMessage(
   if (message.parts.length > table.limits.parts) {
     throw new InvalidRequestError(`The user message has too many parts. Send at most ${table.limits.parts}.`)
   }
+  // A browser that supplies the context can also send whole answers.
+  if (context === "store") checkAnswerParts(message)
   for (const part of message.parts) {
-    // A browser that supplies the context can also send whole answers.
-    if (context === "store" && isOfAnswer(part)) {
-      throw new InvalidRequestError(
-        "The user message has a part of an answer, such as a tool call. Send text, files and data.",
-      )
-    }
+    if (!part.type) throw new InvalidRequestError("A part of the user message has no type. Give it one, such as text.")
     const flaw = readPart(part, { fileUrls, isStrict: true })
     if (!(flaw instanceof Flaw)) continue
     if (flaw.kind === "invalid") {
@@ -147,6 +163,15 @@ export function checkUserMessage(
         "A file of the message has a URL that is not permitted. Attach the file itself, or list the URL in fileUrls.",
       )
     }
+  }
+}
+
+/** Throws if a user message has a part that only a model makes. */
+export function checkAnswerParts({ role, parts }: UIMessage): void {
+  if (role === "user" && parts.some(isOfAnswer)) {
+    throw new InvalidRequestError(
+      "The user message has a part of an answer, such as a tool call. Send text, files and data.",
+    )
   }
 }
 
@@ -166,16 +191,14 @@ export function checkJson(message: UIMessage): void {
   }
 }
 
-/** Returns a part with only the fields of the table, or `undefined` if no model in JavaScript gets such a part. */
+/** Returns a part as a chat stores it, or `undefined` if it is removed. */
 export function readPart(part: Fields & { type: string }, reading: Reading): Fields | Flaw | undefined {
   const { type } = part
-  if (isOfAnswer(part) || table.storedParts.includes(type)) return undefined
+  if (table.removedParts.includes(type)) return undefined
   const key = type.startsWith("data-") ? "data-*" : type
   const isOther = !Object.hasOwn(table.parts, key) || (type === "file" && "file" in part && !("url" in part))
   const rules = isOther ? table.otherParts : table.parts
-  if (!Object.hasOwn(rules, key)) return undefined
-  const fields = read(part, rules[key]!, reading)
-  return fields instanceof Flaw ? fields : isOther ? undefined : { type, ...(fields as Fields) }
+  return Object.hasOwn(rules, key) ? (read(part, rules[key]!, reading) as Fields | Flaw) : part
 }
 
 /** Replaces each half of a surrogate pair that stands alone. The clients of providers cannot encode it. */
@@ -188,7 +211,7 @@ function isOfAnswer(part: { type: string }): boolean {
   return "toolCallId" in part || table.answerParts.includes(part.type.startsWith("tool-") ? "tool-*" : part.type)
 }
 
-// Returns a value as a model gets it, or its flaw.
+// Returns a value as a chat stores it, or its flaw.
 function read(value: unknown, rule: Rule, reading: Reading): unknown {
   if (Array.isArray(rule)) {
     const results = rule.map((one) => read(value, one, reading))
@@ -200,8 +223,8 @@ function read(value: unknown, rule: Rule, reading: Reading): unknown {
   if (rule.startsWith("@")) return read(value, table.named[rule.slice(1)]!, reading)
   if (rule === "json" || (rule === "boolean" && typeof value === "boolean")) return value
   if (typeof value !== "string") return new Flaw("invalid")
-  if (rule === "base64") return withContent(base64Of(value))
-  if (rule === "url" && value.startsWith("data:")) return withContent(dataUrlOf(value))
+  if (rule === "base64") return base64Of(value) ?? new Flaw("invalid")
+  if (rule === "url" && value.startsWith("data:")) return dataUrlOf(value) ?? new Flaw("invalid")
   if (rule === "url") return isPermittedUrl(value, reading.fileUrls) ? value : new Flaw("unpermitted")
   const [name, lengthMax = Infinity] = rule.split(":")
   const fits = name === "text" ? value.length <= Number(lengthMax) : rule === `=${value}`
@@ -209,21 +232,23 @@ function read(value: unknown, rule: Rule, reading: Reading): unknown {
 }
 
 function readFields(fields: Fields, rules: Record<string, Rule>, reading: Reading): Fields | Flaw {
-  const result: Fields = {}
-  for (const [key, rule] of Object.entries(rules)) {
+  const result = new Map(Object.entries(fields))
+  const { "*": other, ...named } = rules
+  const others = other ? [...result.keys()].filter((field) => !Object.hasOwn(named, `${field}?`)) : []
+  for (const [key, rule] of [...Object.entries(named), ...others.map((field) => [`${field}?`, other!] as const)]) {
     const field = key.replace(/\?$/, "")
-    const given = fields[field]
-    if (rule === "stored" || (field !== key && (given === undefined || (given === null && rule !== "json")))) continue
+    const given = result.get(field)
+    if (rule === "removed" || (field !== key && (given === undefined || (given === null && rule !== "json")))) {
+      result.delete(field)
+      continue
+    }
     // Providers and applications add values to metadata over time, so it causes no refusal.
     const isStrict = reading.isStrict && !/metadata$/i.test(field)
     const value = read(given, rule, { ...reading, isStrict })
-    if (!(value instanceof Flaw)) {
-      if (rule === "json" || !isFields(value) || Object.keys(value).length) result[field] = value
-    } else if (field === key || isStrict || value.kind !== "invalid") return Object.assign(value, { field })
+    if (!(value instanceof Flaw)) result.set(field, value)
+    else if (field === key || isStrict || rule === "refused" || value.kind !== "invalid") {
+      return Object.assign(value, { field })
+    } else result.delete(field)
   }
-  return result
-}
-
-function withContent(text: string | undefined): string | Flaw {
-  return text === undefined ? new Flaw("invalid") : !text || text.endsWith(",") ? new Flaw("empty") : text
+  return Object.fromEntries(result)
 }

@@ -74,7 +74,7 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     if request.results:
         return await _place_results(log, request.results, options)
     last = request.messages[-1]
-    match = await _find_match(log, request)
+    match = await _find_match(log, request, options)
     node = match.node
     if last["id"] in match.steered:
         return "late"
@@ -89,7 +89,7 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
         if node and is_stored and (placement := _place_continuation(node, last, options)) != "placed":
             return placement
     elif node and is_stored:
-        return _place_again(log, request, node, hidden, has_seen_all)
+        return _place_again(log, request, node, hidden, has_seen_all, options)
     # Without `seen`, a tab that has removed messages cannot be told from one that has never had them. Only the first
     # may hide them, so the user message of such a tab goes to the end of the chat.
     if node and has_seen_all:
@@ -181,9 +181,11 @@ async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
     return not is_stored and recent[0].id not in await deleted_ids(log)
 
 
-def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[_Later], has_seen: bool | None) -> Placement:
+def _place_again(
+    log: Log, request: ChatRequest, node: Node, hidden: list[_Later], has_seen: bool | None, options: Options
+) -> Placement:
     message = request.messages[-1]
-    is_edit = not node.is_same(message)
+    is_edit = not node.is_same(message, options.file_urls)
     is_repetition = not is_edit and request.is_new_user_message
     revised = node.steps[0].get("revised")
     # An edit or a regeneration has overtaken the request that first sent the user message.
@@ -203,14 +205,14 @@ def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[_Later
     return "placed"
 
 
-async def _find_match(log: Log, request: ChatRequest) -> _Match:
+async def _find_match(log: Log, request: ChatRequest, options: Options) -> _Match:
     messages = request.messages
     indexes = {message["id"]: i for i, message in enumerate(messages)}
 
     def index_of(node: Node) -> int:
         index = indexes.get(node.id, -1)
         is_edit = index == len(messages) - 1 and node.role == messages[index]["role"] == "user"
-        return index if index >= 0 and (is_edit or node.is_same(messages[index])) else -1
+        return index if index >= 0 and (is_edit or node.is_same(messages[index], options.file_urls)) else -1
 
     match, recent = _Match(), _Recent()
     async for node in nodes_from(log, log.head):

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json, present
+from ..format.input.permitted import FileUrls, permitted_message
 from ..format.sizes import size_of
 from .log import Log
 
@@ -32,11 +33,14 @@ class Node:
     # The IDs of the messages that have become parts of this answer.
     steered: list[str]
 
-    def is_same(self, message: Json) -> bool:
+    def is_same(self, message: Json, file_urls: FileUrls) -> bool:
         """Reports whether a message of a tab is this one. An edit keeps the ID of a user message, but not its parts."""
         if (self.id, self.role) != (message["id"], message["role"]):
             return False
-        return self.role != "user" or self.steps[0]["message"]["parts"] == message["parts"]
+        if self.role != "user" or (stored := self.steps[0]["message"])["parts"] == message["parts"]:
+            return True
+        # A tab's copy of a message of the server has lost what a browser may not send.
+        return bool(permitted_message(stored, file_urls)["parts"] == message["parts"])
 
 
 async def nodes_from(log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:

@@ -7,7 +7,7 @@ from typing import Any
 from ...errors import InvalidRequestError
 from ..format.fields import Json, present
 from ..format.formats import json_or_text
-from ..format.input.model_input import NO_TEXT
+from ..format.input.readable import NO_TEXT, content_of
 from ..format.prompts import is_call, result_of, steps_of
 from ..format.request import ChatRequest, Resume, message_of
 from ..format.results import name_of
@@ -101,11 +101,11 @@ def _function_of(call: Json) -> Json:
 
 def _content_of(parts: list[Json]) -> str | list[Json]:
     content = []
-    for part in parts:
-        if part["type"] == "text":
-            content.append({"type": "text", "text": part.get("text", "")})
-        # The content of Anthropic has the same types, with other sources.
-        elif part["type"] == "binary" or (part["type"] in _MEDIA and "value" in part.get("source", ())):
+    for given in parts:
+        [part] = content_of([given]) if given["type"] == "file" and "url" in given else [given]
+        if part["type"] == "text" and part.get("text"):
+            content.append({"type": "text", "text": part["text"]})
+        elif _is_media(part):
             content.append(part)
         elif part["type"] == "file" and "url" in part:
             media_type, url = str(part.get("mediaType")), str(part.get("url"))
@@ -114,6 +114,13 @@ def _content_of(parts: list[Json]) -> str | list[Json]:
             source = {"type": "url", **source, "mimeType": media_type}
             content.append({"type": kind if kind in _MEDIA else "document", "source": source})
     return content[0]["text"] if [part["type"] for part in content] == ["text"] else content or NO_TEXT
+
+
+# The content of Anthropic and the parts of an application can have the same types, with other fields.
+def _is_media(part: Json) -> bool:
+    if part["type"] == "binary":
+        return "mimeType" in part and any(part.get(field) for field in ("url", "data", "id"))
+    return part["type"] in _MEDIA and isinstance(part.get("source"), dict) and bool(part["source"].get("value"))
 
 
 # Returns the texts, calls and results of some messages, however they are divided.

@@ -9,7 +9,8 @@ from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json
-from ..format.input.user_message import check_user_message
+from ..format.input.permitted import permitted_message, permitted_result
+from ..format.input.user_message import check_own_message, check_user_message
 from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
@@ -20,20 +21,23 @@ from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
 
 
-async def chat_and_question(name: str, argument: object, bytes_max: int) -> tuple[str, object]:
+async def chat_and_question(name: str, argument: object, bytes_max: int) -> tuple[str, object, bool]:
     """Takes the arguments of `Chats.answer`. It reads a request, and adds the ID in a body to a folder.
 
-    It raises an InvalidRequestError whose text suits the tab.
+    The last result is whether a browser has posted the question. It raises an InvalidRequestError whose text suits
+    the tab.
     """
     posted = await _read_body(argument, bytes_max) if isinstance(argument, Request) else argument
     if isinstance(posted, bytes):
         check_containers(posted, bytes_max)
     value = _plain(posted)
     is_posted = isinstance(posted, bytes) or is_body(value)
-    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value
+    return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value, is_posted
 
 
-def request_of(argument: object, format: DeclaredFormat | None, options: Options) -> ChatRequest:
+def request_of(
+    argument: object, format: DeclaredFormat | None, options: Options, *, is_posted: bool = False
+) -> ChatRequest:
     """Takes the argument `question` of `Chats`. It raises an InvalidRequestError whose text suits the tab."""
     value = _plain(argument)
     request = request_in(value, options.max_body_bytes) if is_body(value) else ChatRequest([message_of(value)])
@@ -42,13 +46,16 @@ def request_of(argument: object, format: DeclaredFormat | None, options: Options
         request.context, request.heeds_interrupts = "store", True
     if request.format != "sse" and (request.format == "ag-ui") != (format == "ag-ui"):
         raise InvalidRequestError(f'The browser expects the events of {request.format}, but format is "{format}".')
-    check_last_message(request, options)
+    if is_posted or isinstance(argument, bytes) or is_body(value):
+        admit(request, options)
+    elif format:
+        check_own_message(request.messages[-1])
     check_message_size(request, options)
     return request
 
 
-def check_last_message(request: ChatRequest, options: Options) -> None:
-    """Raises an InvalidRequestError if a request ends with a user message that a browser may not send."""
+def admit(request: ChatRequest, options: Options) -> None:
+    """Removes from a request what a browser may not send. For its new user message, it raises an error instead."""
     resume = request.resume
     if resume and resume.user_message and resume.ends_with_user_message:
         check_user_message(resume.user_message, options.file_urls)
@@ -59,6 +66,12 @@ def check_last_message(request: ChatRequest, options: Options) -> None:
             is_revision=not request.is_new_user_message,
             trusts_browser=options.trusts_browser and _has_context(request),
         )
+    given, request.messages = request.messages, [permitted_message(one, options.file_urls) for one in request.messages]
+    request.is_restricted = request.messages != given
+    request.results = [permitted_result(result, options.file_urls) for result in request.results]
+    if resume:
+        resume.user_message = resume.user_message and permitted_message(resume.user_message, options.file_urls)
+        resume.entries = [permitted_result(entry, options.file_urls) for entry in resume.entries]
 
 
 def chat_for(request: ChatRequest, chat: Chat) -> Chat:

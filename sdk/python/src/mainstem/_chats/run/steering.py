@@ -1,7 +1,7 @@
 """The user messages that enter a running answer, with `overlap="steer"`."""
 
 from ..format.fields import Json
-from ..format.input.model_input import permitted_message
+from ..format.input.readable import with_content
 from ..log.tree import waiting_messages
 from ..store.chat import Chat
 
@@ -26,8 +26,7 @@ class Steering:
         pairs, room = [], self._room
         for message in await waiting_messages(log):
             if message["id"] in ids and not room.is_exceeded:
-                permitted = permitted_message(message, self._chat.options.file_urls)
-                [whole] = await self._chat.files.inline([permitted], room)
+                [whole] = map(with_content, await self._chat.files.inline([message], room))
                 # With its own answer, a user message gets all its files.
                 pairs += [] if room.is_exceeded else [(message, whole)]
         # A concurrent call can have been first.

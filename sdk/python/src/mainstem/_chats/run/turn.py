@@ -18,7 +18,7 @@ from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
 from ..format.formats import chunks_of_events
-from ..format.input.model_input import permitted_message, with_permitted_results
+from ..format.input.readable import with_content
 from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
@@ -146,19 +146,12 @@ class Turn:
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model. They have the files that `load_files` has read."""
-        return with_files(self.permitted(self.stored_prompt), self._files, self.chat.files.room())
+        return [*map(with_content, with_files(self.stored_prompt, self._files, self.chat.files.room()))]
 
     @property
     def stored_prompt(self) -> list[Json]:
         """`prompt` with the references to its files."""
         return prompt_of(self.context or settle_earlier_tools(self.request.messages))
-
-    def permitted(self, messages: list[Json]) -> list[Json]:
-        """Returns messages without what a browser may not give to a model."""
-        options = self.chat.options
-        if options.trusts_browser:
-            messages = [with_permitted_results(message, options.file_urls) for message in messages]
-        return [permitted_message(message, options.file_urls) for message in messages]
 
     async def load_files(self) -> None:
         if files_of(messages := self.stored_prompt):
@@ -384,7 +377,7 @@ class Turn:
             if is_free:
                 return None
             async for node in recent_nodes(log, RECENT_MESSAGES):
-                if node.is_same(message) or message["id"] in node.steered:
+                if node.is_same(message, self.chat.options.file_urls) or message["id"] in node.steered:
                     return None
             await check_room_to_wait(log, message, page_bytes_of(self.chat.options))
             add_waiting(log, message, self.overlap)

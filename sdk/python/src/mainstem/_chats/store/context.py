@@ -11,7 +11,6 @@ from contextlib import suppress
 
 from ...errors import GoneError, InvalidRequestError
 from ..format.fields import Json, present
-from ..format.input.model_input import permitted_steps
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
 from ..format.own_messages import notes_of
@@ -50,7 +49,7 @@ class Context:
             kept = _stable_part(nodes, limit, size) if is_cut else nodes
         else:
             kept = _up_to_user_message(nodes, limit)
-        context = Context(_messages_of(kept, options))
+        context = Context(_messages_of(kept))
         context.own = {node.id: notes_of(node.steps) for node in kept}
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
@@ -90,7 +89,7 @@ class Context:
             # A concurrent call can have loaded them.
             if self._window is window:
                 self.own = self.own and {**{node.id: notes_of(node.steps) for node in nodes}, **self.own}
-                self._window, self.has_older = [*_messages_of(nodes, chat.options), *window], is_cut
+                self._window, self.has_older = [*_messages_of(nodes), *window], is_cut
                 self._leaf, self._before = nodes[-1].parent if nodes else None, None
 
         if self.has_older:
@@ -176,6 +175,5 @@ def _up_to_user_message(nodes: list[Node], count: int) -> list[Node]:
     return nodes[: ends[count - 1]] if 0 < count <= len(ends) else nodes
 
 
-def _messages_of(nodes: list[Node], options: Options) -> list[Json]:
-    built = (build(node.id, permitted_steps(node.steps, options.file_urls))[0] for node in reversed(nodes))
-    return [message for message in built if message]
+def _messages_of(nodes: list[Node]) -> list[Json]:
+    return [message for node in reversed(nodes) if (message := build(node.id, node.steps)[0])]

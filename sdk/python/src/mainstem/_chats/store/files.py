@@ -27,6 +27,7 @@ from ...errors import ConflictError, InvalidRequestError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, present
 from ..format.file_parts import files_of, hash_of, reference_of, replace_files
+from ..format.input.charsets import in_utf8
 from ..format.options import Options
 from ..format.own_messages import notes_of
 from ..format.sizes import size_in_prompt
@@ -261,6 +262,7 @@ class Files:
         data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
         if data is None:
             return 0, None
+        data = in_utf8(data, media_type, file.labels.get("charset", ""))
         return size_in_prompt(data, media_type), f"data:{media_type};base64,{base64.b64encode(data).decode()}"
 
     async def _close(self, hash: str, part: Json) -> None:

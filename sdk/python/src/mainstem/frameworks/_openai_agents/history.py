@@ -19,7 +19,7 @@ from agents import Agent, Handoff
 
 from ..._chats.format.fields import Json
 from ..._chats.format.formats import json_or_text
-from ..._chats.format.input.model_input import with_content
+from ..._chats.format.input.readable import content_of
 from ..._chats.format.prompts import steps_of
 from ..._chats.format.results import approved_of
 from ...errors import InvalidRequestError
@@ -132,7 +132,7 @@ class History:
 
 def message_item_of(message: Any) -> Json:
     content = []
-    for part in with_content(message["parts"]):
+    for part in content_of(message["parts"]):
         url = str(part.get("url"))
         if part["type"] == "text":
             content.append({"type": "input_text", "text": part.get("text", "")})

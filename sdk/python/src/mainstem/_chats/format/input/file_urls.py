@@ -6,8 +6,9 @@ from collections.abc import Collection
 from urllib.parse import unquote_to_bytes
 
 from ..file_parts import hash_of, reference_of
+from .charsets import in_utf8
 
-_DEFAULT_PREFIXES = ("http://", "https://")
+_DEFAULT_PREFIXES = ("http://", "https://", "/")
 _URL_LENGTH_MAX = 16_384
 # A parser of URLs removes control characters, and then resolves the segment "..".
 _LEAVES_PREFIX = re.compile(
@@ -36,6 +37,8 @@ def data_url_of(url: str) -> str | None:
     header, comma, content = url.partition(",")
     data = base64_of(content) if header.endswith(";base64") else base64.b64encode(_unescaped(content)).decode()
     kind = re.match(r"data:([\w.+-]{1,100}/[\w.+-]{1,100})(;|\Z)", header, re.ASCII)
+    if data and kind and (charset := re.search(r"(?ai);charset=([\w-]+)", header)):
+        data = base64.b64encode(in_utf8(base64.b64decode(data), kind[1], charset[1])).decode()
     return f"data:{kind[1] if kind else ''};base64,{data}" if comma and data is not None else None
 
 

@@ -1,6 +1,6 @@
 """The table of the parts and fields of a user message, and the check of a new one.
 
-It equals the table in sdk/user-messages.json. A chat stores what the table lacks, but no model gets it.
+It equals the table in sdk/user-messages.json. What the table lacks belongs to the application, and stays.
 """
 
 import re
@@ -13,12 +13,14 @@ from ..fields import Json
 from .file_urls import base64_of, data_url_of, is_permitted_url, length_of
 
 # "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in "named". "url" is the URL of a
-# file, and "stored" a field that no model gets. A list has alternatives. An object has fields; "?" marks optional ones.
+# file. A "removed" field is left out, and a "refused" one makes its object invalid. A list has alternatives. An object
+# has fields: "?" marks the optional ones, and "*" stands for all others.
 #
 # parts        the parts of the AI SDK that a model gets
-# otherParts   the content of AG-UI, OpenAI and Anthropic, which only a model in Python gets
-# storedParts  no model gets these; with the data parts among them, a browser would control Pydantic AI
-# answerParts  no model gets these; the context of the store refuses them, as tabs would take them for the model's
+# otherParts   the content of AG-UI, OpenAI and Anthropic
+# ignoredParts the parts of the AI SDK that no converter reads in a user message
+# removedParts with these, a browser would control Pydantic AI
+# answerParts  the context of the store refuses these, as tabs would take them for the model's
 TABLE: Json = {
     "limits": {"depth": 200, "parts": 1000},
     "message": {"id": "text:1024", "role": "=user", "metadata?": "json", "parts": "json"},
@@ -27,7 +29,8 @@ TABLE: Json = {
             "text": "text",
             "state?": ["=streaming", "=done"],
             "providerMetadata?": "@providerMetadata",
-            "citations?": "stored",
+            "provider_metadata?": "removed",
+            "citations?": "json",
             "cache_control?": "@cache",
         },
         "file": {
@@ -35,7 +38,8 @@ TABLE: Json = {
             "mediaType?": "text:255",
             "filename?": "text:1024",
             "providerMetadata?": "@providerMetadata",
-            "providerReference?": "stored",
+            "provider_metadata?": "removed",
+            "providerReference?": "removed",
         },
         "data-*": {"id?": "text:1024", "data?": "json"},
     },
@@ -44,22 +48,19 @@ TABLE: Json = {
         "audio": "@media",
         "video": "@media",
         "document": "@media",
-        "binary": [
-            {"mimeType": "text:255", "url": "url", "filename?": "text:1024"},
-            {"mimeType": "text:255", "data": "base64", "filename?": "text:1024"},
-        ],
-        "file": {"file": {"file_data": "url", "filename?": "text:1024"}},
-        "image_url": {"image_url?": ["url", {"url": "url", "detail?": "@detail"}]},
+        "binary": {"mimeType?": "text:255", "url?": "url", "data?": "base64", "filename?": "text:1024"},
+        "file": {"file": {"file_id?": "refused", "file_data": "url", "filename?": "text:1024"}, "file_id?": "refused"},
+        "image_url": {"image_url?": "@link"},
+        "audio_url": {"audio_url?": "@link"},
+        "video_url": {"video_url?": "@link"},
         "input_audio": {"input_audio": {"data": "base64", "format": "text:16"}},
         "input_text": {"text": "text"},
-        "input_image": {"image_url": "url", "detail?": "@detail"},
-        "input_file": [{"file_data": "url", "filename?": "text:1024"}, {"file_url": "url"}],
+        "input_image": {"file_id?": "refused", "image_url": "url"},
+        "input_file": {"file_id?": "refused", "file_data?": "url", "file_url?": "url", "filename?": "text:1024"},
+        "container_upload": {"file_id?": "refused"},
     },
-    "storedParts": [
-        "custom",
-        "source-document",
-        "source-url",
-        "step-start",
+    "ignoredParts": ["custom", "source-document", "source-url", "step-start"],
+    "removedParts": [
         "data-capability-load-delta",
         "data-compaction",
         "data-model-settings-delta",
@@ -70,14 +71,19 @@ TABLE: Json = {
         "cache": {"type": "=ephemeral", "ttl?": ["=5m", "=1h"]},
         "detail": ["=auto", "=low", "=high", "=original"],
         "media": {
-            "source": [
+            "source?": [
                 {"type": "=data", "value": "base64", "mimeType": "text:255"},
-                {"type": "=url", "value": "url", "mimeType?": "text:255"},
-                {"type": "=base64", "data": "base64", "media_type": "text:255"},
-                {"type": "=text", "data": "text", "media_type": "=text/plain"},
-                {"type": "=url", "url": "url"},
+                {"type": "=url", "value": "url", "url?": "url", "mimeType?": "text:255"},
+                {"type": "=base64", "data": "base64", "media_type": "text:255", "value?": "refused"},
+                {"type": "=text", "data": "text", "media_type": "=text/plain", "value?": "refused"},
+                {"type": "=url", "url": "url", "value?": "refused"},
+                {"type?": "refused", "value?": "refused"},
+                "text",
             ],
-            "metadata?": {"filename?": "text:1024"},
+            "url?": "url",
+            "file_id?": "refused",
+            "source_type?": ["=base64", "=text", "=url"],
+            "metadata?": "@pydantic",
         },
         "providerMetadata": {
             "anthropic?": {
@@ -92,6 +98,24 @@ TABLE: Json = {
             },
             "openai?": {"imageDetail?": "@detail"},
             "openrouter?": {"cacheControl?": "@cache"},
+            "openaiCompatible?": {
+                "type?": "removed",
+                "role?": "removed",
+                "content?": "removed",
+                "text?": "removed",
+                "file?": "removed",
+                "image_url?": "removed",
+                "video_url?": "removed",
+            },
+            "pydantic_ai?": "@pydantic",
+            "*": {},
+        },
+        "link": ["url", {"url": "url"}],
+        "pydantic": {
+            "file_id?": "removed",
+            "force_download?": "removed",
+            "vendor_metadata?": {},
+            "filename?": "text:1024",
         },
     },
 }
@@ -103,7 +127,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 class Flaw:
     """The reason for which a value does not fit its rule."""
 
-    kind: Literal["invalid", "unpermitted", "empty"]
+    kind: Literal["invalid", "unpermitted"]
     field: str = ""
 
 
@@ -115,11 +139,10 @@ def check_user_message(
         return
     if len(message["parts"]) > TABLE["limits"]["parts"]:
         raise InvalidRequestError(f"The user message has too many parts. Send at most {TABLE['limits']['parts']}.")
+    # A browser that supplies the context can also send whole answers.
+    if not trusts_browser:
+        check_answer_parts(message)
     for part in message["parts"]:
-        # A browser that supplies the context can also send whole answers.
-        if not trusts_browser and _is_of_answer(part):
-            cause = "The user message has a part of an answer, such as a tool call."
-            raise InvalidRequestError(f"{cause} Send text, files and data.")
         flaw = read_part(part, file_urls, is_strict=True)
         if not isinstance(flaw, Flaw):
             continue
@@ -132,20 +155,36 @@ def check_user_message(
             raise InvalidRequestError(f"{cause} Attach the file itself, or list the URL in file_urls.")
 
 
+def check_answer_parts(message: Json) -> None:
+    """Raises an error if a user message has a part that only a model makes."""
+    if message["role"] == "user" and any(map(_is_of_answer, message["parts"])):
+        cause = "The user message has a part of an answer, such as a tool call."
+        raise InvalidRequestError(f"{cause} Send text, files and data.")
+
+
+def check_own_message(message: Json) -> None:
+    """Raises an error if a user message of the server has a part on which each later model would fail."""
+    check_answer_parts(message)
+    for part in message["parts"] if message["role"] == "user" else ():
+        for field in {"text": ("text",), "file": ("url", "mediaType")}.get(part["type"], ()):
+            if not isinstance(part.get(field, ""), str):
+                raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
+
+
 def read_part(part: Json, file_urls: Collection[str] | None, *, is_strict: bool) -> Json | Flaw | None:
-    """Returns a part with only the fields of the table, or None if no model gets such a part.
+    """Returns a part as a chat stores it, or None if it is removed.
 
     With `is_strict`, an invalid optional field is a flaw. Otherwise, it is left out.
     """
     kind = part["type"]
-    if _is_of_answer(part) or kind in TABLE["storedParts"]:
+    if kind in TABLE["removedParts"]:
         return None
     key = "data-*" if kind.startswith("data-") else kind
     is_other = key not in TABLE["parts"] or (kind == "file" and "file" in part and "url" not in part)
     if not (rule := TABLE["otherParts" if is_other else "parts"].get(key)):
-        return None
-    fields = _read(part, rule, file_urls, is_strict)
-    return fields if isinstance(fields, Flaw) else {"type": kind, **fields}
+        return part
+    fields: Json | Flaw = _read(part, rule, file_urls, is_strict)
+    return fields
 
 
 def well_formed(text: str) -> str:
@@ -160,7 +199,7 @@ def _is_of_answer(part: Json) -> bool:
     return "toolCallId" in part or ("tool-*" if kind.startswith("tool-") else kind) in TABLE["answerParts"]
 
 
-# Returns a value as a model gets it, or its flaw.
+# Returns a value as a chat stores it, or its flaw.
 def _read(value: Any, rule: Any, file_urls: Collection[str] | None, is_strict: bool) -> Any:
     if isinstance(rule, list):
         results = [_read(value, one, file_urls, is_strict) for one in rule]
@@ -174,9 +213,9 @@ def _read(value: Any, rule: Any, file_urls: Collection[str] | None, is_strict: b
     if not isinstance(value, str):
         return Flaw("invalid")
     if rule == "base64":
-        return _with_content(base64_of(value))
+        return Flaw("invalid") if (data := base64_of(value)) is None else data
     if rule == "url" and value.startswith("data:"):
-        return _with_content(data_url_of(well_formed(value)))
+        return data_url_of(well_formed(value)) or Flaw("invalid")
     if rule == "url":
         return value if is_permitted_url(value, file_urls) else Flaw("unpermitted")
     name, _, length_max = rule.partition(":")
@@ -185,22 +224,21 @@ def _read(value: Any, rule: Any, file_urls: Collection[str] | None, is_strict: b
 
 
 def _read_fields(fields: Json, rules: Json, file_urls: Collection[str] | None, is_strict: bool) -> Json | Flaw:
-    result = {}
-    for key, rule in rules.items():
+    result, named = {**fields}, {key: rule for key, rule in rules.items() if key != "*"}
+    others = {f"{field}?": rules["*"] for field in fields} if "*" in rules else {}
+    for key, rule in (others | named).items():
         field = key.removesuffix("?")
         is_absent = field not in fields or (fields[field] is None and rule != "json")
-        if rule == "stored" or (field != key and is_absent):
+        if rule == "removed" or (field != key and is_absent):
+            result.pop(field, None)
             continue
         # Providers and applications add values to metadata over time, so it causes no refusal.
         is_checked = is_strict and not field.lower().endswith("metadata")
         value = _read(fields.get(field), rule, file_urls, is_checked)
         if not isinstance(value, Flaw):
-            if rule == "json" or value != {}:
-                result[field] = value
-        elif field == key or is_checked or value.kind != "invalid":
+            result[field] = value
+        elif field == key or is_checked or rule == "refused" or value.kind != "invalid":
             return Flaw(value.kind, field)
+        else:
+            del result[field]
     return result
-
-
-def _with_content(text: str | None) -> str | Flaw:
-    return Flaw("invalid") if text is None else Flaw("empty") if not text or text.endswith(",") else text

@@ -1,7 +1,6 @@
-// What a model gets of the values that a browser has sent. It applies to each prompt, because a chat can have messages
-// that no check has seen: those of an earlier release, of other options, or of a browser that supplies the context.
+// Removes from the messages of a browser what would make a converter name a file of the provider, fetch a URL that is
+// not permitted, or throw. It applies where they enter, so the messages of the server never pass it.
 import type { FileUIPart, UIMessage } from "ai"
-import type { Step } from "../entries.ts"
 import { type Fields, isFields } from "../fields.ts"
 import { isFile } from "../file-parts.ts"
 import { isPermittedUrl } from "./file-urls.ts"
@@ -10,56 +9,32 @@ import { Flaw, readPart, table, wellFormed } from "./user-message.ts"
 type Part = UIMessage["parts"][number]
 type FileUrls = readonly string[] | undefined
 
-const notes = {
-  unpermitted: "[A file is omitted, because its source is not permitted.]",
-  empty: "[A file is omitted, because it is empty.]",
-  noText: "[The message has no text.]",
-}
+const omitted = { type: "text", text: "[A file is omitted, because its source is not permitted.]" } as const
 // The values by which the AI SDK and Pydantic AI know a file in the output of a tool.
 const namesReference = /^((image-)?file-(id|reference)|uploaded-file)$/
+const referenceFields = ["fileId", "file_id", "providerReference"]
 const namesUrl = /^(file|image|audio|video|document)-url$/
 
-/** Returns a message whose files and user messages, also those that have steered it, fit the table. */
+/** Returns a message of a browser as a chat stores it. */
 export function permittedMessage<M extends UIMessage>(message: M, fileUrls: FileUrls): M {
   if (message.role === "user") return { ...message, parts: userParts(message.parts, fileUrls) }
-  const parts = message.parts.map((part) =>
-    part.type === "steering-message" && Array.isArray(part.parts)
-      ? { ...part, parts: userParts(part.parts, fileUrls) }
-      : isFile(part.type)
-        ? fileOfAnswer(part as FileUIPart, fileUrls)
-        : part,
-  )
+  const parts = message.parts.map((part) => {
+    if (part.type === "steering-message" && Array.isArray(part.parts)) {
+      return { ...part, parts: userParts(part.parts, fileUrls) }
+    }
+    if (isFile(part.type)) return fileOfAnswer(part as FileUIPart, fileUrls)
+    return "toolCallId" in part ? resultOf(part, fileUrls) : part
+  })
   return { ...message, parts }
 }
 
-/** Returns a message whose tool results name no file that a user message could not name. */
-export function withPermittedResults<M extends UIMessage>(message: M, fileUrls: FileUrls): M {
-  return { ...message, parts: message.parts.map((part) => ("toolCallId" in part ? resultOf(part, fileUrls) : part)) }
-}
-
-/** The same for the entries of a message. The results of the server's own tools are in its events, and stay. */
-export function permittedSteps(steps: Step[], fileUrls: FileUrls): Step[] {
-  return steps.map((step) => {
-    if (step.type === "message") return { ...step, message: withPermittedResults(step.message, fileUrls) }
-    return step.type === "results" ? { ...step, results: step.results.map((one) => resultOf(one, fileUrls)) } : step
-  })
-}
-
 function userParts(given: unknown[], fileUrls: FileUrls): Part[] {
-  const parts = given.flatMap((one): Part[] => {
+  return given.flatMap((one): Part[] => {
     if (!isFields(one) || typeof one.type !== "string") return []
     const part = readPart(one as Fields & { type: string }, { fileUrls, isStrict: false }) as Part | Flaw | undefined
-    if (part instanceof Flaw) return part.kind === "invalid" ? [] : [noteOf(part.kind)]
-    if (part?.type === "file") return [isParsable(part.url) ? withMediaType(part) : noteOf("unpermitted")]
-    return !part || (part.type === "text" && !/[^ \t\r\n]/.test(part.text)) ? [] : [part]
+    if (part instanceof Flaw) return part.kind === "invalid" ? [] : [{ ...omitted }]
+    return !part ? [] : [part.type === "file" && "url" in part ? withMediaType(part) : part]
   })
-  // Providers reject a message without content, and an empty text.
-  return parts.some(({ type }) => type === "text" || type === "file") ? parts : [...parts, noteOf("noText")]
-}
-
-// The AI SDK throws for an invalid host or port.
-function isParsable(url: string): boolean {
-  return !/^https?:/.test(url) || URL.canParse(url)
 }
 
 // Converters take the type from the part or from its data URL, so both need one.
@@ -74,11 +49,16 @@ function withMediaType(part: FileUIPart): FileUIPart {
 function fileOfAnswer(given: FileUIPart, fileUrls: FileUrls): Part {
   const part = { ...given }
   delete part.providerReference
-  return isPermitted(part.url, fileUrls) ? part : noteOf("unpermitted")
+  return isPermitted(part.url, fileUrls) ? part : { ...omitted }
 }
 
 function isPermitted(url: unknown, fileUrls: FileUrls): boolean {
-  return typeof url === "string" && (url.startsWith("data:") || (isPermittedUrl(url, fileUrls) && isParsable(url)))
+  return typeof url === "string" && (url.startsWith("data:") || isPermittedUrl(url, fileUrls))
+}
+
+// Nobody can fetch a path.
+function isFetched(url: unknown, fileUrls: FileUrls): boolean {
+  return typeof url === "string" && !url.startsWith("/") && !isPermitted(url, fileUrls)
 }
 
 function resultOf<R extends object>(result: R, fileUrls: FileUrls): R {
@@ -113,13 +93,9 @@ function valueOf(value: unknown, fileUrls: FileUrls, depth: number): unknown {
   const names = [type, kind].filter((name) => typeof name === "string")
   const hasUrl = names.some((name) => namesUrl.test(name)) && url !== undefined
   const source = type === "file" && isFields(data) ? data : {}
-  const isReference = names.some((name) => namesReference.test(name)) || source.type === "reference"
-  if (isReference || (hasUrl && !isPermitted(url, fileUrls))) return noteOf("unpermitted")
-  if (source.type === "url" && !isPermitted(source.url, fileUrls)) return noteOf("unpermitted")
+  const isReference = names.some((name) => namesReference.test(name)) && referenceFields.some((field) => field in value)
+  if (isReference || source.type === "reference") return { ...omitted }
+  if (isFetched(hasUrl ? url : source.type === "url" && source.url, fileUrls)) return { ...omitted }
   const entries = Object.entries(value).filter(([key]) => !hasUrl || key !== "force_download")
   return Object.fromEntries(entries.map(([key, one]) => [wellFormed(key), valueOf(one, fileUrls, depth + 1)]))
-}
-
-function noteOf(name: keyof typeof notes): Part {
-  return { type: "text", text: notes[name] }
 }
