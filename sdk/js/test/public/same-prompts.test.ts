@@ -25,13 +25,15 @@ const scripts: [ProviderName, Script][] = [
     "openai",
     { steps: [["reasoning", "search", "look", "fail"], ["pay", "shoot"], ["text"]], stop: "count", isSequential: true },
   ],
+  ["anthropic", { steps: [["pay"], ["look"], ["pay"], ["text"]], stop: "tokens" }],
+  ["openai", { steps: [["pay", "refund", "pay"], ["text"]], isSequential: true }],
   ...range(1, seeds + 1).map((seed): [ProviderName, Script] => [
     seed % 2 ? "anthropic" : "openai",
     scriptOf(seed * 7919),
   ]),
 ]
 
-// The faults of the first two scripts that run without SOAK_SEEDS.
+// The faults of the first four scripts that run without SOAK_SEEDS.
 const usual = [
   [
     "hand-over model 0 2",
@@ -42,6 +44,8 @@ const usual = [
     "hand-over tool call_1_2_0",
   ],
   ["crash tool call_1_0_2", "hand-over tool call_1_1_0", 'crash before "type":"finish"'],
+  ["crash tool call_1_0_0"],
+  ["crash tool call_1_0_0"],
 ]
 
 /** Runs the script with a fault. For "crash before", the point is a text in a request to the store. */
@@ -58,17 +62,35 @@ async function disturb(site: Site, agent: ScriptedAgent, fault: Fault, point: st
     if (fault === "hand-over") gate.open()
     await left
   }
+  const before = agent.provider.prompts.length
   await second.runs.start()
   assert.deepEqual([(await history).outcomes, second.errors, agent.provider.refusals], [undefined, [], []])
+  return before
 }
 
 async function compare(site: Site, [name, script]: [ProviderName, Script], fault: Fault, point: string) {
   const [agent, oracle] = [new ScriptedAgent(name, script), new ScriptedAgent(name, script)]
-  await disturb(site, agent, fault, point)
+  const before = await disturb(site, agent, fault, point)
+  const cutsTools = fault !== "hand-over" && !point.startsWith("model")
   const interrupted = site.attempts.flatMap((attempt) => attempt.interrupted)
   const repeated = interrupted.filter(({ toolCallId }) => agent.ledger.filter((id) => id === toolCallId).length > 1)
   oracle.interrupted = interrupted.filter((call) => !repeated.includes(call)).map(({ toolCallId }) => toolCallId)
+  // The list of differences has this: the AI SDK reports the tokens of a step only after its tools.
+  if (cutsTools && point.startsWith("tool")) oracle.uncounted = point.slice("tool ".length)
   await oracle.alone()
+
+  // Whatever differs, only the idempotent tool runs twice, and only for a call that was interrupted.
+  const twice = agent.ledger.filter((id, i) => agent.ledger.indexOf(id) < i)
+  assert.deepEqual(twice.sort(), repeated.map(({ toolCallId }) => toolCallId).sort())
+  assert.ok(repeated.every(({ toolName }) => toolName === "look"))
+  if (!cutsTools) assert.deepEqual(interrupted, [])
+
+  // The list has this too: an open call beside an approval gets an error. Before the end, the cut step is not known.
+  const besideApproval = script.isSequential && script.steps.flat().includes("refund")
+  if (cutsTools && (besideApproval || (script.stop === "tokens" && point.includes("finish")))) {
+    assert.deepEqual(agent.provider.prompts.slice(0, before), oracle.provider.prompts.slice(0, before))
+    return
+  }
 
   // Only an unfinished call of the model is made again.
   const prompts = agent.provider.prompts.map((prompt) => JSON.stringify(prompt))
@@ -78,8 +100,6 @@ async function compare(site: Site, [name, script]: [ProviderName, Script], fault
     oracle.provider.prompts,
   )
   assert.deepEqual(agent.ledger.sort(), [...oracle.ledger, ...repeated.map(({ toolCallId }) => toolCallId)].sort())
-  assert.ok(repeated.every(({ toolName }) => toolName === "look"))
-  if (fault === "hand-over" || point.startsWith("model")) assert.deepEqual(interrupted, [])
 }
 
 for (const [index, [name, script]] of scripts.entries()) {
@@ -93,14 +113,7 @@ for (const [index, [name, script]] of scripts.entries()) {
 
   describe(`the prompts of script ${index} with ${name}`, { concurrency: 4, timeout }, () => {
     for (const [fault, point] of faults) {
-      // The list of differences has these: the tokens of a step that a crash has cut, and a call beside an approval.
-      const besideApproval = script.isSequential && script.steps.flat().includes("refund")
-      const isExact =
-        fault === "hand-over" || point.startsWith("model") || !(script.stop === "tokens" || besideApproval)
-      const test = (site: Site) =>
-        isExact
-          ? compare(site, [name, script], fault, point)
-          : disturb(site, new ScriptedAgent(name, script), fault, point)
+      const test = (site: Site) => compare(site, [name, script], fault, point)
       it(`are those of the AI SDK alone after a ${fault} ${point}`, withSite(test))
     }
   })

@@ -53,6 +53,8 @@ export class ScriptedAgent {
   readonly points: string[] = []
   /** The tools of these calls fail as if a crash had interrupted them. */
   interrupted: string[] = []
+  /** The tokens of the step with this call do not count, as if a crash had cut the step. */
+  uncounted: string | undefined
   readonly #script: Script
   #gate: { point: string; reached: () => void; opened: Promise<void> } | undefined
 
@@ -61,7 +63,7 @@ export class ScriptedAgent {
     this.provider = new Provider(name, (prompt) => {
       const turn = prompt.includes("question 2") ? 2 : 1
       const step = Math.max(0, ...[...prompt.matchAll(RegExp(`call_${turn}_(\\d)`, "g"))].map(([, n]) => +n! + 1))
-      const names = turn === 1 ? script.steps[step]! : ["text"]
+      const names = turn === 1 ? script.steps[step]! : step ? ["text"] : ["reasoning", "shoot", "wipe"]
       const isForced = /"tool_choice":\{[^}]*"pay"/.test(prompt)
       const blocks = (isForced && !names.includes("pay") ? [...names, "pay"] : names).map((name, i): Block => {
         if (name === "reasoning" || name === "text" || name === "search")
@@ -170,7 +172,10 @@ export class ScriptedAgent {
     const conditions: Record<string, StopCondition<ToolSet>> = {
       count: stepCountIs(2),
       call: hasToolCall("shoot", "look"),
-      tokens: ({ steps }) => steps.reduce((sum, { usage }) => sum + usage.totalTokens!, 0) >= 20,
+      tokens: ({ steps }) =>
+        steps
+          .filter(({ toolCalls }) => toolCalls.every(({ toolCallId }) => toolCallId !== this.uncounted))
+          .reduce((sum, { usage }) => sum + usage.totalTokens!, 0) >= 20,
     }
     return {
       model: this.provider.model,

@@ -87,6 +87,7 @@ export class LeasedAttempt implements Attempt {
     this.#chat = chat
     this.#delivery = delivery
     this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, {
+      isDirect: !!chat.options.direct,
       isLeaving: () => !!this.#handOver,
       leave: () => this.#leave(),
       onRest: () => this.#leaveIfDue(),

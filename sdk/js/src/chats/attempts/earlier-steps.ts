@@ -3,9 +3,26 @@ import type { ModelMessage, StepResult, ToolSet, UIMessage } from "ai"
 import type { StepNote } from "../format/progress.ts"
 import { nameOf } from "../format/results.ts"
 import { modelMessagesOf } from "../run/prepare.ts"
+import { needsPacking, packForRecord, unpack } from "./packing.ts"
 
 type Part = UIMessage["parts"][number]
 type Content = { type: string; text?: string; dynamic?: boolean | undefined } & Record<string, unknown>
+
+/** The inputs and outputs that JSON has changed: the ID of the call, the field, and its value. */
+type Values = [string, "input" | "output", unknown][]
+
+/** Returns what a later attempt cannot take from the events of a step. */
+export function noteOf<T extends ToolSet>(step: StepResult<T>): StepNote {
+  const { usage, finishReason, rawFinishReason, model, providerMetadata, sources, warnings, performance } = step
+  const { id, timestamp, modelId } = step.response
+  const response = { id, timestamp, modelId }
+  const details = packForRecord({ providerMetadata, rawFinishReason, sources, warnings, performance, response })
+  const values = [
+    ...step.toolCalls.map(({ toolCallId, input }) => [toolCallId, "input", input] as const),
+    ...step.toolResults.map(({ toolCallId, output }) => [toolCallId, "output", output] as const),
+  ].filter(([, , value]) => needsPacking(packForRecord(value) ?? ""))
+  return { usage: { ...usage, raw: undefined }, finishReason, model, job: { details, values: packForRecord(values) } }
+}
 
 /** Returns the parts of each call of the model among the last `count` steps of an answer. */
 export function callsOfModel(answer: UIMessage | undefined, count: number): Part[][] {
@@ -20,10 +37,13 @@ export function callsOfModel(answer: UIMessage | undefined, count: number): Part
 export async function stepResultOf<T extends ToolSet>(
   parts: Part[],
   stepNumber: number,
-  { usage = noUsage(), finishReason, model }: StepNote,
+  { usage = noUsage(), finishReason, model, job }: StepNote,
   tools: T,
 ): Promise<StepResult<T>> {
-  const content = parts.flatMap(contentOf)
+  const details = unpack(job?.details) as Partial<StepResult<T>> | undefined
+  const content = [...parts.flatMap(contentOf), ...((details?.sources ?? []) as Content[])]
+  for (const [id, field, value] of (unpack(job?.values) ?? []) as Values)
+    for (const part of content) if (part.toolCallId === id && field in part) part[field] = value
   const ofType = (type: string) => content.filter((part) => part.type === type)
   const textOf = (type: string) => ofType(type).reduce((sum, { text }) => sum + text, "")
   const toolCalls = ofType("tool-call")
@@ -48,7 +68,8 @@ export async function stepResultOf<T extends ToolSet>(
     usage,
     performance: { stepTimeMs: 0, responseTimeMs: 0, toolExecutionMs: {} },
     request: {},
-    response: { id: "", timestamp: new Date(), modelId: model?.modelId ?? "", messages },
+    ...details,
+    response: { id: "", timestamp: new Date(), modelId: model?.modelId ?? "", ...details?.response, messages },
   } as unknown as StepResult<T>
 }
 

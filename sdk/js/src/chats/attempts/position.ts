@@ -2,7 +2,9 @@
 // `stopWhen` of the application get the steps of the earlier attempts too.
 import type { ModelMessage, PrepareStepFunction, StepResult, ToolSet } from "ai"
 import type { PrepareOptions } from "../run/prepare.ts"
-import { callsOfModel, stepResultOf } from "./earlier-steps.ts"
+import { callsOfModel, noteOf, stepResultOf } from "./earlier-steps.ts"
+import { applyEdit, type Edit, editorOf } from "./edits.ts"
+import { packForRecord, unpack } from "./packing.ts"
 import type { Steps } from "./steps.ts"
 
 export type StepOptions<T extends ToolSet> = Parameters<PrepareStepFunction<T>>[0]
@@ -21,21 +23,23 @@ export class Position<T extends ToolSet> {
   readonly #steps: Steps
   readonly #tools: T
   readonly #own: PrepareOptions<T>
+  readonly #onError: (error: unknown) => void
+  #hasWarned = false
   #earlier: Promise<StepResult<T>[]> | undefined
   #carried: Carried<T> | undefined
 
-  constructor(steps: Steps, tools: T, own: PrepareOptions<T>) {
+  constructor(steps: Steps, tools: T, own: PrepareOptions<T>, onError: (error: unknown) => void) {
     this.#steps = steps
     this.#tools = tools
     this.#own = own
+    this.#onError = onError
   }
 
   /** Stores what a later attempt cannot take from the events of the step that has just ended. */
   async noteLast(steps: StepResult<T>[]): Promise<void> {
     if (!(this.#own.prepareStep || this.#own.stopWhen) || steps.length <= this.hidden) return
-    const { usage, finishReason, model } = steps.at(-1)!
     const number = (await this.#allSteps(steps)).length - 1
-    await this.#steps.note({ number, usage: { ...usage, raw: undefined }, finishReason, model })
+    await this.#steps.note({ number, ...noteOf(steps.at(-1)!) })
   }
 
   /** Reports whether a condition of the application ends the loop after these steps of the current attempt. */
@@ -68,43 +72,81 @@ export class Position<T extends ToolSet> {
     // After the first step, the loop carries these itself.
     const restored = isFirst ? this.#carriedInto(step.messages) : {}
     const ownResponses = this.hidden ? steps.slice(earlier.length).flatMap(responseOf) : step.responseMessages
-    const responses = earlier.length && {
-      initialMessages: step.initialMessages?.slice(0, startsOf(step.initialMessages, earlier.length)[0]),
-      responseMessages: ownResponses && [...earlier.flatMap(responseOf), ...ownResponses],
-    }
-    const own = await this.#own.prepareStep({ ...step, ...responses, ...restored, steps, stepNumber: steps.length })
-    const carries = Object.keys(lastingOf(step, own)).length > 0
-    await this.#steps.note({ number: steps.length, carries })
-    return { ...restored, ...definedOf(own) }
+    const responses = earlier.length > 0 &&
+      carriesMessages(step) && {
+        initialMessages: step.initialMessages?.slice(0, startsOf(step.initialMessages, earlier.length)[0]),
+        responseMessages: ownResponses && [...earlier.flatMap(responseOf), ...ownResponses],
+      }
+    const options = { ...step, ...responses, ...restored, steps, stepNumber: steps.length }
+    return { ...restored, ...definedOf(await this.#askAndNote(options, earlier.length)) }
   }
 
-  // What `prepareStep` returns can hold for all later steps, such as shortened messages. It can be large or secret, so
-  // the stream does not have it. The function is called again for each step in which it has returned such a value.
+  // What `prepareStep` returns can hold for all later steps. The notes have its messages and instructions, but no
+  // context, which can be secret. The function is called again for a step whose note lacks something. It is also
+  // called for step 0, in which it may set its own variables.
   async #restore(step: StepOptions<T>, earlier: StepResult<T>[], needsLast: boolean): Promise<Settings<T> | undefined> {
     const carried: Carried<T> = { settings: {}, messages: undefined, length: 0 }
     this.#carried = carried
     const starts = startsOf(step.messages, earlier.length)
     let own
     for (const [stepNumber, start] of starts.entries()) {
-      const isNeeded = needsLast && stepNumber === starts.length - 1
-      if (this.#steps.kept.notes.get(stepNumber)?.carries === false && !isNeeded) continue
+      const note = this.#steps.kept.notes.get(stepNumber)
       const messages = step.messages.slice(0, start)
-      const steps = earlier.slice(0, stepNumber)
-      own = await this.#own.prepareStep!({
-        ...step,
-        experimental_steeringMessages: undefined,
-        initialMessages: step.messages.slice(0, starts[0]),
-        responseMessages: steps.flatMap(responseOf),
-        messages,
-        ...this.#carriedInto(messages),
-        steps,
-        stepNumber,
-      })
-      const { messages: replaced, ...settings } = lastingOf(step, own)
+      const given = { messages, ...this.#carriedInto(messages) }
+      const stored = storedSettings<T>(note?.job?.settings, given.messages!)
+      const isNeeded = !stepNumber || (needsLast && stepNumber === starts.length - 1)
+      own = undefined
+      if (isNeeded || !stored || note?.carries) {
+        const steps = earlier.slice(0, stepNumber)
+        const options = {
+          ...step,
+          experimental_steeringMessages: undefined,
+          ...(carriesMessages(step) && {
+            initialMessages: step.messages.slice(0, starts[0]),
+            responseMessages: steps.flatMap(responseOf),
+          }),
+          ...given,
+          steps,
+          stepNumber,
+        } as StepOptions<T>
+        own = await (stored ? this.#ask(options, stepNumber) : this.#askAndNote(options, stepNumber))
+      }
+      const { messages: replaced, ...settings } = lastingOf(step, { ...own, ...stored })
       Object.assign(carried.settings, settings)
       if (replaced) Object.assign(carried, { messages: replaced, length: start })
     }
     return own
+  }
+
+  async #askAndNote(step: StepOptions<T>, earlierCount: number): Promise<Settings<T> | undefined> {
+    const editOf = carriesMessages(step) ? editorOf(step.messages) : undefined
+    const own = await this.#ask(step, earlierCount)
+    const { messages, instructions, ...contexts } = lastingOf(step, own)
+    const settings = packForRecord({ edit: messages && editOf!(messages), instructions })
+    await this.#steps.note({ number: step.stepNumber, carries: Object.keys(contexts).length > 0, job: { settings } })
+    return own
+  }
+
+  // The function can miss a variable that it has set in another process, or a value that no stream can hold. It then
+  // gets only the steps of this attempt, which are whole. Any other error is a decision of the application.
+  async #ask(step: StepOptions<T>, earlierCount: number): Promise<Settings<T> | undefined> {
+    try {
+      const own = await this.#own.prepareStep!(step)
+      if (earlierCount && own?.messages?.some(lacksContent)) throw new TypeError("A message has no content.")
+      return own
+    } catch (cause) {
+      if (!earlierCount || !(cause instanceof TypeError)) throw cause
+      const steps = step.steps.slice(earlierCount)
+      const own = await this.#own.prepareStep!({ ...step, steps, stepNumber: steps.length })
+      const text = "prepareStep has failed with the steps of an earlier attempt, so it has got only those of this one."
+      if (!this.#hasWarned) this.#onError(new Error(`${text} Let it handle a missing value.`, { cause }))
+      this.#hasWarned = true
+      const forced = forcedBy(own)
+      const hasRun = step.steps
+        .slice(steps.length)
+        .some(({ toolCalls }) => toolCalls.some(({ toolName }) => toolName === forced))
+      return hasRun ? { ...own, toolChoice: "auto" } : own
+    }
   }
 
   #carriedInto(messages: ModelMessage[]): Settings<T> {
@@ -136,6 +178,34 @@ function responseOf<T extends ToolSet>(step: StepResult<T>): StepResult<T>["resp
   return step.response.messages
 }
 
+// Returns `undefined` if the note lacks the settings, or if they do not fit to the messages of their step.
+function storedSettings<T extends ToolSet>(
+  text: string | null | undefined,
+  given: ModelMessage[],
+): Settings<T> | undefined {
+  const stored = unpack(text) as { edit?: Edit; instructions?: unknown } | undefined
+  const messages = stored?.edit && applyEdit(stored.edit, given)
+  if (!stored || (stored.edit && !messages)) return undefined
+  return { messages, instructions: stored.instructions, system: undefined } as Settings<T>
+}
+
+function lacksContent(message: ModelMessage | undefined): boolean {
+  const content = message?.content
+  return (
+    content == null || (Array.isArray(content) && content.some((part) => part.type === "text" && part.text == null))
+  )
+}
+
+function forcedBy<T extends ToolSet>(own: Settings<T> | undefined): unknown {
+  const { toolChoice, activeTools } = own ?? {}
+  if (typeof toolChoice === "object") return toolChoice.toolName
+  return toolChoice === "required" && activeTools?.length === 1 ? activeTools[0] : undefined
+}
+
+function carriesMessages<T extends ToolSet>(step: StepOptions<T>): boolean {
+  return "initialMessages" in step
+}
+
 // Returns the settings that the loop keeps for its later steps. Before version 7, it keeps only the context.
 function lastingOf<T extends ToolSet>(step: StepOptions<T>, own: Settings<T> | undefined): Settings<T> {
   const { messages, instructions, system, runtimeContext, toolsContext, experimental_context } = (own ?? {}) as Record<
@@ -143,7 +213,7 @@ function lastingOf<T extends ToolSet>(step: StepOptions<T>, own: Settings<T> | u
     unknown
   >
   const ofVersion7 = { messages, instructions: instructions ?? system, runtimeContext, toolsContext }
-  return definedOf("initialMessages" in step ? ofVersion7 : { experimental_context }) as Settings<T>
+  return definedOf(carriesMessages(step) ? ofVersion7 : { experimental_context }) as Settings<T>
 }
 
 function definedOf<S extends object>(settings: S | undefined): Partial<S> {

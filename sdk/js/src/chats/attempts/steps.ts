@@ -32,6 +32,8 @@ export function approvedCalls(message: UIMessage | undefined): Call[] {
 }
 
 interface Owner {
+  /** The tabs read the stream of the run from the nodes, so no route can hide a field. */
+  isDirect: boolean
   /** Reports whether a hand-over has begun. */
   isLeaving: () => boolean
   leave: () => void
@@ -149,7 +151,10 @@ export class Steps implements StepOrder {
 
   /** Adds a note about a step. It reaches the store with the next call. */
   note(note: StepNote & { number: number }): Promise<void> {
-    return this.#add({ mainstem: "step", ...note })
+    const { settings } = note.job ?? {}
+    // Empty settings reveal nothing, and spare the next attempt a call of prepareStep.
+    const job = this.#owner.isDirect ? { settings: settings && (settings === "{}" ? settings : null) } : note.job
+    return this.#add({ mainstem: "step", ...note, job })
   }
 
   /** Takes note that some tools wait for the store, and holds their approved calls. */

@@ -20,8 +20,10 @@ export interface StepNote {
   usage?: unknown
   finishReason?: string
   model?: { provider: string; modelId: string }
-  /** `prepareStep` has returned a setting that holds for the later steps. */
+  /** `prepareStep` has returned a setting that holds for the later steps, and that `job` lacks. */
   carries?: boolean
+  /** Packed values. The routes of each release keep a field with this name from the tabs. */
+  job?: Partial<Record<"settings" | "details" | "values", string | null | undefined>> | undefined
 }
 
 export interface Kept {
@@ -64,7 +66,8 @@ export class Progress {
     this.#starts.add(first)
     if (controlOf(first) === "step") {
       const { number, ...note } = first as StepNote & { number: number }
-      this.#notes.set(number, { ...this.#notes.get(number), ...note })
+      const earlier = this.#notes.get(number)
+      this.#notes.set(number, { ...earlier, ...note, job: { ...earlier?.job, ...note.job } })
     }
     if (isAttempt(first)) {
       this.#finished = new KeptEvents()

@@ -1,0 +1,222 @@
+// What `prepareStep` gets and keeps when another server continues its run.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import { jsonSchema, type ModelMessage, type PrepareStepFunction, stepCountIs, streamText, type ToolSet } from "ai"
+import { streamText as streamText6 } from "ai-6"
+import { MockLanguageModelV3 } from "ai/test"
+import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
+import { type Site, withSite } from "./attempts.ts"
+import { readableOf } from "./streams.ts"
+import { timeout, until } from "./support.ts"
+
+type Prepare = PrepareStepFunction<ToolSet>
+
+class Price {
+  cents(): number {
+    return 5
+  }
+}
+
+const typed = () => ({
+  at: new Date(7),
+  url: new URL("http://a/"),
+  map: new Map([[1, new Set([Uint8Array.of(2), NaN])]]),
+})
+
+interface Setup {
+  output?: () => unknown
+  stream?: unknown
+  direct?: boolean
+}
+
+/** Runs an answer of five steps, alone or with a hand-over in its second and third one. `make` runs in each attempt. */
+async function answer(
+  site: Site | undefined,
+  make: () => Prepare,
+  { output = typed, stream = streamText, direct = false }: Setup,
+) {
+  const [ledger, prompts] = [[] as string[], [] as unknown[]]
+  const left: Promise<void>[] = []
+  const model = new MockLanguageModelV3({
+    doStream: ({ prompt, toolChoice, providerOptions, tools }) => {
+      const n = prompts.push(JSON.parse(JSON.stringify({ prompt, providerOptions, tools })))
+      const toolName = toolChoice?.type === "tool" ? toolChoice.toolName : "look"
+      const usage = { inputTokens: { total: 1 }, outputTokens: { total: 1 } }
+      const parts = [
+        { type: "response-metadata", id: `r${n}` },
+        { type: "source", sourceType: "url", id: `s${n}`, url: "http://a/" },
+        ...(n < 5 ? [{ type: "tool-call", toolCallId: `c${n}`, toolName, input: "{}" }] : []),
+        {
+          type: "finish",
+          usage,
+          finishReason: { unified: n < 5 ? "tool-calls" : "stop" },
+          providerMetadata: { x: { n } },
+        },
+      ]
+      return Promise.resolve({
+        stream: readableOf(async function* () {
+          yield* parts as never[]
+        }),
+      })
+    },
+  })
+  const toolOf = (name: string) => ({
+    inputSchema: jsonSchema({ type: "object" }),
+    execute() {
+      if ([2, 3].includes(ledger.push(name)) && site) left.push(site.servers[left.length]!.handOver(600))
+      return output()
+    },
+  })
+  const tools = { look: toolOf("look"), ticket: toolOf("ticket") }
+  const loop = (options: object) =>
+    (stream as typeof streamText)({ model, stopWhen: stepCountIs(9), onError() {}, ...options } as never)
+  if (!site) {
+    await loop({ tools, prepareStep: make(), prompt: "q" }).consumeStream()
+    return { ledger, prompts }
+  }
+  const generate: GenerateRun = async (_, __, run) => loop(await run.prepare({ tools, prepareStep: make() }))
+  const id = await site.ask(site.add(generate, { direct }))
+  for (const i of [0, 1]) {
+    await until("the hand-over", async () => left.length > i || !(await site.leases()).length)
+    await left[i]
+    await site.start(generate, { direct })
+  }
+  const { outcomes } = await site.ended()
+  return { ledger, prompts, id, outcomes, errors: site.servers.flatMap(({ errors }) => errors.map(String)) }
+}
+
+async function compare(site: Site, make: () => Prepare, setup: Setup = {}) {
+  const { id, outcomes, errors, ...got } = await answer(site, make, setup)
+  assert.deepEqual([got, outcomes, errors], [await answer(undefined, make, setup), undefined, []])
+  return id!
+}
+
+const user = (content: string): ModelMessage => ({ role: "user", content })
+const ticket = { toolChoice: { type: "tool", toolName: "ticket" } } as const
+
+describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
+  for (const [version, stream] of Object.entries({ 6: streamText6, 7: streamText })) {
+    it(
+      `gets the metadata and the values of earlier steps in version ${version}`,
+      withSite(async (site) => {
+        const prepareStep: Prepare = ({ steps }) => {
+          for (const { toolResults } of steps) assert.deepEqual(toolResults[0]!.output, typed())
+          const seen = steps.map((step) => [step.providerMetadata!.x!.n!, step.response.id, step.sources[0]!.id])
+          return { providerOptions: { x: { seen } } }
+        }
+        await compare(site, () => prepareStep, { stream })
+      }),
+    )
+
+    it(
+      `has the variables of its step 0, and forces no tool again, in version ${version}`,
+      withSite(async (site) => {
+        const make = (): Prepare => {
+          let plan: { tools: string[] } | undefined
+          return ({ stepNumber, messages }) => {
+            if (stepNumber) return { activeTools: plan!.tools }
+            plan = { tools: ["look"] }
+            return { ...ticket, messages: [user("first"), ...messages] }
+          }
+        }
+        await compare(site, make, { stream })
+      }),
+    )
+  }
+
+  it(
+    "keeps its summaries without another call, and no tab gets them",
+    withSite(async (site) => {
+      const calls: number[] = []
+      const make =
+        (): Prepare =>
+        ({ stepNumber, messages }) => {
+          const count = calls.filter((number) => number === stepNumber).length
+          calls.push(stepNumber)
+          if (stepNumber === 4) calls.length = 0
+          if (stepNumber === 2) messages.at(-1)!.providerOptions = { x: { cache: true } }
+          return { instructions: `secret ${count}`, messages: [user(`secret ${stepNumber} ${count}`), ...messages] }
+        }
+      const numbers: number[] = []
+      const id = await compare(site, () => (step) => (numbers.push(step.stepNumber), make()(step)))
+      assert.deepEqual(numbers.slice(0, -5), [0, 1, 0, 2, 0, 3, 4])
+      const stored = JSON.stringify(await site.records(id))
+      assert.equal(stored.split("secret 1 0").length, 2)
+      const shown = await (
+        await site.fetch(`/api/chat/${site.id}/stream?answer=${id}&from=0`, { signal: AbortSignal.timeout(timeout) })
+      ).text()
+      assert.deepEqual([shown.includes('"mainstem":"step"'), shown.includes("secret")], [true, false])
+    }),
+  )
+
+  it(
+    "is called again for a context and for large messages, which are not stored",
+    withSite(async (site) => {
+      const prepareStep: Prepare = ({ stepNumber, messages, runtimeContext }) => {
+        if (stepNumber === 1) return { runtimeContext: { key: "secret" } }
+        if (stepNumber === 2) return { messages: [user("secret".repeat(50_000)), ...messages] }
+        return { providerOptions: { x: { context: JSON.stringify(runtimeContext) } } }
+      }
+      const id = await compare(site, () => prepareStep)
+      assert.ok(!JSON.stringify(await site.records(id)).includes("secret"))
+    }),
+  )
+
+  it(
+    "stores no instructions in a stream that the tabs read directly",
+    withSite(async (site) => {
+      const prepareStep: Prepare = ({ stepNumber }) => (stepNumber === 1 ? { instructions: "secret" } : {})
+      const id = await compare(site, () => prepareStep, { direct: true })
+      assert.ok(!JSON.stringify(await site.records(id)).includes("secret"))
+    }),
+  )
+
+  const needy: Record<string, () => Prepare> = {
+    "a method of a result":
+      () =>
+      ({ steps }) =>
+        void (steps.at(-1)?.toolResults[0]!.output as Price | undefined)?.cents(),
+    "a variable of a later step": () => {
+      let plan: { tools: string[] } | undefined
+      return ({ stepNumber }) => {
+        if (stepNumber === 1) plan = { tools: ["look"] }
+        return stepNumber ? { activeTools: plan!.tools } : {}
+      }
+    },
+    "a summary in a variable": () => {
+      let summary: string | undefined
+      return ({ stepNumber }) => {
+        if (stepNumber === 1) summary = "short"
+        return stepNumber ? { messages: [user(summary!)] } : {}
+      }
+    },
+  }
+  for (const [name, make] of Object.entries(needy)) {
+    it(
+      `finishes without ${name}, and forces no tool again`,
+      withSite(async (site) => {
+        const forcing =
+          (own = make()): Prepare =>
+          async (step) => ({ ...(await own(step)), ...(!step.stepNumber && ticket) })
+        const { ledger, outcomes, errors } = await answer(site, forcing, { output: () => new Price() })
+        assert.deepEqual([ledger, outcomes], [["ticket", "look", "look", "look"], undefined])
+        assert.deepEqual(
+          errors!.map((error) => error.includes("prepareStep has failed")),
+          [true, true],
+        )
+      }),
+    )
+  }
+
+  it(
+    "ends the run with the error of its own guardrail",
+    withSite(async (site) => {
+      const guard: Prepare = ({ steps }) => {
+        if (steps.length > 2) throw new Error("Too many steps.")
+        return {}
+      }
+      const { ledger, outcomes } = await answer(site, () => guard, {})
+      assert.deepEqual([ledger.length, Object.values(outcomes!)], [3, ["failed"]])
+    }),
+  )
+})
