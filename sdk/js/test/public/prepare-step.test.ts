@@ -67,7 +67,7 @@ async function answer(
       return output()
     },
   })
-  const tools = { look: toolOf("look"), ticket: toolOf("ticket") }
+  const tools: ToolSet = { look: toolOf("look"), ticket: toolOf("ticket") }
   const loop = (options: object) =>
     (stream as typeof streamText)({ model, stopWhen: stepCountIs(9), onError() {}, ...options } as never)
   if (!site) {

@@ -17,6 +17,7 @@ const scripts: [ProviderName, Script][] = [
     "anthropic",
     {
       steps: [["reasoning", "search", "shoot", "wipe"], ["invalid"], ["refund", "look"], ["search", "text"]],
+      later: [["reasoning", "shoot", "wipe"]],
       forces: true,
       carries: true,
     },

@@ -20,6 +20,8 @@ export const unknownText = "The server stopped while this tool was running. It i
 export interface Script {
   /** The blocks of each step of the first turn. A block is "reasoning", "text", "search", or the name of a tool. */
   steps: string[][]
+  /** The steps of the second turn before its text. */
+  later?: string[][]
   stop?: "count" | "call" | "tokens" | undefined
   /** `prepareStep` changes the instructions and shortens the messages in the second step, for all later ones. */
   carries?: boolean
@@ -42,6 +44,7 @@ export function scriptOf(seed: number): Script {
     forces: !random(2),
     isSequential: !random(3),
     denies: !random(3),
+    later: [[...some("reasoning", "search"), ...calls()]],
   }
 }
 
@@ -63,7 +66,7 @@ export class ScriptedAgent {
     this.provider = new Provider(name, (prompt) => {
       const turn = prompt.includes("question 2") ? 2 : 1
       const step = Math.max(0, ...[...prompt.matchAll(RegExp(`call_${turn}_(\\d)`, "g"))].map(([, n]) => +n! + 1))
-      const names = turn === 1 ? script.steps[step]! : step ? ["text"] : ["reasoning", "shoot", "wipe"]
+      const names = turn === 1 ? script.steps[step]! : (script.later?.[step] ?? ["text"])
       const isForced = /"tool_choice":\{[^}]*"pay"/.test(prompt)
       const blocks = (isForced && !names.includes("pay") ? [...names, "pay"] : names).map((name, i): Block => {
         if (name === "reasoning" || name === "text" || name === "search")

@@ -92,6 +92,57 @@ describe("a tool that goes on after a stop", { concurrency: 4, timeout }, () => 
   )
 
   it(
+    "keeps its result behind a message of the application",
+    withSite(async (site) => {
+      setTimes({ resultMs: timeout, cancelMs: timeout })
+      const agent = payer("streamText")
+      const server = site.add(agent.generate, options)
+      await site.ask(server)
+      await agent.started
+      await site.chats.stop(site.id)
+      await until("the end", () => hasRunningTool(site))
+      await site.chats.addMessages(site.id, [{ id: "n", role: "system", parts: [{ type: "text", text: "note" }] }])
+      const asked = site.ask(server, "thanks")
+      agent.finish()
+      await asked
+      const { texts } = await site.ended()
+      assert.deepEqual([texts.slice(0, 4), agent.told], [["q", "output-available", "note", "thanks"], ["receipt"]])
+    }),
+  )
+
+  for (const kind of ["is a generator", "returns a generator"]) {
+    it(
+      `has an unknown outcome if it ${kind} that ends with the abort`,
+      withSite(async (site) => {
+        const [started, agent] = [deferred(), payer("generator")]
+        async function* subagent(_: unknown, { abortSignal }: { abortSignal?: AbortSignal }) {
+          yield "fragment"
+          started.resolve()
+          await aborted(abortSignal!)
+        }
+        const execute: typeof subagent = kind === "is a generator" ? subagent : (...args) => subagent(...args)
+        const { model } = new Provider("anthropic", () => ({
+          blocks: [{ type: "call", id: "c", name: "pay", input: "{}" }],
+          pause: async () => {},
+        }))
+        const tools = { pay: { inputSchema: jsonSchema({ type: "object" }), execute } }
+        const server = site.add(
+          async (signal, messages, run) =>
+            messages.length > 1
+              ? agent.generate(signal, messages, run)
+              : streamText({ model, ...(await run.prepare({ tools })) }),
+          options,
+        )
+        await site.ask(server)
+        await started.promise
+        await site.ask(server, "thanks")
+        await site.ended()
+        assert.deepEqual(agent.told, ["The tool call was interrupted. It is unknown whether the call took effect."])
+      }),
+    )
+  }
+
+  it(
     "has an unknown outcome if its result comes too late",
     withSite(async (site) => {
       setTimes({ resultMs: 10 })

@@ -81,15 +81,16 @@ function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) =>
   }
   const plain: Execute = async (input, options) => {
     await start({ toolCallId: options.toolCallId, toolName, input })
-    return outputOf(execute(input, options))
+    return outputOf(execute(input, options), options.abortSignal)
   }
   const value = Object.prototype.toString.call(tool.execute) === "[object AsyncGeneratorFunction]" ? streaming : plain
   return withExecute(tool, value)
 }
 
-async function outputOf(result: unknown): Promise<unknown> {
+async function outputOf(result: unknown, signal: AbortSignal | undefined): Promise<unknown> {
   if (!(Symbol.asyncIterator in Object(result))) return result
   let last
   for await (last of result as AsyncIterable<unknown>);
+  signal?.throwIfAborted() // The last output can be a fragment.
   return last
 }

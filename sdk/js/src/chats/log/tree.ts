@@ -31,6 +31,8 @@ export interface Node {
 const waitingMax = 100
 // To store this number of deleted IDs again costs less than a further read.
 const fewIds = 16
+// A late result stores the messages after its end again.
+const addedMax = 16
 
 /** Returns the messages of the branch that ends with an entry, newest first. */
 export async function* nodesFrom(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {
@@ -63,6 +65,23 @@ export async function lastNodes(log: Log, count: number): Promise<Node[]> {
   const nodes = []
   for await (const node of nodesFrom(log, log.state.head)) if (nodes.push(node) >= count) break
   return nodes
+}
+
+/**
+ * Returns the end at `head`. If its tool goes on, the application can have added messages after it, which are `added`.
+ */
+export async function lastEnd(log: Log, head: number | undefined) {
+  const added: Step[] = []
+  for (let number = head; number !== undefined && added.length <= addedMax;) {
+    const step = await log.get(number).catch(ignore(GoneError))
+    // Another branch can begin at one of the messages.
+    if (step?.type === "end" && (!added.length || (step.running && number > (log.state.branches ?? -1))))
+      return { end: step, added }
+    if (step?.type !== "message") break
+    added.unshift(step)
+    number = step.parent
+  }
+  return undefined
 }
 
 /** Returns the last entries of the other branches, the one that was left last first. It ends at the entry `since`. */

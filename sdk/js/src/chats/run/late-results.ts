@@ -37,7 +37,8 @@ export class LateResults {
           const dynamic = tool.type === "dynamic" || undefined
           this.#results.set(toolCallId, { type: "tool-output-available", toolCallId, output: output ?? null, dynamic })
         }
-        if (Symbol.asyncIterator in Object(result)) return this.#outputs(result as AsyncIterable<unknown>, keep)
+        if (Symbol.asyncIterator in Object(result))
+          return outputsOf(result as AsyncIterable<unknown>, options.abortSignal, keep)
         const output = Promise.resolve(result)
         this.#add(output.then(keep))
         return output
@@ -76,20 +77,19 @@ export class LateResults {
     return { next: pull, cancel }
   }
 
-  async *#outputs(outputs: AsyncIterable<unknown>, keep: (output: unknown) => void): AsyncGenerator<unknown, void> {
-    let end: () => void = noop
-    this.#add(new Promise<void>((resolve) => (end = resolve)))
-    try {
-      let last
-      for await (last of outputs) yield last
-      keep(last)
-    } finally {
-      end()
-    }
-  }
-
   #add(work: Promise<unknown>): void {
     const done: Promise<unknown> = work.catch(noop).then(() => this.#work.delete(done))
     this.#work.add(done)
   }
+}
+
+// A subagent ends its outputs at the abort without an error, so its last one can be a fragment.
+async function* outputsOf(
+  outputs: AsyncIterable<unknown>,
+  signal: AbortSignal | undefined,
+  keep: (output: unknown) => void,
+): AsyncGenerator<unknown, void> {
+  let last
+  for await (last of outputs) yield last
+  if (!signal?.aborted) keep(last)
 }

@@ -33,7 +33,7 @@ export interface Prepared<T extends ToolSet> {
   stopWhen?: StopCondition<T> | StopCondition<T>[]
 }
 
-export type Execute = (input: unknown, options: { toolCallId: string }) => unknown
+export type Execute = (input: unknown, options: { toolCallId: string; abortSignal?: AbortSignal }) => unknown
 
 /**
  * Returns the options for a run that cannot continue. It calls `load` for the messages after it has checked the tools.

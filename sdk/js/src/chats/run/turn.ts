@@ -22,6 +22,7 @@ import {
   checkRoomToWait,
   dropWaiting,
   isSame,
+  lastEnd,
   type Node,
   nodesFrom,
   takeWaiting,
@@ -243,17 +244,16 @@ export class Turn {
   }
 
   async addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
-    if (log.state.run!.entry === undefined) {
-      // A reader has taken the end from the stream, which can lack tokens that the user has got.
-      const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
-      if (end?.type !== "end") return
-      if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
-      const own = events.endOf(outcome)
-      const isSameEnd = end.outcome === outcome && end.running === own.running
-      if (isSameEnd && JSON.stringify(end.events) === JSON.stringify(own.events)) return
-      log.state.head = end.parent
-    }
+    if (log.state.run!.entry !== undefined) return addEnd(log, events, outcome)
+    // A reader has taken the end from the stream, which can lack tokens that the user has got.
+    const { end, added = [] } = (await lastEnd(log, log.state.head)) ?? {}
+    if (!end || (await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
+    const own = events.endOf(outcome)
+    const isSameEnd = end.outcome === outcome && end.running === own.running
+    if (isSameEnd && JSON.stringify(end.events) === JSON.stringify(own.events)) return
+    log.state.head = end.parent
     await addEnd(log, events, outcome)
+    for (const step of added) log.extend(step)
   }
 
   /** Adds the messages of the request and the start of its run, unless the request has to wait or is refused. */
@@ -279,7 +279,7 @@ export class Turn {
   // `head` is that of the stored log. With the context of the browser, the model would not get the result anyway.
   async #awaitsResult(log: Log, head: number | undefined): Promise<boolean> {
     if (this.chat.options.context !== "store" || head === undefined) return false
-    const end = log.added.findLast(({ type }) => type === "end") ?? (await log.get(head).catch(ignore(GoneError)))
+    const end = log.added.findLast(({ type }) => type === "end") ?? (await lastEnd(log, head))?.end
     if (end?.type !== "end" || !end.running) return false
     this.#toolSeenAt ??= performance.now()
     return performance.now() - this.#toolSeenAt < answerTimes.resultMs + times.beatMs

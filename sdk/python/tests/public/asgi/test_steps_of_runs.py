@@ -69,6 +69,21 @@ async def test_message_during_a_payment(site: Site, kind: str, has_runs: bool, i
     assert call.get("output", call.get("errorText")) == ("receipt" if is_in_time else unknown)
 
 
+async def test_late_result_stays_before_a_message_of_the_application(site: Site) -> None:
+    times.change(late_result=100, late_end=100)
+    bank = Bank()
+    first = await site.chats.answer(site.name, "use pay", bank.loop, format="parts")
+    await eventually(bank.is_paying.is_set)
+    await site.until_stored(bank.runs[0].answer_id, "tool-input-available")
+    await site.chats.stop(site.name)
+    await site.chats.add_messages(site.name, [{"role": "system", "content": "note"}])
+    second = asyncio.create_task(site.chats.answer(site.name, "thanks", bank.loop, format="parts"))
+    bank.gate.set()
+    await eventually(lambda: len(bank.runs) == 2)
+    assert first and await second
+    assert summary(bank.runs[1].messages) == ["use pay", DONE, "note", "thanks"]
+
+
 async def test_late_steering_message_waits_for_the_approval(site: Site) -> None:
     gate, steered = asyncio.Event(), []
 

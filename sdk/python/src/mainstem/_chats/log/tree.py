@@ -14,6 +14,8 @@ from .log import Log
 _WAITING_MAX = 100
 # To store this number of deleted IDs again costs less than a further read.
 _FEW_IDS = 16
+# A late result stores the messages after its end again.
+_ADDED_MAX = 16
 
 
 @dataclass
@@ -77,6 +79,24 @@ async def recent_nodes(log: Log, count: int) -> AsyncGenerator[Node, None]:
 
 async def last_nodes(log: Log, count: int) -> list[Node]:
     return [node async for node in recent_nodes(log, count)]
+
+
+async def last_end(log: Log) -> tuple[Json, list[Json]]:
+    """Returns the end at the head, or `{}`. If its tool goes on, the messages of the list can have followed it."""
+    added: list[Json] = []
+    number = log.head
+    with suppress(GoneError):
+        while number is not None and len(added) <= _ADDED_MAX:
+            step = await log.get(number)
+            # Another branch can begin at one of the messages.
+            is_open = step.get("running") and number > (log.state.get("branches") or -1)
+            if step.get("type") == "end" and (is_open or not added):
+                return step, added
+            if step.get("type") != "message":
+                break
+            added.insert(0, step)
+            number = step.get("parent")
+    return {}, []
 
 
 async def other_leaves(log: Log, since: int = -1) -> AsyncGenerator[int, None]:

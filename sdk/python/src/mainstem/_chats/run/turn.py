@@ -6,14 +6,13 @@ import enum
 import secrets
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import Literal, TypeVar
 
 from ... import _times
 from ..._connection import impatiently
 from ..._tasks import both
 from ..._writer import InnerWriter
-from ...errors import ConflictError, GoneError
+from ...errors import ConflictError
 from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
@@ -27,7 +26,7 @@ from ..format.sizes import page_bytes_of, size_of
 from ..log.log import Log
 from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, find_run, place
-from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, recent_nodes, take_waiting
+from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, recent_nodes, take_waiting
 from ..store.chat import Chat
 from ..store.context import Context, opening_of
 from ..store.files import Loaded, with_files
@@ -405,11 +404,11 @@ class Turn:
         return "running"
 
     async def _await_tools(self, log: Log) -> None:
-        with suppress(GoneError):
-            if log.head is not None and (await log.get(log.head)).get("running"):
-                self.tools_deadline = self.tools_deadline or time.monotonic() + _times.LATE_END_SECONDS
-                if time.monotonic() < self.tools_deadline:
-                    raise _ToolsRunningError
+        end, _ = await last_end(log)
+        if end.get("running"):
+            self.tools_deadline = self.tools_deadline or time.monotonic() + _times.LATE_END_SECONDS
+            if time.monotonic() < self.tools_deadline:
+                raise _ToolsRunningError
 
     def _note_state(self, log: Log) -> None:
         self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time", "opening")}
@@ -448,13 +447,16 @@ def _chunks_of_run(steps: list[Json]) -> list[Json]:
 
 async def add_own_end(log: Log, id: str, events: Events, outcome: str) -> None:
     """Adds the end of the last run from the events of its own process."""
+    added: list[Json] = []
     if "entry" not in log.run:
         # A reader has taken the end from the stream, which can lack tokens that the user has got.
-        end = {} if log.head is None else await log.get(log.head)
-        if end.get("type") != "end" or (await log.find(end["parent"], "run")).get("id") != id:
+        end, added = await last_end(log)
+        if not end or (await log.find(end["parent"], "run")).get("id") != id:
             return
         is_same = (end["outcome"], end["events"]) == (outcome, events.of_end(outcome))
         if is_same and end.get("own", []) == events.notes.list and not end.get("running"):
             return
         log.state["head"] = end["parent"]
     await add_end(log, events, outcome)
+    for step in added:
+        log.extend(step)
