@@ -117,6 +117,31 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "262144 objects"])
   })
 
+  it("count the memory of short strings", async () => {
+    const response = await open().post('"",'.repeat(524_289), undefined, { maxBodyBytes: 2 ** 21 })
+    assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "524288 strings"])
+    const last: UIMessage = { id: "q", role: "user", parts: [{ type: "data-x", data: range(0, 100).map(() => "") }] }
+    assert.equal((await open({ maxContextBytes: 1000 }).ask(last)).status, 413)
+  })
+
+  it("limit the results that a browser adds to one answer, and the chat goes on", async () => {
+    const { chats, ask, idle } = open({ maxContextBytes: 25_000, pageTools: ["read"] })
+    const call = (i: number) => ({ type: "tool-read", toolCallId: `t${i}`, input: {} }) as const
+    const parts: UIMessage["parts"] = range(0, 3).map((i) => ({ ...call(i), state: "input-available" }))
+    await chats.addMessages("c", [message("q"), { id: "a", role: "assistant", parts }])
+    const responses = []
+    for (const i of range(0, 3)) {
+      const stored = (await chats.history("c")).messages.at(-1)!
+      stored.parts[i] = { ...call(i), state: "output-available", output: "x".repeat(10_000) }
+      responses.push(await ask(stored))
+      if (i < 2) await responses[i]!.text()
+      await idle()
+    }
+    assert.deepEqual([responses[0]!.status, responses[1]!.status], [200, 200])
+    assert.deepEqual(await refusalOf(responses[2]!), [413, "BODY_TOO_LARGE", "25000 bytes"])
+    assert.match(await (await ask(message("next"))).text(), /fine/)
+  })
+
   it("limit the messages that wait", async () => {
     const [{ chats, ask, idle }, gate] = [open({ maxContextBytes: 25_000, overlap: "wait" }), deferred()]
     await ask(message("q0"), () => streamOf(...say("a"), gate.promise))

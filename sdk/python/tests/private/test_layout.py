@@ -124,7 +124,7 @@ def test_limits_are_as_long_as_in_the_releases() -> None:
         10: "blocked",
         15: "request_silence token_call middleware_keep_alive",
         45: "live_silence",
-        60: "retry tool_call",
+        60: "retry tool_call memory_held",
     }
     want = {name: seconds for seconds, names in released.items() for name in names.split()}
     assert {name: times.DEFAULTS[name] for name in times.LIMITS} == want

@@ -1,10 +1,12 @@
 // The limits of a chat in bytes, and the size that they count. docs/limits.md lists them.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
+import type { Step } from "./entries.ts"
 import type { ChatsOptions } from "./options.ts"
 
 /** An object or a list needs at least this much memory, although two characters can write it. */
 const containerBytes = 32
+const stringBytes = 16
 
 // A tab that sends all its messages cannot have more, because `handle` would refuse its body.
 const defaultPageBytes = 32 * 1024 * 1024
@@ -25,20 +27,40 @@ export function checkMessageSize(message: UIMessage, { maxContextBytes }: ChatsO
     throw tooLarge(`The message has more than ${bytesMax} bytes. Send less text or smaller files.`)
 }
 
+/** Reports whether an answer has room for more from a browser. Each request could otherwise add a whole body to it. */
+export function takesMore(steps: Step[], more: object, { maxContextBytes }: ChatsOptions): boolean {
+  const ofBrowser = steps.filter((step) => step.type === "results" || (step.type === "message" && step.replaces))
+  return !maxContextBytes || sizeOf([ofBrowser, more]) <= maxContextBytes
+}
+
+/** Throws unless an answer has room for these results of tools. */
+export function checkResultsSize(steps: Step[], results: object[], options: ChatsOptions): void {
+  if (!results.length || takesMore(steps, results, options)) return
+  throw tooLarge(
+    `The results of tools in this answer have more than ${options.maxContextBytes} bytes. Send a new message.`,
+  )
+}
+
 /** Throws if a body within its limit would need many times this memory after it is parsed. */
 export function checkContainers(json: string, bytesMax: number): void {
   const countMax = Math.max(fewContainers, Math.floor(bytesMax / containerBytes))
   if (containersIn(json) > countMax)
     throw tooLarge(`The request has more than ${countMax} objects and lists. Send less data.`)
+  const stringsMax = (countMax * containerBytes) / stringBytes
+  if (stringsIn(json) > stringsMax) throw tooLarge(`The request has more than ${stringsMax} strings. Send less data.`)
 }
 
-/** Returns the bytes of a value as JSON, but at least `containerBytes` for each of its objects and lists. */
+/** Returns the bytes of a value as JSON, but at least `containerBytes` for each object and list, and half for a string. */
 export function sizeOf(value: object): number {
   return sizeOfJson(JSON.stringify(value))
 }
 
 export function sizeOfJson(json: string): number {
-  return Math.max(new TextEncoder().encode(json).length, containersIn(json) * containerBytes)
+  return Math.max(
+    new TextEncoder().encode(json).length,
+    containersIn(json) * containerBytes,
+    stringsIn(json) * stringBytes,
+  )
 }
 
 /**
@@ -75,4 +97,11 @@ function containersIn(json: string): number {
     for (let i = json.indexOf(bracket); i >= 0; i = json.indexOf(bracket, i + 1)) count++
   }
   return count
+}
+
+// Counts the strings in JSON, with the keys, by the quotes that follow no backslash.
+function stringsIn(json: string): number {
+  let quotes = 0
+  for (let i = json.indexOf('"'); i >= 0; i = json.indexOf('"', i + 1)) if (json[i - 1] !== "\\") quotes++
+  return Math.floor(quotes / 2)
 }

@@ -7,7 +7,7 @@ import { build } from "../format/messages.ts"
 import type { ChatsOptions } from "../format/options.ts"
 import { type ChatRequest, isNewUserMessage } from "../format/request.ts"
 import { resultsOf, toolsOf } from "../format/results.ts"
-import { sizeOf } from "../format/sizes.ts"
+import { checkResultsSize, sizeOf, takesMore } from "../format/sizes.ts"
 import { permittedResults } from "./browser-input.ts"
 import type { Log } from "./log.ts"
 import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
@@ -187,21 +187,19 @@ async function complete(log: Log, node: Node, ofBrowser: UIMessage, options: Cha
   const stored = await build(node.id, node.steps, noop)
   const offered = stored ? resultsOf(stored, ofBrowser) : []
   const results = trustsBrowser ? offered : await permittedResults(node, offered, options.pageTools)
-  if (trustsBrowser && isAhead(node, stored, ofBrowser))
+  if (trustsBrowser && isAhead(node, stored, ofBrowser) && takesMore(node.steps, ofBrowser, options))
     log.extend({ type: "message", message: ofBrowser, replaces: true })
-  else if (results.length) log.extend({ type: "results", results })
+  else if (results.length && takesMore(node.steps, results, options)) log.extend({ type: "results", results })
 }
 
-async function placeContinuation(
-  node: Node,
-  ofBrowser: UIMessage,
-  { context, pageTools }: ChatsOptions,
-): Promise<Placement> {
+async function placeContinuation(node: Node, ofBrowser: UIMessage, options: ChatsOptions): Promise<Placement> {
+  const { context, pageTools } = options
   const trustsBrowser = context !== "store"
   const stored = await build(node.id, node.steps, noop)
   if (stored && countParts(stored) > countParts(ofBrowser)) return "stale"
   const results = stored ? resultsOf(stored, ofBrowser) : []
   if (!trustsBrowser && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
+  checkResultsSize(node.steps, results, options)
   const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
   const areApprovalsValid = toolsOf(ofBrowser).every(({ toolCallId, state, approval }) => {
     const call = calls.get(toolCallId)

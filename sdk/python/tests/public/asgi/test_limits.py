@@ -149,8 +149,10 @@ async def test_default_limits_only_the_page_of_a_tab_and_counts_objects(connect:
         ({"max_context_bytes": 1000}, message("q=" + "é" * 500), "1000 bytes"),
         ({}, message("q=" + "[" * 2_100_000), "67108864 bytes"),
         ({}, b"[" * (2**20 + 1), "1048576 objects"),
+        ({"max_body_bytes": 2**21}, b'"",' * (2**19 + 1), "524288 strings"),
+        ({"max_context_bytes": 1000}, {**large("q"), "parts": [{"type": "data-x", "data": [""] * 100}]}, "1000 bytes"),
     ],
-    ids=["context", "default", "unparsed"],
+    ids=["context", "default", "unparsed", "unparsed strings", "strings"],
 )
 async def test_large_request_is_refused(connect: Connect, options: Any, question: Any, limit: str) -> None:
     user = User(connect(), **options)
@@ -176,6 +178,37 @@ async def test_large_runs_are_freed_although_they_have_few_objects(connect: Conn
     finally:
         gc.set_threshold(*thresholds)
     assert runs[0]() is None
+
+
+async def test_results_of_a_browser_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    user, statuses = User(connect(), max_context_bytes=25_000, page_tools=["read"]), []
+    parts = [{"type": "tool-read", "toolCallId": f"t{i}", "input": {}, "state": "input-available"} for i in range(3)]
+    await user.chats.add_messages(user.name, [message("q"), {"id": "a", "role": "assistant", "parts": parts}])
+    for i in range(3):
+        stored = (await user.chats.history(user.name)).messages[-1]
+        stored["parts"][i].update(state="output-available", output="x" * 10_000)
+        statuses.append((await user.ask(stored)).status)
+    assert statuses == [200, 200, 413]
+    assert "25000 bytes" in errors.pop().getMessage()
+    assert await user.prompt_of(large("next", 1)) == "q next"
+
+
+async def test_messages_that_steer_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    user, gate, taken = User(connect(), max_context_bytes=25_000), asyncio.Event(), []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        yield "a"
+        while not gate.is_set():
+            taken.extend(await run.steering())
+            await asyncio.sleep(0.01)
+
+    calls = []
+    for i in range(4):
+        calls.append(user.ask(large(f"q{i}"), model, overlap="steer"))
+        await eventually(lambda i=i: calls[-1].status and len(taken) >= min(i, 2))  # type: ignore[misc]
+    gate.set()
+    assert [(await call).status for call in calls] == [200, 200, 200, 409]
+    assert "25000 bytes" in errors.pop().getMessage()
 
 
 async def test_messages_that_wait_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:

@@ -3,11 +3,13 @@
 import json
 
 from ...errors import InvalidRequestError
+from .fields import Json
 from .options import Options
 from .request import ChatRequest
 
 # An object or a list needs at least this much memory, although two characters can write it.
 _CONTAINER_BYTES = 32
+_STRING_BYTES = 16
 
 # A tab that sends all its messages cannot have more, because the handler of JavaScript would refuse its body.
 _DEFAULT_PAGE_BYTES = 32 * 2**20
@@ -36,15 +38,30 @@ def check_message_size(request: ChatRequest, options: Options) -> None:
             raise _too_large(f"The message has more than {bytes_max} bytes. Send less text or smaller files.")
 
 
+def takes_more(steps: list[Json], more: object, options: Options) -> bool:
+    """Reports whether an answer has room for more from a browser. Each request could otherwise add a whole body."""
+    of_browser = [step for step in steps if step["type"] == "results" or step.get("replaces")]
+    return not options.max_context_bytes or size_of([of_browser, more]) <= options.max_context_bytes
+
+
+def check_results_size(steps: list[Json], results: list[Json], options: Options) -> None:
+    """Raises unless an answer has room for these results of tools."""
+    if results and not takes_more(steps, results, options):
+        limit = options.max_context_bytes
+        raise _too_large(f"The results of tools in this answer have more than {limit} bytes. Send a new message.")
+
+
 def check_containers(body: bytes, bytes_max: int) -> None:
     """Raises if a body within its limit would need many times this memory after it is parsed."""
     count_max = max(_FEW_CONTAINERS, bytes_max // _CONTAINER_BYTES)
     if _containers_in(body) > count_max:
         raise _too_large(f"The request has more than {count_max} objects and lists. Send less data.")
+    if _strings_in(body) > (strings_max := count_max * _CONTAINER_BYTES // _STRING_BYTES):
+        raise _too_large(f"The request has more than {strings_max} strings. Send less data.")
 
 
 def size_of(value: object) -> int:
-    """Returns the bytes of a value as JSON, but at least 32 for each of its objects and lists."""
+    """Returns the bytes of a value as JSON, but at least 32 for each object and list, and 16 for each string."""
     try:
         return size_of_json(_encoder.encode(value).encode(errors="backslashreplace"))
     except (ValueError, RecursionError):
@@ -53,7 +70,7 @@ def size_of(value: object) -> int:
 
 
 def size_of_json(data: bytes) -> int:
-    return max(len(data), _containers_in(data) * _CONTAINER_BYTES)
+    return max(len(data), _containers_in(data) * _CONTAINER_BYTES, _strings_in(data) * _STRING_BYTES)
 
 
 def _too_large(text: str) -> InvalidRequestError:
@@ -63,6 +80,11 @@ def _too_large(text: str) -> InvalidRequestError:
 # Counts the objects and lists in JSON without parsing it. A bracket within a string counts too.
 def _containers_in(data: bytes) -> int:
     return data.count(b"{") + data.count(b"[")
+
+
+# Counts the strings in JSON, with the keys, by the quotes that follow no backslash.
+def _strings_in(data: bytes) -> int:
+    return (data.count(b'"') - data.count(b'\\"')) // 2
 
 
 def size_in_prompt(data: bytes, media_type: str) -> int:

@@ -8,7 +8,7 @@ from ..format.messages import build
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
 from ..format.results import approved_of, results_of, tools_of
-from ..format.sizes import size_of
+from ..format.sizes import check_results_size, size_of, takes_more
 from .browser_input import permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
@@ -131,6 +131,7 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
         new = results_of(stored, {"parts": results}) if stored else []
         if not options.trusts_browser and permitted_results(node, new, options.page_tools) != new:
             return "unpermitted"
+        check_results_size(node.steps, new, options)
         if new:
             log.extend({"type": "results", "results": new})
     return "placed"
@@ -163,6 +164,7 @@ async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options:
     results = [result for result in request.results if result["toolCallId"] not in decided]
     if (placement := await _place_results(log, results, options)) != "placed":
         return placement
+    check_results_size(recent[0].steps, decisions, options)
     if decisions:
         log.extend({"type": "results", "results": decisions})
     if new_message:
@@ -258,9 +260,9 @@ def _complete(log: Log, node: Node, of_browser: Json, options: Options) -> None:
     stored, _ = build(node.id, node.steps)
     offered = results_of(stored, of_browser) if stored else []
     results = offered if options.trusts_browser else permitted_results(node, offered, options.page_tools)
-    if options.trusts_browser and _is_ahead(node, stored, of_browser):
+    if options.trusts_browser and _is_ahead(node, stored, of_browser) and takes_more(node.steps, of_browser, options):
         log.extend({"type": "message", "message": of_browser, "replaces": True})
-    elif results:
+    elif results and takes_more(node.steps, results, options):
         log.extend({"type": "results", "results": results})
 
 
@@ -271,6 +273,7 @@ def _place_continuation(node: Node, of_browser: Json, options: Options) -> Place
     results = results_of(stored, of_browser) if stored else []
     if not options.trusts_browser and permitted_results(node, results, options.page_tools) != results:
         return "unpermitted"
+    check_results_size(node.steps, results, options)
     calls = {call["toolCallId"]: call for call in tools_of(stored)}
 
     def is_allowed(approval: Json) -> bool:

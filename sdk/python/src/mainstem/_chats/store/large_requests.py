@@ -36,7 +36,12 @@ _of_connections: weakref.WeakKeyDictionary[Connection, dict[str, list[_Claim]]] 
 
 
 async def take_memory(
-    mainstem: Mainstem, prefix: str, options: Options, kind: Kind, size: int, is_wanted: Callable[[], bool] | None = None
+    mainstem: Mainstem,
+    prefix: str,
+    options: Options,
+    kind: Kind,
+    size: int,
+    is_wanted: Callable[[], bool] | None = None,
 ) -> Callable[[], None]:
     """Waits until the bytes fit, or are no longer wanted. It returns the function that gives them back."""
     limit = 2 * (options.max_context_bytes or math.inf)
@@ -52,7 +57,8 @@ async def take_memory(
             del prefixes[prefix]
 
     try:
-        while (not is_wanted or is_wanted()) and not _fits(claim, claims, limit):
+        # The expiry of a claim sends no signal.
+        while (not is_wanted or is_wanted()) and not _fits(claim, claims, limit):  # noqa: ASYNC110
             await asyncio.sleep(_times.MEMORY_CHECK_SECONDS)
     except asyncio.CancelledError:
         release()
