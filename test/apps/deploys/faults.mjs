@@ -1,7 +1,6 @@
 // Runs with six tools each pass through deploys, kills, a frozen server and a killed leader. Usage:
 //   node faults.mjs KIND,KIND RUNS DEPLOYS KILLS SEED PORT,PORT…
 import assert from "node:assert/strict"
-import { once } from "node:events"
 import { Mainstem } from "@mainstem/sdk"
 import { createChats } from "@mainstem/sdk/ai-sdk"
 import { openPage } from "../chromium.mjs"
@@ -49,19 +48,29 @@ for (const id of ids.slice(1)) {
 }
 await settle()
 
-// A tool is running at the first signal. The servers of both languages swap their places.
+// At the signal, some runs are in a tool, and the others in their model. Each then finishes its step on its old server.
+// The servers of both languages swap their places.
+const isClosed = (url) => fetch(url).then((response) => !response.text(), () => true)
 for (let i = 0; i < Number(deploys); i++) {
   const old = [...fleet.servers]
   await Promise.all(old.toReversed().map(({ kind }) => fleet.start(kind)))
-  advance(ids[i])
-  const [call] = await once(world, "tool")
-  advanceSome()
-  for (const server of old.toSorted((a) => (a.name === call.server ? -1 : 1))) {
-    const [code, signal] = await fleet.signal(server, "SIGTERM")
-    assert.ok(code === 0 || signal === "SIGTERM", `${server.name} has ended with ${code} and ${signal}`)
+  const inTool = ids.filter((id) => id === ids[i] || random() < 0.4)
+  const held = []
+  const hold = (call) => (call.isHeld = !!held.push(call))
+  world.on("tool", hold)
+  inTool.forEach(advance)
+  await until("the tools", () => held.length === inTool.length)
+  world.off("tool", hold)
+  const exits = old.map((server) => fleet.signal(server, "SIGTERM"))
+  for (const { name, port } of old) await until(`the closed port of ${name}`, () => isClosed(`http://127.0.0.1:${port}/`))
+  for (const call of held) call.isHeld = false
+  ids.filter((id) => !inTool.includes(id)).forEach(advance)
+  for (const [index, [code, signal]] of (await Promise.all(exits)).entries()) {
+    assert.ok(code === 0 || signal === "SIGTERM", `${old[index].name} has ended with ${code} and ${signal}`)
   }
   await settle()
 }
+assert.equal(world.modelCalls.length, ids.length * (Number(deploys) + 2), "a deploy has repeated a call of the model")
 const afterDeploys = world.toolCalls.map(({ chat, step }) => `${chat} ${step}`)
 assert.equal(new Set(afterDeploys).size, afterDeploys.length, "a deploy has repeated a tool")
 assert.deepEqual(world.modelCalls.flatMap(({ results }) => results).filter((result) => !result.includes("result ")), [])
@@ -101,7 +110,7 @@ for (let i = 0; i < Number(kills); i++) {
   // The last failover falls into the time in which the runs have no server.
   if (i === Number(kills) - 1) {
     console.log("the test can kill the leader")
-    const isDead = (url) => fetch(`${url}/readyz`).then((response) => !response.text(), () => true)
+    const isDead = (url) => isClosed(`${url}/readyz`)
     await until("the end of a node", async () => (await Promise.all(DS_URL.split(",").map(isDead))).includes(true))
   }
   await fleet.start(server.kind)
