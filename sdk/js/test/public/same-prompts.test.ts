@@ -35,18 +35,22 @@ const scripts: [ProviderName, Script][] = [
 ]
 
 // The faults of the first four scripts that run without SOAK_SEEDS.
-const usual = [
+const usual: [Fault, string][][] = [
   [
-    "hand-over model 0 2",
-    "hand-over without grace model 0 5",
-    "crash tool call_1_0_4",
-    "crash model 2 2",
-    "crash tool call_1_2_1",
-    "hand-over tool call_1_2_0",
+    ["hand-over", "model 0 2"],
+    ["hand-over without grace", "model 0 5"],
+    ["crash", "tool call_1_0_4"],
+    ["crash", "model 2 2"],
+    ["crash", "tool call_1_2_1"],
+    ["hand-over", "tool call_1_2_0"],
   ],
-  ["crash tool call_1_0_2", "hand-over tool call_1_1_0", 'crash before "type":"finish"'],
-  ["crash tool call_1_0_0"],
-  ["crash tool call_1_0_0"],
+  [
+    ["crash", "tool call_1_0_2"],
+    ["hand-over", "tool call_1_1_0"],
+    ["crash before", '"type":"finish"'],
+  ],
+  [["crash", "tool call_1_0_0"]],
+  [["crash", "tool call_1_0_0"]],
 ]
 
 /** Runs the script with a fault. For "crash before", the point is a text in a request to the store. */
@@ -103,14 +107,19 @@ async function compare(site: Site, [name, script]: [ProviderName, Script], fault
   assert.deepEqual(agent.ledger.sort(), [...oracle.ledger, ...repeated.map(({ toolCallId }) => toolCallId)].sort())
 }
 
-for (const [index, [name, script]] of scripts.entries()) {
+async function allFaultsOf(name: ProviderName, script: Script) {
   const { points, ledger } = await new ScriptedAgent(name, script).alone()
   const kinds: Fault[] = ["hand-over", "hand-over without grace", "crash"]
   const requests = ['"type":"finish"', ...(ledger.length ? ['"mainstem":"started"'] : [])]
-  const faults = [
+  return [
     ...points.flatMap((point) => kinds.map((fault) => [fault, point] as const)),
     ...requests.map((point) => ["crash before", point] as const),
-  ].filter(([fault, point]) => seeds || usual[index]!.includes(`${fault} ${point}`))
+  ]
+}
+
+for (const [index, [name, script]] of scripts.entries()) {
+  // After a wait, these tests would follow those that kill the nodes. With SOAK_SEEDS, this file runs alone.
+  const faults = seeds ? await allFaultsOf(name, script) : usual[index]!
 
   describe(`the prompts of script ${index} with ${name}`, { concurrency: 4, timeout }, () => {
     for (const [fault, point] of faults) {
