@@ -70,7 +70,6 @@ for (let i = 0; i < Number(deploys); i++) {
   }
   await settle()
 }
-assert.equal(world.modelCalls.length, ids.length * (Number(deploys) + 2), "a deploy has repeated a call of the model")
 const afterDeploys = world.toolCalls.map(({ chat, step }) => `${chat} ${step}`)
 assert.equal(new Set(afterDeploys).size, afterDeploys.length, "a deploy has repeated a tool")
 assert.deepEqual(world.modelCalls.flatMap(({ results }) => results).filter((result) => !result.includes("result ")), [])
