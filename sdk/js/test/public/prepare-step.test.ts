@@ -55,7 +55,7 @@ async function answer(
       ]
       return Promise.resolve({
         stream: readableOf(async function* () {
-          yield* parts as never[]
+          yield* await Promise.resolve(parts as never[])
         }),
       })
     },

@@ -16,7 +16,8 @@ export function editorOf(messages: ModelMessage[]): (edited: ModelMessage[]) => 
   return (edited) => {
     const pieces: Edit["pieces"] = []
     for (const message of joined(edited)) {
-      const [key, last] = [keyOf(message), pieces.at(-1)]
+      const key = keyOf(message)
+      const last = pieces.at(-1)
       const position = positions.get(key)
       if (Array.isArray(last) && keys[last[1]] === key) last[1]++
       else pieces.push(position === undefined ? message : [position, position + 1])

@@ -93,7 +93,7 @@ export class Position<T extends ToolSet> {
       const note = this.#steps.kept.notes.get(stepNumber)
       const messages = step.messages.slice(0, start)
       const given = { messages, ...this.#carriedInto(messages) }
-      const stored = storedSettings<T>(note?.job?.settings, given.messages!)
+      const stored = storedSettings<T>(note?.job?.settings, given.messages)
       const isNeeded = !stepNumber || (needsLast && stepNumber === starts.length - 1)
       own = undefined
       if (isNeeded || !stored || note?.carries) {
