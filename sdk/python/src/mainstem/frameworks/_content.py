@@ -15,6 +15,11 @@ IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
 PDF = "application/pdf"
 # Browsers give the last two types to Markdown and to CSV.
 _TEXT_TYPES = ("text/", "application/json", "application/xml", "application/octet-stream", "application/vnd.ms-excel")
+# What a provider takes through Pydantic AI, besides images and PDFs.
+_FURTHER_TYPES = {
+    "anthropic": ("text/plain",),
+    "openai": ("text/", "audio/", "application/json", "application/msword", "application/vnd."),
+}
 
 
 def pieces_of(messages: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[Json]]]:
@@ -43,6 +48,27 @@ def blocks_of(parts: list[Json], text_type: str, block_of: Callable[[Json], Json
         elif part["type"] == "text" and part.get("text", "").strip():
             blocks.append({"type": text_type, "text": part["text"]})
     return blocks
+
+
+def with_readable_files(message: Json, provider: str) -> Json:
+    """Turns the files of a user message that a known provider would reject into texts. It leaves those with a URL."""
+
+    def readable(part: Json) -> Json:
+        if part["type"] != "file" or not inline_data_of(part):
+            return part
+        [part] = content_of([part])
+        data = str(inline_data_of(part))
+        media_type = part["url"].removeprefix("data:").partition(";")[0]
+        if media_type.startswith(_FURTHER_TYPES[provider]) or media_type in (*IMAGE_TYPES, PDF):
+            with suppress(ValueError):
+                # The framework decodes a text, and knows only UTF-8.
+                if not media_type.startswith(("text/", "application/json")) or base64.b64decode(data).decode():
+                    return part
+        return {"type": "text", "text": _text_of_file({**part, "mediaType": media_type})}
+
+    if message["role"] != "user" or provider not in _FURTHER_TYPES:
+        return message
+    return {**message, "parts": [*map(readable, message["parts"])]}
 
 
 def _text_of_file(file: Json) -> str:

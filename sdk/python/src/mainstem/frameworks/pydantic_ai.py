@@ -1,6 +1,7 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
 import json
+import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
@@ -24,6 +25,7 @@ from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._attempts import reopen, repeated_ids
+from ._content import with_readable_files
 from ._loop import Loop
 from ._pydantic_history import history_of
 from ._pydantic_steps import Steps
@@ -95,7 +97,7 @@ async def _events_of(
     # The adapter would take its own messages for those of a browser, so it gets none.
     adapter, errors = adapter_of([]), list[Exception]()
     steps, options = await _continue(adapter_of, run, loop, repeated, options)
-    steps.steer = lambda messages: adapter.sanitize_messages(messages_of(messages))
+    steps.steer = lambda messages: adapter.sanitize_messages(messages_of(_readable(messages, adapter, options)))
     steps.value_of_result = partial(_result_of, adapter)
     options["capabilities"] = [*(options.get("capabilities") or ()), steps.hooks()]
     native, announced = steps.events(adapter.run_stream_native(**options)), {*repeated}
@@ -112,6 +114,13 @@ async def _events_of(
         raise errors[0]
 
 
+# A file that the provider cannot read would fail each later answer of the chat.
+def _readable(messages: list[Json], adapter: UIAdapter, options: dict[str, Any]) -> list[Json]:
+    model = options.get("model") or adapter.agent.model
+    provider = re.split("[-:]", model)[0] if isinstance(model, str) else getattr(model, "system", "")
+    return [with_readable_files(message, provider) for message in messages]
+
+
 # Returns the options with the history, the decisions and the usage so far.
 async def _continue(
     adapter_of: Callable[[list[Any]], UIAdapter],
@@ -125,7 +134,8 @@ async def _continue(
     decided = [*decisions.approvals, *decisions.calls] if decisions else []
 
     def convert(messages: list[Json]) -> list[ModelMessage]:
-        return _checked(adapter_of(messages), [*repeated, *decided], is_from_store=loop.is_from_store)
+        readable = _readable(messages, adapter_of([]), options)
+        return _checked(adapter_of(readable), [*repeated, *decided], is_from_store=loop.is_from_store)
 
     steps = Steps(run, loop, history_of(stored_steps, convert, repeated, decided), stored_steps)
     # The system prompts of the agent replace those at the beginning of the first request.

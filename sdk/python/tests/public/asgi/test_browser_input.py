@@ -244,6 +244,7 @@ async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: 
         ([file_of("text/csv", b"a,b"), png], ["a,b", "iVBORw"]),
         ([file_of("application/octet-stream", "# Title".encode("utf-16"))], ["# Title"]),
         ([file_of("application/zip", b"PK\0"), file_of("image/heic", b"\0\0\0 ftypheic")], ["image/heic is omitted"]),
+        ([{**file_of("application/zip", b"PK"), "mediaType": "application/pdf"}], ["application/zip is omitted"]),
         ([{**png, "url": "/uploads/a.png"}], ["image/png is omitted"]),
         ([{"type": "data-form", "data": 1}], ["has no text"]),
     ]
@@ -258,6 +259,30 @@ async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: 
         body = {"messages": [message_of({"parts": [part]})]}
         result = await js("postToProvider", f"{name}/{status}/", provider, body, status)
         assert (result["calls"], '"type":"error"' in result["text"]) == (1, True)
+
+
+async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, name: str) -> None:
+    from providers import Provider
+    from pydantic_ai import Agent
+    from pydantic_ai.models.anthropic import AnthropicModel
+    from pydantic_ai.providers.anthropic import AnthropicProvider
+
+    from mainstem.frameworks import pydantic_ai
+
+    files = [file_of("text/csv", b"a,b"), file_of("application/zip", b"PK"), file_of("text/plain", b"\xe9")]
+    chats = Chats(client, lease_seconds=3600)
+
+    async def is_idle() -> bool:
+        return (await chats.history(name)).answer_id is None
+
+    async with Provider() as provider:
+        model = AnthropicModel("claude-sonnet-5-5", provider=AnthropicProvider(base_url=provider.url, api_key="none"))
+        for question in message_of({"parts": files}), message("q2"):
+            await chats.answer(name, question, lambda run: pydantic_ai.stream(Agent(model), run), format="ai-sdk")
+            await eventually(is_idle)
+        await model.client.close()
+    assert (len(provider.prompts), provider.refusals) == (2, [])
+    assert all(text in json.dumps(provider.prompts[1]) for text in ("a,b", "zip is omitted", "plain is omitted"))
 
 
 async def test_upload_with_a_charset_reaches_a_model_in_utf8(client: Mainstem, js: JavaScript, name: str) -> None:

@@ -46,7 +46,9 @@ function withUserParts<M extends { role?: string; parts: Part[] }>(owner: M, cha
 }
 
 function commonFile(file: FileUIPart): Part {
-  const { url, mediaType, filename } = file
+  const { url, filename } = file
+  // The type in a data URL outranks that of its part.
+  const mediaType = /^data:([^;,]+)/.exec(url)?.[1] ?? file.mediaType
   const isInline = /^data:/.test(url)
   const isImage = imageTypes.test(mediaType) && (!isInline || imageStarts.test(url))
   if ((isImage || mediaType === "application/pdf") && (isInline ? !url.endsWith(",") : URL.canParse(url))) return file
@@ -61,7 +63,7 @@ function isEmptyImage(part: Part): boolean {
 }
 
 function isBlank(part: Part): boolean {
-  return part.type === "text" && !/[^ \t\r\n]/.test(part.text)
+  return part.type === "text" && !/\S/.test(part.text)
 }
 
 function noteOf(text: string): Part {

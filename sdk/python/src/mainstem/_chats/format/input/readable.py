@@ -54,7 +54,7 @@ def _unless_empty(part: Json) -> Json:
 
 
 def _is_blank(part: Json) -> bool:
-    return part["type"] == "text" and not str(part.get("text", "")).strip(" \t\r\n")
+    return part["type"] == "text" and not re.search(r"[^\s\ufeff]", str(part.get("text", "")))
 
 
 def _note_of(text: str) -> Json:
