@@ -17,10 +17,11 @@ async function POST(request) { // /api/chat
   const body = await new Response(limited).json().catch(() => null)
   if (bytes > maxBytes) return new Response("This chat is too large.", { status: 413 })
   const { id, messages } = body ?? {}
-  const isValid = await convertToModelMessages(messages).then(
-    () => messages.length && messages.every((one) => typeof one.id === "string"),
-    () => false,
-  )
+  const isWhole = (message) =>
+    typeof message.id === "string" && message.parts.every((p) => typeof p.type === "string")
+  const isValid = await convertToModelMessages(messages)
+    .then(() => messages.length && messages.every(isWhole))
+    .catch(() => false)
   if (!isValid || typeof id !== "string" || !/^[\w-]{1,200}$/.test(id)) {
     return new Response("Send the id of a chat and its messages.", { status: 400 })
   }
