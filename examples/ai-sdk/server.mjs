@@ -18,7 +18,8 @@ async function POST(request) { // /api/chat
   if (bytes > maxBytes) return new Response("This chat is too large.", { status: 413 })
   const { id, messages } = body ?? {}
   const isWhole = (message) =>
-    typeof message.id === "string" && message.parts.every((p) => typeof p.type === "string")
+    typeof message.id === "string" &&
+    message.parts.every((p) => typeof p.type === "string")
   const isValid = await convertToModelMessages(messages)
     .then(() => messages.length && messages.every(isWhole))
     .catch(() => false)
