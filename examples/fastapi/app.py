@@ -49,7 +49,7 @@ async def ask(request: Request, user: User) -> Response:
 
 
 @app.get("/api/chat/{id:text}/stream")
-@app.head("/api/chat/{id:text}/stream")
+@app.head("/api/chat/{id:text}/stream", include_in_schema=False)
 @app.post("/api/chat/{id:text}/stream")
 @app.put("/api/chat/{id:text}/stream")
 @app.patch("/api/chat/{id:text}/stream")
