@@ -145,7 +145,7 @@ class Answer:
         for call in calls:
             if (id := call["id"]) and id not in self.call_ids:
                 self.call_ids.add(id)
-                fields = own | present({"reasoning": _reasoning_in(message) if id == ids[0] else None})
+                fields = own | present({"reasoning": reasoning_in(message) if id == ids[0] else None})
                 signature = message.additional_kwargs.get(SIGNATURES, {}).get(id)
                 metadata = present({"langgraph": fields or None}) | signed(signature)
                 self.open[id] = parts.ToolCall(id, call["name"], call["args"], metadata or None)
@@ -186,7 +186,7 @@ def waiting_ids(run: ModelRun) -> list[str]:
 
 
 # Returns the signed and the redacted reasoning as standard blocks. Only their provider gets them back.
-def _reasoning_in(message: AIMessage) -> object:
+def reasoning_in(message: AIMessage) -> Any:
     def is_signed(block: Any) -> bool:
         if block["type"] == "non_standard":
             return bool(block["value"].get("type") == "redacted_thinking")

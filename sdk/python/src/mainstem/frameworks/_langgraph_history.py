@@ -2,28 +2,34 @@
 
 The chat gets each response and each result with its parts. Nodes can also add, change or remove other messages. So
 after each step of the graph, the difference between its state and these messages is kept as an edit.
+
+A graph can count on a new thread for each answer, and add its instructions or documents each time. So an edit has only
+what the graph has taken back or replaced, unless the application asks for all.
 """
 
 from collections import Counter
 from collections.abc import Iterable
+from itertools import pairwise
 from typing import Any
 
-from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage, messages_from_dict
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage, messages_from_dict
 
 from .. import ModelRun
-from .._chats.format.fields import Json
+from .._chats.format.fields import Json, present
 from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
 from ._attempts import is_of_answer
 from ._langgraph_answer import INTERRUPT_TOOL, json_of
 from ._langgraph_messages import blocks_or_text, messages_of, result_message_of
+from ._langgraph_models import Models
 from ._loop import Loop, Step
 
 Key = str | None
 
 
 class History:
-    def __init__(self, run: ModelRun, loop: Loop) -> None:
+    def __init__(self, run: ModelRun, loop: Loop, *, has_saver: bool, keeps_hidden: bool) -> None:
+        self.models = Models()
         self.messages: list[BaseMessage] = []
         """What a later turn would get. Pass only copies to the graph, because a node can change a message in place."""
         self.before: list[BaseMessage] = []
@@ -32,6 +38,9 @@ class History:
         """It is false after a message that JSON cannot hold. Later turns convert the rest of the answer."""
         self._run = run
         self._loop = loop
+        self._has_saver, self._keeps_hidden = has_saver, keeps_hidden
+        # The keys of the messages that last only for this answer.
+        self._hidden: set[Key] = set()
         # It is None until the graph has begun.
         self._state: list[BaseMessage] | None = None
         self._steered: set[str] = set()
@@ -82,8 +91,11 @@ class History:
         if not (isinstance(state, list) and all(isinstance(one, BaseMessage) for one in state)):
             return
         last, self._state = self._state, [*state]
+        if last is None:
+            # This finds the messages that an earlier attempt has added.
+            self._lasting(state)
         # An equal list is no news. A message that a node has changed in place shows with the next one.
-        if last is not None and not (len(last) == len(state) and all(a is b for a, b in zip(last, state, strict=True))):
+        elif not (len(last) == len(state) and all(a is b for a, b in zip(last, state, strict=True))):
             await self._edit(state)
 
     async def finish(self) -> None:
@@ -102,6 +114,9 @@ class History:
             count = _common_length(known, state)
             # The application can have given such a message another ID.
             self.is_kept &= taken <= self._steered or not any(isinstance(one, HumanMessage) for one in state[count:])
+        if not count == len(known) == len(state):
+            state = self._lasting(state)
+            count = _common_length(known, state)
         if not self.is_kept or count == len(known) == len(state):
             return
         keys = _keys_of(known)
@@ -117,9 +132,39 @@ class History:
         if self.is_kept:
             await self._loop.keep([{"answer": self._run.message_id, "edit": edit}])
 
+    # Returns the messages that later turns get for this state.
+    def _lasting(self, state: list[BaseMessage]) -> list[BaseMessage]:
+        if self._keeps_hidden:
+            return state
+        known = [*zip(_keys_of(self.messages), self.messages, strict=True)]
+        old, new, earlier = dict(known), dict(zip(_keys_of(state), state, strict=True)), {*_keys_of(self.before)}
+
+        # Without a checkpointer, LangGraph itself would keep no change of the input.
+        def may_change(key: Key) -> bool:
+            return self._has_saver or (key not in earlier and isinstance(old[key], AIMessage | ToolMessage))
+
+        def version_of(key: Key, one: BaseMessage) -> BaseMessage:
+            return new[key] if key in new and may_change(key) and not _only_adds(one, new[key]) else one
+
+        removed = [key for key in old if key not in new]
+        # A result stays with its response.
+        heads = {key: key for key in new}
+        for last, key in pairwise(new):
+            heads[key] = heads[last] if isinstance(new[key], ToolMessage) else key
+        added = [key for key in new if key not in old and key not in self._hidden and heads[key] == key]
+        # Some providers refuse a second system message.
+        is_summary = len(added) <= len(removed) and not any(isinstance(new[key], SystemMessage) for key in added)
+        if not removed:
+            self._hidden.update(added)
+        elif not (is_summary and all(map(may_change, removed))):
+            return [version_of(key, one) for key, one in known]
+        shown = (key for key in new if key in old or heads[key] in old or heads[key] not in self._hidden)
+        return [version_of(key, old[key]) if key in old else new[key] for key in shown]
+
     # An artifact is no input of a model, and can be any object.
     def _stored(self, message: BaseMessage) -> Any:
         fields = {key: value for key, value in message if key == "content" or (value and key != "artifact")}
+        fields |= present({"response_metadata": self.models.metadata_of(message) or None})
         stored: Any = json_of({"type": message.type, "data": fields})
         try:
             messages_from_dict([stored])
@@ -234,6 +279,12 @@ def _keys_of(messages: list[BaseMessage]) -> list[Key]:
 def _common_length(first: list[BaseMessage], second: list[BaseMessage]) -> int:
     pairs = enumerate(zip(first, second, strict=False))
     return next((i for i, (one, other) in pairs if not _is_same(one, other)), min(len(first), len(second)))
+
+
+# Such a change adds documents to a question, or a mark for a provider's cache.
+def _only_adds(old: BaseMessage, new: BaseMessage) -> bool:
+    has_same_calls = all(getattr(old, key, None) == getattr(new, key, None) for key in ("tool_calls", "status"))
+    return has_same_calls and old.text in new.text
 
 
 def _is_same(one: BaseMessage, other: BaseMessage) -> bool:

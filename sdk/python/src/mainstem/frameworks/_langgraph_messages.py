@@ -31,7 +31,11 @@ def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
     tool_calls = [{"id": call["toolCallId"], "name": name_of(call), "args": arguments_of(call)} for call in calls]
     signatures = present({call["toolCallId"]: signature_of(call) for call in calls})
     fields = {"id": id, "tool_calls": tool_calls, "additional_kwargs": present({SIGNATURES: signatures or None})}
-    if not (reasoning := reasoning_of(calls, "langgraph")):
+    return signed_response_of(text, reasoning_of(calls, "langgraph"), **fields)
+
+
+def signed_response_of(text: str, reasoning: Any, **fields: Any) -> AIMessage:
+    if not reasoning:
         return AIMessage(text, **fields)
     blocks = [*reasoning["blocks"], *([{"type": "text", "text": text}] if text else [])]
     origin = present({"output_version": "v1", "model_provider": reasoning["provider"]})

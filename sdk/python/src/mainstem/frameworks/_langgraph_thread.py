@@ -9,6 +9,7 @@ import inspect
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -27,6 +28,8 @@ from ._langgraph_nodes import nodes_of
 from ._langgraph_values import Values
 
 _VERSION = 1
+# The journal counts towards the quota of the chat. So it may grow only with the answer, and by this size.
+_STATE_BYTES_MAX = 1024 * 1024
 
 
 @dataclass(frozen=True)
@@ -34,18 +37,30 @@ class _Encoded:
     value: Any
 
 
+@dataclass(frozen=True)
+class _Plain:
+    value: Any
+
+
 class _Serializer:
-    """The memory of the checkpointer has the JSON values of the journal, and each other value as it is."""
+    """The memory of the checkpointer has the JSON values of the journal, and each other value as it is.
+
+    The rest of a checkpoint is only copied. To encode it could add records while the journal is being read.
+    """
 
     def __init__(self, thread: "Thread") -> None:
         self._thread = thread
 
     def dumps_typed(self, value: Any) -> tuple[str, Any]:
-        value = value if isinstance(value, _Encoded) else self._thread.encode(value)
-        return ("encoded", value.value) if isinstance(value, _Encoded) else ("plain", value)
+        if isinstance(value, _Encoded | _Plain):
+            return "encoded" if isinstance(value, _Encoded) else "plain", value.value
+        return "copied", deepcopy(value)
 
     def loads_typed(self, data: tuple[str, Any]) -> Any:
-        return self._thread.values.decode(data[1]) if data[0] == "encoded" else data[1]
+        kind, value = data
+        if kind == "encoded":
+            return self._thread.values.decode(value)
+        return deepcopy(value) if kind == "copied" else value
 
 
 class Thread(InMemorySaver):
@@ -117,15 +132,13 @@ class Thread(InMemorySaver):
         self._journal.remove()
         await self._journal.flush()
 
-    def encode(self, value: Any) -> Any:
-        """Returns the value itself if no journal can have it."""
+    def _encode(self, value: Any) -> _Encoded | _Plain:
         try:
             with self._lock:
-                return _Encoded(self.values.encode(value)) if self._is_storable else value
+                return _Encoded(self.values.encode(value)) if self._is_storable else _Plain(value)
         except Exception as error:  # The classes of the application can raise anything.
-            self._is_storable = False
-            self._soon(partial(self._journal.give_up, error))
-            return value
+            self._give_up(error)
+            return _Plain(value)
 
     def put(self, config: RunnableConfig, checkpoint: Any, metadata: Any, new_versions: Any) -> RunnableConfig:
         place = config["configurable"]
@@ -136,8 +149,8 @@ class Thread(InMemorySaver):
             self._own.put(config, checkpoint, metadata, checkpoint["channel_versions"] if is_first else new_versions)
         with self._lock:
             all_values = checkpoint["channel_values"]
-            values = {key: self.encode(all_values[key]) for key in new_versions if key in all_values}
-            rest = self.encode([{**checkpoint, "channel_values": {}}, metadata, new_versions])
+            values = {key: self._encode(all_values[key]) for key in new_versions if key in all_values}
+            rest = self._encode([{**checkpoint, "channel_values": {}}, metadata, new_versions])
             if self._is_storable:
                 encoded = {key: one.value for key, one in values.items()}
                 self._add({"type": "checkpoint", **_place_of(config), "values": encoded, "rest": rest.value})
@@ -149,7 +162,7 @@ class Thread(InMemorySaver):
         if self._own:
             self._own.put_writes(config, writes, task_id, task_path)
         with self._lock:
-            writes = [(channel, self.encode(value)) for channel, value in writes]
+            writes = [(channel, self._encode(value)) for channel, value in writes]
             if self._is_storable:
                 encoded = [[channel, one.value] for channel, one in writes]
                 self._add({"type": "writes", **_place_of(config), "task": [task_id, task_path], "writes": encoded})
@@ -166,9 +179,14 @@ class Thread(InMemorySaver):
         return self
 
     def _add(self, record: Json) -> None:
-        self._journal.add(record)
+        if self._is_storable and not self._journal.add(record, _STATE_BYTES_MAX + self.values.answer_bytes):
+            self._give_up("The state is too large. Give the graph a checkpointer that all servers share.")
         if self._is_shared:
             self._soon(self._journal.send)
+
+    def _give_up(self, cause: object) -> None:
+        self._is_storable = False
+        self._soon(partial(self._journal.give_up, cause))
 
     # A thread of a node can outlast the loop.
     def _soon(self, function: Callable[[], None]) -> None:
@@ -203,7 +221,7 @@ class Thread(InMemorySaver):
             case "nodes":
                 # The graph would end without an error at a node that it lacks.
                 return {*record["nodes"]} <= {*self._nodes}
-            case "message" | "class":
+            case "message" | "class" | "value":
                 self.values.restore(record)
             case "counters" if record["run"] == self._run.answer_id:
                 self.counters |= record["counters"]
@@ -215,6 +233,18 @@ class Thread(InMemorySaver):
                 writes = [(channel, _Encoded(value)) for channel, value in record["writes"]]
                 super().put_writes({"configurable": place}, writes, *record["task"])
         return True
+
+
+def remove_superseded(run: ModelRun) -> None:
+    """Deletes the thread of the previous answer, if a user message has taken the place of a decision."""
+    answers = [one for one in run.messages if one["role"] == "assistant"]
+    if run._call.decisions or run.attempt > 1 or not answers:
+        return
+    calls: list[Any] = [part for part in answers[-1]["parts"] if "approval" in part]
+    details = [call["approval"].get("descriptor") for call in calls[-1:] if isinstance(call["approval"], dict)]
+    for one in details:
+        if isinstance(one, dict) and isinstance(id := one.get("thread"), str):
+            Journal(run._call.run.turn.chat, id, is_patient=False).remove(exists=True)
 
 
 def _is_counter(value: object) -> bool:

@@ -1,7 +1,8 @@
 """Turns the values of a graph's state into JSON, and back.
 
 Each checkpoint has all messages. So a message gets a number, and a list of messages becomes a range of numbers. Those
-of earlier turns are stored only by their IDs.
+of earlier turns are stored only by their IDs. Each other large value gets a number too. A long list or text is divided
+into such values, so a checkpoint stores only what it has gained.
 
 The default serializer of LangGraph calls any function that stored data names. Here, stored data can name only the safe
 types of LangGraph, and the models, dataclasses, enums and named tuples that the process has imported.
@@ -9,19 +10,27 @@ types of LangGraph, and the models, dataclasses, enums and named tuples that the
 
 import base64
 import dataclasses
+import hashlib
+import json
 import math
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from typing import Any
 
-from langchain_core.messages import BaseMessage
+from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 from langgraph.types import Send
 
 from .._chats.format.fields import Json
 
 ClassName = tuple[str, str]
+
+_INLINE_BYTES_MAX = 256
+_PIECE_ITEMS = 16
+_PIECE_CHARACTERS = 4096
+# The checkpoints of one step have about this size.
+_STEP_BYTES = 8 * 1024
 
 
 class UnstorableError(Exception):
@@ -38,6 +47,10 @@ class Values:
         # These are copies, because a node can change a message in place. None is a message that the context has lost.
         self._messages: list[BaseMessage | None] = []
         self._numbers: dict[str | None, int] = {}
+        self._values: list[Any] = []
+        self._value_numbers: dict[bytes, int] = {}
+        self.answer_bytes = 0
+        """An estimate of the records for the responses and results, which the chat has too."""
         self._classes: set[ClassName] = set()
         self._serializer: Any = None
         self.lacks_question = False
@@ -46,14 +59,24 @@ class Values:
     def restore(self, record: Json) -> None:
         if record["type"] == "class":
             self._allow((record["module"], record["name"]))
+        elif record["type"] == "value":
+            self._value_numbers[_digest_of(json.dumps(record["value"]))] = len(self._values)
+            self._values.append(record["value"])
         elif "id" in record:
             self._keep(self._history.get(record["id"]))
             self.lacks_question = record["id"] not in self._history
         else:
-            self._keep(self.decode(record["value"]))
+            self._keep(self._counted(self.decode(record["value"])))
 
     def encode(self, value: Any) -> Any:
+        return self._shared(self._encoded(value))
+
+    def _encoded(self, value: Any) -> Any:
         kind = type(value)
+        if kind is str and len(value) > _PIECE_CHARACTERS:
+            return self._joined("text", _pieces_of(value, _PIECE_CHARACTERS))
+        if kind is list and len(value) > _PIECE_ITEMS and not all(isinstance(one, BaseMessage) for one in value):
+            return self._joined("lists", [["list", *map(self.encode, one)] for one in _pieces_of(value, _PIECE_ITEMS)])
         if value is None or kind in (str, bool, int) or (kind is float and math.isfinite(value)):
             return value
         if kind is dict and all(type(key) is str for key in value):
@@ -73,6 +96,12 @@ class Values:
         match value:
             case dict():
                 return {key: self.decode(one) for key, one in value.items()}
+            case ["value", number]:
+                return self.decode(self._values[number])
+            case ["text", *pieces]:
+                return "".join(map(self.decode, pieces))
+            case ["lists", *pieces]:
+                return [item for piece in pieces for item in self.decode(piece)]
             case ["message", number]:
                 return next(self._copies(number, number + 1), None)
             case ["messages", *ranges]:
@@ -87,6 +116,27 @@ class Values:
                 raise UnstorableError("A later version of the package has stored it.")
         return value
 
+    def _joined(self, tag: str, pieces: list[Any]) -> list[Any]:
+        pieces = [*map(self._shared, pieces)]
+        if len(pieces) <= _PIECE_ITEMS:
+            return [tag, *pieces]
+        return self._joined(tag, [[tag, *some] for some in _pieces_of(pieces, _PIECE_ITEMS)])
+
+    def _shared(self, encoded: Any) -> Any:
+        if not isinstance(encoded, str | list | dict) or len(text := json.dumps(encoded)) <= _INLINE_BYTES_MAX:
+            return encoded
+        if (digest := _digest_of(text)) not in self._value_numbers:
+            self._on_record({"type": "value", "value": encoded})
+            self._value_numbers[digest] = len(self._values)
+            self._values.append(encoded)
+        return ["value", self._value_numbers[digest]]
+
+    def _counted(self, message: BaseMessage) -> BaseMessage:
+        if isinstance(message, AIMessage | ToolMessage) and message.id not in self._numbers:
+            # Base64 takes a third more, and a result can be stored before and after it has its ID.
+            self.answer_bytes += _STEP_BYTES + 3 * len(ascii([message.content, getattr(message, "tool_calls", 0)]))
+        return message
+
     def _number_of(self, message: BaseMessage) -> int:
         number = self._numbers.get(message.id)
         if number is not None and _is_same(message, self._messages[number]):
@@ -95,7 +145,7 @@ class Values:
             self._on_record({"type": "message", "id": message.id})
             return self._keep(self._history[message.id])
         # LangGraph too turns the tuples and objects within a message into lists and dicts.
-        self._on_record({"type": "message", "value": self._packed(message, is_exact=False)})
+        self._on_record({"type": "message", "value": self._packed(self._counted(message), is_exact=False)})
         return self._keep(message.model_copy(deep=True))
 
     def _keep(self, message: BaseMessage | None) -> int:
@@ -130,6 +180,14 @@ class Values:
 
 def _is_same(message: BaseMessage, other: BaseMessage | None) -> bool:
     return type(message) is type(other) and vars(message) == vars(other)
+
+
+def _pieces_of(whole: Any, size: int) -> list[Any]:
+    return [whole[start : start + size] for start in range(0, len(whole), size)]
+
+
+def _digest_of(text: str) -> bytes:
+    return hashlib.sha256(text.encode()).digest()
 
 
 def _ranges_of(numbers: Iterable[int]) -> list[list[int]]:

@@ -28,7 +28,7 @@ from ._langgraph_messages import messages_of
 from ._langgraph_order import EarlyResult, EarlyResults, LateResults, Permit
 from ._langgraph_start import Start, Starter
 from ._langgraph_steps import Steps
-from ._langgraph_thread import Thread
+from ._langgraph_thread import Thread, remove_superseded
 from ._loop import Loop
 
 __all__ = ["messages_of", "steering", "stream"]
@@ -54,6 +54,7 @@ async def stream(
     config: RunnableConfig | None = None,
     nodes: Collection[str] | None = None,
     idempotent: Collection[str] = (),
+    keep_hidden: bool = False,
     **options: Any,
 ) -> AsyncGenerator[parts.AnswerPart, None]:
     """Runs a graph for `format="parts"`.
@@ -62,21 +63,30 @@ async def stream(
         state: The other fields of the input.
         nodes: The nodes whose models write the answer. Default: all, except for "tools" and the graphs within it.
         idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
+        keep_hidden: Later turns also get what nodes add to `messages` beside the answer, such as documents.
         options: Further arguments of `astream`, such as `context`.
     """
     loop = Loop(run, "langgraph", starts_tools=True)
-    values = _Attempt(graph, run, loop, Answer(run, nodes), config or {}, options).answer(state or {}, idempotent)
-    async with aclosing(loop.watch(values)) as watched:
+    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden)
+    attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, config or {}, options)
+    async with aclosing(loop.watch(attempt.answer(state or {}, idempotent))) as watched:
         async for value in watched:
             yield value
 
 
 class _Attempt:
     def __init__(
-        self, graph: Pregel, run: ModelRun, loop: Loop, answer: Answer, config: RunnableConfig, options: dict[str, Any]
+        self,
+        graph: Pregel,
+        run: ModelRun,
+        loop: Loop,
+        answer: Answer,
+        history: History,
+        config: RunnableConfig,
+        options: dict[str, Any],
     ) -> None:
         self._graph, self._run, self._loop, self._answer, self._options = graph, run, loop, answer, options
-        self._history = History(run, loop)
+        self._history = history
         self._thread: Thread | None = None
         self._late = LateResults()
         decisions = run._call.decisions
@@ -92,6 +102,7 @@ class _Attempt:
         run, answer, history = self._run, self._answer, self._history
         repeated = [*dict.fromkeys([*repeated_ids(run, idempotent), *waiting_ids(run)])]
         await history.load(run.messages)
+        is_waiting = False
         try:
             await self._open_thread()
             starter = Starter(self._graph, self._config, run, answer, history, repeated)
@@ -111,7 +122,12 @@ class _Attempt:
                 await self._thread.flush(shares=True)
             for request in requests:
                 yield request
+            is_waiting = bool(answer.interrupts)
         finally:
+            if self._thread and run._call.run.outcome:
+                self._thread.remove_soon()
+            elif self._thread and not is_waiting:
+                await run._call.when_ended(self._thread.remove)
             if run._call.run.outcome == "stopped":
                 await self._after_stop()
         if not answer.interrupts:
@@ -119,7 +135,7 @@ class _Attempt:
             for id in [id for id in answer.open if id in answer.expected]:
                 yield parts.ToolError(id, INTERRUPTED_TEXT)
             await history.finish()
-            await run._call.when_finished(self._delete_thread)
+            await run._call.when_ended(self._delete_thread)
 
     @property
     def _has_saver(self) -> bool:
@@ -128,6 +144,7 @@ class _Attempt:
     async def _open_thread(self) -> None:
         run = self._run
         if Thread.fits(self._graph, run):
+            remove_superseded(run)
             thread = Thread(self._graph, run, self._id, copies_of(self._history.before))
             if await thread.open(exists=bool(run._call.decisions) or (run.continues and run.attempt > 1)):
                 self._thread, self._graph = thread, self._graph.copy({"checkpointer": thread})
@@ -136,8 +153,6 @@ class _Attempt:
             self._options["durability"] = "sync"
 
     async def _after_stop(self) -> None:
-        if self._thread:
-            self._thread.remove_soon()
         for id, output in (await self._late.outputs_of(self._answer.open)).items():
             # The error replaces the result which says that a call waits for another one.
             results = [*self._answer.of_early_result(output)]
@@ -146,9 +161,7 @@ class _Attempt:
                 await self._loop.add_late(result)
 
     async def _delete_thread(self) -> None:
-        if self._thread:
-            await self._thread.remove()
-        if self._has_saver:
+        if self._has_saver and self._run._call.run.outcome in (None, "finished"):
             await self._graph.checkpointer.adelete_thread(self._config["configurable"]["thread_id"])
 
     # Returns the values of each event of the graph.
@@ -159,7 +172,7 @@ class _Attempt:
         if not isinstance(start.graph.channels.get("messages"), LastValue | None):
             modes.append("values")
         steps = Steps(self._run, self._loop, answer, start.graph, start.last_step, self._thread)
-        config = merge_configs(config, {"callbacks": [self._late]})
+        config = merge_configs(config, {"callbacks": [self._late, self._history.models]})
         if self._run.continues:
             config, modes = merge_configs(config, {"callbacks": [steps, EarlyResults()]}), [*modes, "custom"]
         options = {"stream_mode": modes, "subgraphs": True, "version": "v1"}

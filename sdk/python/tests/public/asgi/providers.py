@@ -110,6 +110,8 @@ class Provider:
         if not body.get("stream"):
             return web.json_response(whole)
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
+        # A client that a later test collects could not close a connection of this event loop.
+        response.force_close()
         try:
             await response.prepare(request)
             for i, events in enumerate(blocks):

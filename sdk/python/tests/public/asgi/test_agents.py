@@ -55,7 +55,7 @@ class Page:
             "llm": llm(self.script),
             "current_user": lambda: user,
         }
-        exec(re.sub("mainstem = .*\nchats = Chats.*", "chats = given", COMMON) + change(code), self.names)
+        exec(re.sub("mainstem = .*\nchats = Chats.*(\n .*)*", "chats = given", COMMON) + change(code), self.names)
         self.app = self.names["app"]
         self.shown: list[Any] = []
         """The messages before the next one."""

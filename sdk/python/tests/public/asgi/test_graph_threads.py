@@ -115,6 +115,64 @@ async def test_stop_deletes_the_thread(deploy: Deploy) -> None:
     await eventually(lambda: has_no_thread(servers.page))
 
 
+async def test_new_message_deletes_the_thread_of_an_approval(deploy: Deploy) -> None:
+    servers = await deploy("langgraph", more=AGENT)
+    await servers.ask("use pay")
+    await servers.page.texts()
+    assert await threads_of(servers.page)
+    await servers.ask("hello")
+    await eventually(lambda: has_no_thread(servers.page))
+
+
+async def test_failure_deletes_the_thread(deploy: Deploy, errors: list[Any]) -> None:
+    code = """
+async def fail(state):
+    await airline.search("Oslo")
+    raise ValueError("The provider is away.")
+builder = StateGraph(MessagesState).add_node(fail).add_edge(START, "fail")
+"""
+    servers = await deploy("langgraph none", more=code)
+    servers.script.gate.clear()
+    servers.ask("hello")
+    await eventually(lambda: threads_of(servers.page))
+    servers.script.gate.set()
+    await eventually(lambda: has_no_thread(servers.page))
+    await eventually(lambda: errors)
+    errors.clear()
+
+
+@pytest.mark.parametrize("size", [10_000, 60_000])
+async def test_thread_has_what_the_state_gains_up_to_a_limit(deploy: Deploy, size: int) -> None:
+    code = """
+import secrets
+from langgraph.types import interrupt
+class State(MessagesState):
+    pages: list
+    text: str
+async def fetch(state):
+    pages = [*state.get("pages", []), *(secrets.token_hex(size // 200) for _ in range(50))]
+    return {"pages": pages, "text": "".join(pages)}
+async def report(state):
+    interrupt("Go on?")
+    airline.effects.append((len(state["text"]), state["text"] == "".join(state["pages"])))
+builder = StateGraph(State).add_node(fetch).add_node(report).add_edge(START, "fetch")
+builder.add_conditional_edges("fetch", lambda state: "fetch" if len(state["pages"]) < 1000 else "report")
+"""
+    servers = await deploy("langgraph", more=f"size = {size}{code}")
+    await servers.ask("hello")
+    await servers.page.texts()
+    if size == 10_000:
+        (thread,) = await threads_of(servers.page)
+        assert thread.size_bytes < 400_000
+        await servers.kill()
+        await servers.start()
+    else:
+        await eventually(lambda: has_no_thread(servers.page))
+    await servers.decide(True)
+    await servers.requests[-1]
+    assert servers.script.effects == [(size * 10, True)]
+
+
 async def test_thread_has_each_message_once_and_no_earlier_turn(deploy: Deploy) -> None:
     servers = await deploy("langgraph", more=AGENT)
     await servers.ask("secret")
@@ -193,7 +251,7 @@ graph = StateGraph(MessagesState).add_node(cached).add_edge(START, "cached").com
 def test_stored_image_of_a_tool_stays_an_image() -> None:
     from mainstem.frameworks import langgraph
 
-    image = [{"type": "image", "base64": "QQ==", "mime_type": "image/png"}]
+    image = [{"type": "image", "base64": "QQ==", "mime_type": "image/png", "extras": {}}]
     call = {"type": "tool-look", "toolCallId": "c", "state": "output-available", "input": {}}
     parts = [{**call, "output": output} for output in (image, [{"type": "hotel"}], [])]
     _, *results = langgraph.messages_of([{"id": "a", "role": "assistant", "parts": parts}])

@@ -33,6 +33,7 @@ class Graph(Subject):
 
         self.tools = [*map(tool_of, ["search", "screenshot", "pay", "finish"])]
         self.config: Json = {}
+        self.options: Json = {}
         options = {"api_key": "dummy", "max_retries": 0, "streaming": True}
         if api == "messages":
             from langchain_anthropic import ChatAnthropic
@@ -77,7 +78,7 @@ class Graph(Subject):
         from mainstem.frameworks import langgraph
 
         graph = self.compile(InMemorySaver())
-        return lambda run: langgraph.stream(graph, run, config=self.config)
+        return lambda run: langgraph.stream(graph, run, config=self.config, **self.options)
 
 
 class Agent(Graph):
@@ -147,7 +148,9 @@ async def test_agent(stage: Stage, seed: int) -> None:
 @pytest.mark.parametrize("seed", seeds(1))
 async def test_workflow(stage: Stage, seed: int) -> None:
     features = [one for one in FEATURES if one not in ("finish", "forbidden")]
-    await stage.compare(Workflow(stage, APIS[seed % 3]), seeded_script(seed, features), faults=1)
+    workflow = Workflow(stage, APIS[seed % 3])
+    workflow.options = {"keep_hidden": True}
+    await stage.compare(workflow, seeded_script(seed, features), faults=1)
 
 
 async def check(stage: Stage, subject: Subject, script: Any, *faults: str) -> None:
@@ -189,3 +192,15 @@ async def test_later_turn_gets_the_summary_in_place_of_its_messages(stage: Stage
 
     script = [[Step(calls=("search",)), Step(calls=("search",)), Step(says="Done.")], [Step(says="Done.")]]
     await check(stage, Agent(stage, "chat", summarize), script, "crash at model 0_2 begins")
+
+
+async def test_only_a_started_call_that_cannot_run_again_is_unknown(stage: Stage) -> None:
+    agent, script = Agent(stage, "chat"), [[Step(calls=("search",)), Step(says="Done.")]]
+    want, calm = await stage.alone(agent, script), await stage.play(agent, script)
+    before = calm.points[calm.points.index("tool 0_0_0 runs") - 1]
+    unstarted = await stage.check(agent, script, f"crash at {before}", want)
+    assert (unstarted.prompts[-1], unstarted.ledger) == (want.prompts[-1], want.ledger)
+    assert UNKNOWN in str((await stage.check(agent, script, "crash at tool 0_0_0 runs")).prompts[-1])
+    agent.options = {"idempotent": ["search"]}
+    repeated = await stage.play(agent, script, "crash at tool 0_0_0 runs")
+    assert (repeated.prompts, repeated.ledger) == (want.prompts, want.ledger * 2)

@@ -114,11 +114,11 @@ class ContinuingRun(Run):
         finally:
             if self.turn.lease:
                 await self._end_lease(self.turn.lease, is_over)
-        for clean_up in self.clean_ups if has_closed and self.outcome == "finished" else ():
+        for clean_up in self.clean_ups if has_closed and self.outcome else ():
             try:
                 await asyncio.wait_for(clean_up(), _times.FLUSH_SECONDS)
             except Exception:
-                logger.exception("The finished answer %s cannot delete the state of its agent.", self.turn.chat.name)
+                logger.exception("The answer %s cannot delete the state of its agent.", self.turn.chat.name)
 
     # Reports whether this attempt has closed the stream.
     async def _end_stream(self) -> bool:

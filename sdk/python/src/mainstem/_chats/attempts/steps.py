@@ -43,7 +43,7 @@ class StepwiseCall(ModelCall):
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
 
-    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+    async def when_ended(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         self.run.clean_ups.append(clean_up)
 
     async def save(self) -> None:

@@ -233,7 +233,7 @@ class ModelCall:
         turn = self.run.turn
         return decisions_of(turn.context or turn.request.messages)
 
-    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+    async def when_ended(self, clean_up: Callable[[], Awaitable[object]]) -> None:
         """Removes what only another attempt would need. A run with attempts does this after the store has its end."""
         await clean_up()
 

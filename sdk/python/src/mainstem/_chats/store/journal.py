@@ -34,6 +34,7 @@ class Journal:
         self._name = f"{chat.name}/threads/{path('{}', id)}"
         self._is_patient = is_patient
         self._waiting: list[bytes] = []
+        self._size = 0
         self._sending: asyncio.Task[None] | None = None
         # It is None until the stream exists.
         self._offset: str | None = None
@@ -50,10 +51,14 @@ class Journal:
             self.give_up(error)
         return []
 
-    def add(self, record: Json) -> None:
-        """Any thread can call it. The record waits for `send`."""
+    def add(self, record: Json, bytes_max: int) -> bool:
+        """Any thread can call it. The record waits for `send`. Returns False if the journal would be too large."""
         if not self.is_given_up:
-            self._waiting.append(encode(record))
+            self._size += len(text := encode(record))
+            if self._size > bytes_max:
+                return False
+            self._waiting.append(text)
+        return True
 
     def send(self) -> None:
         if self._waiting and (not self._sending or self._sending.done()):
@@ -71,11 +76,11 @@ class Journal:
             logger.warning(text, self._chat.name, cause)
         self.remove()
 
-    def remove(self) -> None:
-        """Ends the journal. `flush` waits for its deletion."""
+    def remove(self, *, exists: bool = False) -> None:
+        """Ends the journal. `flush` waits for its deletion. With `exists`, it can be that of another writer."""
         if not self.is_given_up:
             self.is_given_up, self._waiting = True, []
-            self._sending = keep(asyncio.create_task(self._remove(self._sending)))
+            self._sending = keep(asyncio.create_task(self._remove(self._sending, exists)))
 
     async def _take_over(self, first: Json, may_follow: Callable[[list[Json]], bool]) -> list[Json]:
         records: list[Json] = []
@@ -86,6 +91,7 @@ class Journal:
                 if (batch.index or 0) > len(records):
                     raise GoneError("Its journal is incomplete.")
                 records += batch.messages
+                self._size += len(encode(batch.messages))
                 self._offset = batch.offset
             if not may_follow(records):
                 break
@@ -140,10 +146,10 @@ class Journal:
     def _yield_to_other(self) -> None:
         self.is_given_up, self._waiting, self._offset = True, [], None
 
-    async def _remove(self, sending: asyncio.Task[None] | None) -> None:
+    async def _remove(self, sending: asyncio.Task[None] | None, exists: bool) -> None:
         if sending:
             await asyncio.wait([sending])
         # A key can lack the scope `delete`. The stream then expires.
         with suppress(MainstemError):
-            if self._offset:
+            if self._offset or exists:
                 await impatiently(self._chat.mainstem.delete(self._name))
