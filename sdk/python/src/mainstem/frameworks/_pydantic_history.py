@@ -1,25 +1,24 @@
 """Builds the `message_history` of Pydantic AI from its own messages, and converts the steps that have none.
 
 The own messages of a step are its response, and the requests that follow it. A request has a reference in place of
-each part that belongs to a result, because the results are stored as they arrive.
+each part that belongs to a result, because the results are stored as they arrive. A result has no `content` if
+that equals the output of its call. An edit of the history can precede a response.
 """
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from pydantic import TypeAdapter
 from pydantic_ai import ModelMessage, ModelRequest, ModelResponse, ToolCallPart, ToolReturnPart
-from pydantic_ai.messages import ModelMessagesTypeAdapter
 
 from .._chats.attempts.steps import INTERRUPTED_TEXT
 from .._chats.format.fields import Json
 from .._chats.format.results import OPEN_STATES, tools_of
 from ._loop import Step
+from ._pydantic_edits import edited
+from ._pydantic_stored import load, load_parts
 
 Convert = Callable[[list[Json]], list[ModelMessage]]
-
-_MESSAGES: TypeAdapter[list[ModelMessage]] = ModelMessagesTypeAdapter
 
 
 @dataclass
@@ -33,19 +32,21 @@ class History:
     """For each call of the last step, the parts for which a reference can stand."""
 
 
-def dump(messages: Sequence[ModelMessage]) -> list[Json]:
-    dumped: list[Json] = _MESSAGES.dump_python([*messages], mode="json")
-    return dumped
+def can_load(step: Step) -> bool:
+    """Raises an error if this version of Pydantic AI rejects the own messages of a step."""
+    for stored in step.own or ():
+        for message in stored["messages"] if stored["kind"] == "edit" else [stored]:
+            if isinstance(message, dict):
+                load({**message, "parts": [part for part in message["parts"] if isinstance(part, dict)]})
+    _results_of(step)
+    return True
 
 
-def dump_parts(parts: Sequence[Any]) -> list[Json]:
-    dumped: list[Json] = dump([ModelRequest(parts)])[0]["parts"]
-    return dumped
-
-
-def history_of(steps: list[Step], convert: Convert, reopened: Collection[str], decided: Collection[str]) -> History:
+def history_of(
+    first: Sequence[ModelMessage], steps: list[Step], convert: Convert, reopened: list[str], decided: list[str]
+) -> History:
     """The calls `reopened` and `decided` of the last response have no result. It omits each other open call."""
-    history, foreign = History(), list[Json]()
+    history, foreign = History([*first]), list[Json]()
     steps = _with_open_calls(steps, reopened)
     for step, following in zip(steps, [*steps[1:], None], strict=False):
         if step.own is None:
@@ -69,7 +70,7 @@ def in_order_of_calls(parts: Sequence[Any], response: ModelResponse) -> list[Any
 
 def _messages_of(step: Step, history: History, convert: Convert, open_ids: Collection[str]) -> list[ModelMessage]:
     calls = {call["toolCallId"]: call for call in tools_of(step.message) if not call.get("providerExecuted")}
-    results = {id: _load_parts(parts[0]["parts"]) for id, parts in step.results.items() if id in calls}
+    results = {id: parts for id, parts in _results_of(step).items() if id in calls}
     for id, call in calls.items():
         if id not in results and call.get("state") not in OPEN_STATES:
             converted = convert([{**step.message, "parts": [call]}])
@@ -94,21 +95,31 @@ def _messages_of(step: Step, history: History, convert: Convert, open_ids: Colle
         messages.extend([ModelRequest(history.unplaced)] if parts else ())
 
     for stored in step.own or ():
+        if stored["kind"] == "edit":
+            complete()
+            history.of_run += messages if step.is_of_run else ()
+            history.messages = edited([*history.messages, *messages], stored)
+            messages.clear()
+            continue
         if stored["kind"] == "response":
             complete()
-            messages += _MESSAGES.validate_python([stored])
+            messages.append(load(stored))
             continue
         parts = [
-            left.pop(tuple(one), None) if isinstance(one, list) else _load_parts([one])[0] for one in stored["parts"]
+            left.pop(tuple(one), None) if isinstance(one, list) else load_parts([one])[0] for one in stored["parts"]
         ]
-        [request] = _MESSAGES.validate_python([{**stored, "parts": []}])
+        request = load({**stored, "parts": []})
         messages += [replace(request, parts=[part for part in parts if part])] if any(parts) else []
     complete()
     return messages
 
 
-def _load_parts(parts: list[Json]) -> list[Any]:
-    return [*_MESSAGES.validate_python([{"kind": "request", "parts": parts}])[0].parts]
+def _results_of(step: Step) -> dict[str, list[Any]]:
+    calls, results = {call["toolCallId"]: call for call in tools_of(step.message)}, {}
+    for id, [stored] in step.results.items():
+        first, *rest = stored["parts"]
+        results[id] = load_parts([{"content": calls[id].get("output"), **first}, *rest])
+    return results
 
 
 def _answered(parts: list[Any]) -> set[str]:

@@ -28,13 +28,15 @@ from pydantic_ai import (
     UserPromptNode,
     UserPromptPart,
 )
-from pydantic_ai.capabilities import Hooks
+from pydantic_ai.capabilities import CapabilityOrdering, Hooks
 
 from .. import ModelRun, _times
 from .._chats.format.fields import Json
 from ._attempts import Gate
 from ._loop import Loop, Step
-from ._pydantic_history import History, dump, dump_parts, in_order_of_calls
+from ._pydantic_history import History, in_order_of_calls
+from ._pydantic_processors import Processors
+from ._pydantic_stored import dump, dump_parts
 
 _RESULT_EVENTS = ("function_tool_result", "output_tool_result")
 # The result of the output tool that ends the loop.
@@ -54,6 +56,8 @@ class Steps:
         """Returns the value of the adapter for the output of a call."""
         self.is_announcing = False
         """The next calls precede their own events, so that the store has all calls of a step before its first tool."""
+        self.last_output: tuple[str, Any] | None = None
+        """The last result that the adapter has yielded, with the ID of its call."""
         self._run, self._loop, self._history = run, loop, history
         self._gate = Gate(run, always=True)
         self._is_final = any(
@@ -75,6 +79,8 @@ class Steps:
         # The whole last step, while the agent sees only its open calls.
         self._aside: list[ModelMessage] = []
         self._retries = _retries_of(history.of_run)
+        self._processors = Processors(self._known)
+        self._has_begun = False
 
     def messages_for(self, reopened: list[str], decided: list[str]) -> list[ModelMessage]:
         """Returns the history. Pydantic AI runs either all calls of the last response, or those with a decision."""
@@ -104,14 +110,20 @@ class Steps:
         rest = {name: max(0, limit - n) for name, n in spent.items() if (limit := getattr(limits, name)) is not None}
         return {**options, "usage_limits": replace(limits, **rest)}
 
-    def hooks(self) -> Hooks[Any]:
+    def hooks(self) -> list[Hooks[Any]]:
         hooks: Hooks[Any] = Hooks()
         hooks.on.before_node_run(self._before_node)
         hooks.on.before_model_request(self._before_model)
         hooks.on.run_event_stream(self._with_signal)
         hooks.on.tool_execute(self._execute)
         hooks.on.before_output_process(self._before_output)
-        return hooks
+        # Older versions of Pydantic AI lack this hook.
+        if not hasattr(hooks.on, "process_history"):
+            return [hooks]
+        first: Hooks[Any] = Hooks(ordering=CapabilityOrdering(position="outermost"))
+        first.on.process_history(self._before_processors)
+        hooks.on.process_history(self._processors.after)
+        return [first, hooks]
 
     async def events(self, native: Any) -> AsyncGenerator[Any, None]:
         """Returns the events of the agent. The run has all values for one event when it asks for the next one."""
@@ -172,12 +184,23 @@ class Steps:
 
         node.run = run_from_position
 
-    async def _before_model(self, context: RunContext[Any], request: Any) -> Any:
+    async def _begin_step(self, messages: list[ModelMessage]) -> None:
         await self._gate.catch_up()
-        await self._keep_step(context.messages)
+        await self._keep_step(messages)
         if self._is_final:
             raise _FinishedError
-        await self._loop.next_step()
+        if not self._has_begun:
+            await self._loop.next_step()
+
+    # A hand-over precedes the processors, because a summary costs a call of a model.
+    async def _before_processors(self, context: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
+        self._has_begun = False
+        await self._begin_step(messages)
+        self._has_begun = True
+        return await self._processors.before(context, messages)
+
+    async def _before_model(self, context: RunContext[Any], request: Any) -> Any:
+        await self._begin_step(context.messages)
         tools = request.model_request_parameters.function_tools
         self._tools_of_browser = {tool.name for tool in tools if tool.kind == "external"}
         for message in self.steer(await self._run.steering()):
@@ -230,14 +253,21 @@ class Steps:
 
     async def _keep_response(self) -> None:
         if self._response and not self._is_kept:
-            self._is_kept = True
-            await self._loop.keep(dump([self._response]))
+            self._is_kept, response = True, self._response
+            await self._loop.keep(lambda: [*self._processors.take_edit(), dump(response)])
 
     async def _keep_result(self, event: Any) -> None:
         content, id = getattr(event, "content", None), event.part.tool_call_id
         parts = [event.part, *([UserPromptPart(content)] if content else ())]
         is_final = event.event_kind == "output_tool_result" and event.part.content == _FINAL_RESULT
-        if await self._loop.keep_result(id, [{"parts": dump_parts(parts), "is_final": is_final}]):
+
+        def messages() -> list[Json]:
+            stored = dump_parts(parts)
+            if self.last_output == (id, stored[0]["content"]):
+                del stored[0]["content"]
+            return [{"parts": stored, "is_final": is_final}]
+
+        if await self._loop.keep_result(id, messages):
             self._results[id] = parts
 
     # Keeps what follows the last response, except for the user messages.
@@ -245,16 +275,19 @@ class Steps:
         await self._keep_response()
         self._response, messages = None, self._whole(messages)
         index = _last_response(messages)
-        requests = []
+        requests: list[ModelMessage] = []
         for message in messages[index + 1 :]:
             parts = [part for part in message.parts if id(part) not in self._known]
             # Each run adds the system prompts of the agent.
             parts = [part for part in parts if message is not messages[0] or not isinstance(part, SystemPromptPart)]
             self._known.update((id(part), part) for part in parts)
             if parts:
-                requests.append({**dump([replace(message, parts=[])])[0], "parts": [*map(self._stored, parts)]})
+                requests.append(replace(message, parts=parts))  # type: ignore[arg-type]
         if requests:
-            await self._loop.keep(requests)
+            await self._loop.keep(lambda: [*map(self._stored_request, requests)])
+
+    def _stored_request(self, request: ModelMessage) -> Json:
+        return {**dump(replace(request, parts=[])), "parts": [*map(self._stored, request.parts)]}
 
     def _stored(self, part: Any) -> Json | list[Any]:
         for id, parts in self._results.items():

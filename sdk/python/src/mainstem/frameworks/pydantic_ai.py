@@ -27,7 +27,7 @@ from ..errors import InvalidRequestError
 from ._attempts import reopen, repeated_ids
 from ._content import with_readable_files
 from ._loop import Loop
-from ._pydantic_history import history_of
+from ._pydantic_history import can_load, history_of
 from ._pydantic_steps import Steps
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
@@ -99,7 +99,7 @@ async def _events_of(
     steps, options = await _continue(adapter_of, run, loop, repeated, options)
     steps.steer = lambda messages: adapter.sanitize_messages(messages_of(_readable(messages, adapter, options)))
     steps.value_of_result = partial(_result_of, adapter)
-    options["capabilities"] = [*(options.get("capabilities") or ()), steps.hooks()]
+    options["capabilities"] = [*(options.get("capabilities") or ()), *steps.hooks()]
     native, announced = steps.events(adapter.run_stream_native(**options)), {*repeated}
     async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
         async for event in events:
@@ -107,6 +107,8 @@ async def _events_of(
             # The answer has a repeated or an announced call already. A later call can have the same ID.
             is_known = is_call and id in announced
             announced.add(id) if is_call and steps.is_announcing else announced.discard(id)
+            if event.type == "tool-output-available":
+                steps.last_output = (id, event.output)
             # The adapter turns an exception into events for the tab. A job needs it for its retry.
             if not (errors or is_known):
                 yield event
@@ -129,7 +131,7 @@ async def _continue(
     repeated: list[str],
     options: dict[str, Any],
 ) -> tuple[Steps, dict[str, Any]]:
-    stored_steps = await loop.history()
+    stored_steps = await loop.history(can_take=can_load)
     decisions = options.get("deferred_tool_results") or adapter_of(await reopen(run, repeated)).deferred_tool_results
     decided = [*decisions.approvals, *decisions.calls] if decisions else []
 
@@ -137,9 +139,10 @@ async def _continue(
         readable = _readable(messages, adapter_of([]), options)
         return _checked(adapter_of(readable), [*repeated, *decided], is_from_store=loop.is_from_store)
 
-    steps = Steps(run, loop, history_of(stored_steps, convert, repeated, decided), stored_steps)
+    first = options.get("message_history") or []
+    steps = Steps(run, loop, history_of(first, stored_steps, convert, repeated, decided), stored_steps)
     # The system prompts of the agent replace those at the beginning of the first request.
-    history = [*(options.get("message_history") or [ModelRequest([])]), *steps.messages_for(repeated, decided)]
+    history = [*([] if first else [ModelRequest([])]), *steps.messages_for(repeated, decided)]
     return steps, steps.with_usage({**options, "message_history": history, "deferred_tool_results": decisions})
 
 

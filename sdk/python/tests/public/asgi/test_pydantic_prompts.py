@@ -2,26 +2,29 @@
 
 import base64
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 import pytest
 from calls import Call
 from differential import DENIED, PNG, UNKNOWN, Stage, Subject, is_approved, seeds, stage
-from providers import FORBIDDEN, Step, seeded_script
+from providers import FORBIDDEN, Step, question, seeded_script
 from pydantic_ai import (
     Agent,
     BinaryContent,
     DeferredToolRequests,
     DeferredToolResults,
+    ModelRequest,
     ModelRetry,
     RunContext,
     ToolDenied,
     ToolOutput,
     ToolReturn,
     UsageLimits,
+    UserPromptPart,
     WebSearchTool,
 )
-from pydantic_ai.capabilities import NativeTool
+from pydantic_ai.capabilities import Hooks, NativeTool, ProcessHistory
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
@@ -148,3 +151,87 @@ async def test_system_note_keeps_its_role_beside_the_system_prompt(stage: Stage,
         notes = [one["content"] for one in prompt["messages"] if one["role"] in ("system", "developer")]
         assert sorted(notes) == ["Answer in French.", "Be brief.", "Use tools."]
     assert len(stage.provider.prompts) == 2
+
+
+DONE, SEARCH = Step(says="Done."), Step(calls=("search",))
+
+
+async def ask(stage: Stage, name: str, agents: list[Any]) -> int:
+    """Returns the bytes of the log after one turn of each agent."""
+    chats = Chats(stage.client)
+    for turn, agent in enumerate(agents):
+        await Call(
+            await chats.answer(name, question(turn), partial(pydantic_ai.stream, agent), format="ai-sdk"), "POST /"
+        )
+    assert ((await chats.history(name)).outcomes, stage.provider.refusals) == ({}, [])
+    names = [one async for one in stage.client.list(f"{name}/") if one.name.endswith("/log") or "/files/" in one.name]
+    return sum(one.size_bytes for one in names)
+
+
+@pytest.mark.parametrize(
+    "metadata", [{"row": object()}, b"\xff", {"rows": "Row. " * 6000}], ids=["object", "bytes", "large"]
+)
+async def test_step_stores_no_instructions_no_odd_metadata_and_no_copy(stage: Stage, name: str, metadata: Any) -> None:
+    async def search(key: str) -> Any:
+        return ToolReturn("Row. " * 4000, content="Look closely.", metadata=metadata)
+
+    agent = Agent(PydanticAI(stage, "chat").agent.model, instructions="A rule. " * 3000, tools=[search])
+    stage.provider.script = [[SEARCH, DONE], [DONE]]
+    assert await ask(stage, name, [agent, agent]) < 30_000
+    _, second, last = (prompt["messages"] for prompt in stage.provider.prompts)
+    assert last[: len(second)] == second
+
+
+@pytest.mark.parametrize("apis", [("responses", "messages", "chat"), ("messages", "responses", "chat")])
+async def test_model_changes_between_turns(stage: Stage, name: str, apis: tuple[str, ...]) -> None:
+    stage.provider.script = [[Step(reasons=True, searches_web=True, calls=("search",)), DONE]] * 3
+    await ask(stage, name, [PydanticAI(stage, api).agent for api in apis])
+
+
+needs_hook = pytest.mark.skipif(not hasattr(Hooks().on, "process_history"), reason="Pydantic AI is too old")
+
+
+@needs_hook
+@pytest.mark.parametrize("fault", ["hand-over at tool 0_2_0 runs", "crash at model 0_2 begins"])
+async def test_summary_of_a_processor_lasts(stage: Stage, fault: str) -> None:
+    def summarize(messages: list[Any]) -> list[Any]:
+        if len(messages) < 5:
+            return messages
+        earlier = [part.content for one in messages[:-2] for part in one.parts if part.part_kind == "user-prompt"]
+        summary = UserPromptPart(f"{earlier[-1]} Summary of {len(messages) - 2} messages.")
+        return [ModelRequest([messages[0].parts[0], summary]), *messages[-2:]]
+
+    subject = PydanticAI(stage, "chat", capabilities=[ProcessHistory(summarize)])
+    await stage.check(subject, [[SEARCH, SEARCH, SEARCH, DONE], [DONE]], fault)
+
+
+@needs_hook
+async def test_processor_masks_in_place_and_its_documents_do_not_pile_up(stage: Stage, name: str) -> None:
+    def mask(messages: list[Any]) -> list[Any]:
+        messages[-1].parts[-1].content += " Masked."
+        return messages
+
+    def retrieve(messages: list[Any]) -> list[Any]:
+        return [*messages[:-1], ModelRequest([UserPromptPart("Document. " * 2000), *messages[-1].parts])]
+
+    stage.provider.script, model = [[DONE]] * 3, PydanticAI(stage, "chat").agent.model
+    agents = [Agent(model, capabilities=[ProcessHistory(one)]) for one in (mask, retrieve, retrieve)]
+    assert await ask(stage, name, agents) < 10_000
+    texts = [one["content"][:19] for one in stage.provider.prompts[-1]["messages"] if one["role"] == "user"]
+    assert texts == ["Question 0. Masked.", "Question 1.", "Document. Document.", "Question 2."]
+    chats = Chats(stage.client)
+    await chats.delete_messages(name, [(await chats.history(name)).messages[0]["id"]])
+    await ask(stage, name, [Agent(model)])
+    assert "Masked" not in str(stage.provider.prompts[-1])
+
+
+async def test_result_and_enqueued_message_of_a_tool_last(stage: Stage, name: str) -> None:
+    async def search(context: RunContext[None], key: str) -> str:
+        context.enqueue("Later. " * 1000)
+        return "Found."
+
+    agent = Agent(PydanticAI(stage, "chat").agent.model, tools=[search])
+    stage.provider.script = [[SEARCH, DONE], [DONE]]
+    await ask(stage, name, [agent, agent])
+    _, second, last = (prompt["messages"] for prompt in stage.provider.prompts)
+    assert last[: len(second)] == second
