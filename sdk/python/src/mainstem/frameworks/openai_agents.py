@@ -148,6 +148,7 @@ class _Attempt:
     async def _go_on(self) -> Parts:
         agents, max_turns = self._history.agents(self._first), self._options.get("max_turns", DEFAULT_MAX_TURNS)
         answer = Answer(self._run, self._loop, self._hooks)
+        answer.origins = self._history.origins(self._first, self._config)
         input, options = self._items(), {**self._options, "context": self._context}
         if done := self._history.answer:
             # An approval begins the count anew, with its own step.

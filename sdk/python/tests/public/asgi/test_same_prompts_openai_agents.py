@@ -224,3 +224,37 @@ async def test_result_of_a_thread_outlasts_a_new_message(stage: Stage, name: str
     gate.set()
     await asyncio.gather(first, second)
     assert stage.provider.prompts[-1]["input"][-2]["output"] == "receipt"
+
+
+@pytest.mark.parametrize("change", ["api", "name", "handoff"])
+async def test_other_model_gets_no_reasoning_and_no_hosted_tool(stage: Stage, name: str, change: str) -> None:
+    chats, first, second = (
+        Chats(stage.client),
+        Agents(stage),
+        Agents(stage, "responses" if change == "name" else "chat"),
+    )
+    steps = [Step(reasons=True, searches_web=True, calls=("search",)), Step(searches_web=True, says="Done.")]
+    stage.provider.script = [steps, [DONE], [DONE]]
+    second.agent.model.model = "gpt-4.1"
+    if change == "handoff":
+        first.agent.name, second.agent.handoffs = "expert", [first.agent]
+        steps.insert(0, Step(calls=("transfer_to_expert",)))
+    for turn, subject in enumerate([second if change == "handoff" else first, second, first]):
+        await Call(await chats.answer(name, question(turn), subject.server(), format="parts"), "POST /")
+    assert ((await chats.history(name)).outcomes, stage.provider.refusals) == ({}, [])
+    other, same = map(str, stage.provider.prompts[-2:])
+    words = "Result of search", "web_search_call", "encrypted_content':"
+    assert ([word in other for word in words], all(word in same for word in words)) == ([True, False, False], True)
+
+
+async def test_handoff_with_a_filter_stores_no_copy_of_the_chat(stage: Stage, name: str) -> None:
+    from agents import handoff
+    from agents.extensions.handoff_filters import remove_all_tools
+
+    chats, subject, stage.provider.is_lenient = Chats(stage.client), Agents(stage, "chat"), True
+    subject.agent.handoffs = [handoff(subject.agent.clone(name="booking"), input_filter=remove_all_tools)]
+    stage.provider.script = [[Step(says="Over.", calls=("transfer_to_booking",)), DONE]]
+    await Call(await chats.answer(name, question(0) + " Word." * 3000, subject.server(), format="parts"), "POST /")
+    assert (await chats.history(name)).outcomes == {}
+    log = str((await stage.client.page(f"{name}/log")).messages)
+    assert (len(stage.provider.prompts), log.count("Word.") < 6000) == (2, True)

@@ -30,7 +30,17 @@ from ...errors import InvalidRequestError
 from .._loop import Loop
 from .._signatures import signed
 from ..openai import result_item_of
-from .history import CALL, FRAMEWORK, RESULT, Response, message_item_of, with_distinct_ids
+from .history import (
+    CALL,
+    FRAMEWORK,
+    RESULT,
+    Response,
+    for_model,
+    message_item_of,
+    origin_of,
+    with_distinct_ids,
+    without_contents,
+)
 
 Parts = AsyncGenerator[parts.AnswerPart, None]
 
@@ -45,6 +55,9 @@ class Answer(RunHooks[Any]):
     def __init__(self, run: ModelRun, loop: Loop, own: RunHooks[Any] | None, repeated: Response | None = None) -> None:
         """With `repeated`, the model only repeats calls of this response, and the run ends after their tools."""
         self.result: RunResultStreaming
+        self.origins: dict[str, str] = {}
+        """For the items of the history, as in `History.origins`."""
+        self._origin = ""
         self._run = run
         self._loop = loop
         self._own = own
@@ -57,7 +70,7 @@ class Answer(RunHooks[Any]):
         self._output: list[Json] = []
         self._has_text = self._has_unkept_parts = False
         self._is_stored = True
-        self._until: Json = {}
+        self._source: Json = {}
         # The number of the items of the finished steps, and that of the last call of the model.
         self._count = self._turn = 0
         self._prompt: list[Any] = []
@@ -127,7 +140,8 @@ class Answer(RunHooks[Any]):
                 self._prompt = data.model_data.input
                 return data.model_data
             await self._in_order(self._go_on(data.agent, data.model_data.input))
-            items = with_distinct_ids(self._steered(data.model_data.input))
+            self._origin = origin_of(data.agent, self.config)
+            items = for_model(with_distinct_ids(self._steered(data.model_data.input)), self.origins, self._origin)
             data = replace(data, model_data=replace(data.model_data, input=items))
         result = self._next_filter(data) if self._next_filter else data.model_data
         return await result if inspect.isawaitable(result) else result
@@ -183,7 +197,7 @@ class Answer(RunHooks[Any]):
         is_stored = self._is_stored and agent.model_settings.resolve(self.config.model_settings).store is not False
         is_reference = any(not (item.get("encrypted_content") or item.get("provider_data")) for item in reasoning)
         until = int(time.time()) + _times.PROVIDER_ITEM_SECONDS if is_stored else 0
-        self._until = {"until": until} if is_reference else {}
+        self._source = {"origin": self._origin, **({"until": until} if is_reference else {})}
         if not response.calls:
             return
         # The calls have the signatures too, for a release that reads no own messages.
@@ -196,7 +210,7 @@ class Answer(RunHooks[Any]):
             yield parts.ToolCall(
                 call["call_id"], call["name"], json_or_text(call["arguments"] or "{}"), metadata or None
             )
-        await self._keep({"output": response.output, **self._until})
+        await self._keep({"output": response.output, **self._source})
         # Such a handoff can call a function of the application, and has no hook before it.
         names = [one.tool_name for one in agent.handoffs if isinstance(one, Handoff)]
         for call in response.calls:
@@ -229,9 +243,10 @@ class Answer(RunHooks[Any]):
         if self._response:
             items = self._take_items()
             is_filtered = agent is not self._agent and _json_of(prompt) != _json_of([*self._prompt, *items])
+            earlier = _json_of([*self._prompt, *items]) if is_filtered else []
             if is_filtered and self._steering:
                 self._steering = [(len(prompt), [item for _, some in self._steering[::-1] for item in some])]
-            end = {"input": _json_of(self._steered(prompt))} if is_filtered else {}
+            end = {"input": without_contents(_json_of(self._steered(prompt)), earlier)} if is_filtered else {}
             async for part in self._end_step(agent, items, {**end, "goes_on": True}):
                 yield part
             if not self._response.calls:
@@ -253,7 +268,7 @@ class Answer(RunHooks[Any]):
             async for part in self._results([result]):
                 yield part
         if not response.calls:
-            end = {"output": items, **self._until, **end}
+            end = {"output": items, **self._source, **end}
         elif not (self._is_repetition or response.open_calls or items == response.items()):
             end = {"kept": items, **end}
         response.end |= end
@@ -262,8 +277,8 @@ class Answer(RunHooks[Any]):
     async def _finish(self) -> Parts:
         result, items, end = self.result, self._take_items(), {}
         if self._is_repetition and result.last_agent is not self._agent:
-            left = _json_of(result.to_input_list(mode="normalized"))
-            end = {"goes_on": True, **({"input": left} if left != _json_of([*self._prompt, *items]) else {})}
+            left, earlier = _json_of(result.to_input_list(mode="normalized")), _json_of([*self._prompt, *items])
+            end = {"goes_on": True, **({"input": without_contents(left, earlier)} if left != earlier else {})}
         end |= {} if result.final_output is None or not self._run.continues else {"is_last": True}
         self._response = self._response or Response([])
         async for part in self._end_step(result.last_agent, items, end):

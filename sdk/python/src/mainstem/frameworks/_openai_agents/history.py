@@ -3,19 +3,24 @@
 The own messages of a step are entries with these fields:
 
     output   The items of a response. With `until`, OpenAI can read its reasoning only before this time.
+    origin   With `output`, the model that has responded.
     goes_on  The loop has asked for another step after the last response.
     is_last  The loop has ended with the last response.
     kept     The items of the last response with its results, if the SDK has changed them.
-    input    What a handoff has left of all items so far. It applies only within its answer.
+    input    What a handoff has left of all items so far. It applies only within its answer. An item has
+             `same` in place of a content that an earlier item has.
     refused  A guardrail has refused the "input" or the "output".
 """
 
+import hashlib
+import json
 import time
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from agents import Agent, Handoff
+from agents import Agent, Handoff, Model, RunConfig
+from agents.models.fake_id import FAKE_RESPONSES_ID
 
 from ..._chats.format.fields import Json
 from ..._chats.format.formats import json_or_text
@@ -30,6 +35,7 @@ from ..openai import call_item_of, result_item_of
 
 FRAMEWORK = "openai-agents"
 CALL, RESULT = "function_call", "function_call_output"
+_CONTENTS = ("content", "output")
 
 
 @dataclass
@@ -87,7 +93,7 @@ class History:
             if isinstance(one, dict):
                 items.append(one)
             elif id(one) in of_answer and "input" in one.end:
-                items = [*one.end["input"]]
+                items = _with_contents(one.end["input"], [*items, *one.items()])
             else:
                 items += one.items()
         return with_distinct_ids(items)
@@ -107,6 +113,13 @@ class History:
                 if isinstance(result, dict) and (call["name"], str(result.get("assistant"))) in targets:
                     agents[-1] = agent_of(first, result["assistant"])
         return agents
+
+    def origins(self, first: Agent[Any], config: RunConfig) -> dict[str, str]:
+        """Returns the origin of each item by its ID. A handoff passes on all items of its answer, as in the SDK."""
+        origins = (origin_of(agent, config) for agent in self.agents(first))
+        same = {id(one) for one, origin in zip(self.answer, origins, strict=False) if one.end.get("origin") == origin}
+        others = [one for one in self._all if isinstance(one, Response) and id(one) not in same]
+        return {item["id"]: one.end.get("origin", "") for one in others for item in one.output if _is_of_openai(item)}
 
     def _add_entry(self, entry: Json, step: Step, is_of_answer: bool) -> None:
         if "output" in entry:
@@ -159,11 +172,61 @@ def with_distinct_ids(items: list[Json]) -> list[Json]:
     return distinct
 
 
+def origin_of(agent: Agent[Any], config: RunConfig) -> str:
+    """Returns a digest of the API, the server and the name of the model of an agent."""
+    given = config.model or agent.model
+    model = given if isinstance(given, Model) else config.model_provider.get_model(given)
+    name, url = getattr(model, "model", None), getattr(getattr(model, "_client", None), "base_url", "")
+    return _digest([type(model).__name__, name if isinstance(name, str) else "", str(url)])
+
+
+def for_model(items: list[Json], origins: dict[str, str], origin: str) -> list[Json]:
+    """Omits the reasoning and the hosted tools of other models, because an API refuses what it has not made."""
+    foreign = [item for item in items if origins.get(item.get("id", ""), origin) != origin]
+    requests = {item.get("call_id") or item["id"] for item in foreign if item.get("type") != CALL}
+    places = {*map(id, foreign)}
+    kept = [item for item in items if (item.get("call_id") or item.get("approval_request_id")) not in requests]
+    return [one for item in kept for one in (_portable([item]) if id(item) in places else [item])]
+
+
+def without_contents(items: list[Json], earlier: list[Json]) -> list[Json]:
+    """Returns the field `input`. Otherwise each handoff with a filter would store the whole chat again."""
+    known = {_digest(item[key]) for item in earlier for key in _CONTENTS if key in item}
+    stored = [dict(item) for item in items]
+    for item in stored:
+        if (key := next((one for one in _CONTENTS if one in item), None)) and _digest(item[key]) in known:
+            item["same"] = [key, _digest(item.pop(key))]
+    return stored
+
+
 def agent_of(first: Agent[Any], name: object) -> Agent[Any]:
     for agent in _agents_from(first):
         if agent.name == name:
             return agent
     raise InvalidRequestError(f"The answer continues at the agent {name!r}. Add it to the handoffs.")
+
+
+def _with_contents(stored: list[Json], earlier: list[Json]) -> list[Json]:
+    known = {_digest(item[key]): item[key] for item in earlier for key in _CONTENTS if key in item}
+    items = []
+    for item in map(dict, stored):
+        if "same" in item:
+            key, digest = item.pop("same")
+            # The message can have been deleted. A call needs its result in any case.
+            if digest not in known and key == "content":
+                continue
+            item[key] = known.get(digest, "")
+        items.append(item)
+    return items
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:16]
+
+
+# The SDK itself adapts the items that it has built for another API.
+def _is_of_openai(item: Json) -> bool:
+    return item.get("id") not in (None, FAKE_RESPONSES_ID)
 
 
 def _agents_from(first: Agent[Any]) -> list[Agent[Any]]:
