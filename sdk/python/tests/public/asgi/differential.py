@@ -9,6 +9,7 @@ A test describes its framework as a `Subject`, and calls `Stage.compare` with a 
 The script runs with the framework alone, and with `Runs`. Then it runs again for each point, once with a hand-over and
 once with a crash. A point is a place in a response of the provider, a running tool, or a value of the adapter.
 `SOAK_SEEDS=N` selects N seeds and all points. `POINT="crash at value 7"` repeats one failure.
+`Stage.check` also takes the fault "expiry", which is a hand-over whose grace ends at the point.
 """
 
 import asyncio
@@ -71,10 +72,6 @@ class Subject:
         """Returns the model for the `Runs` of a further server."""
         raise NotImplementedError
 
-    def comparable(self, prompt: Json) -> Json:
-        """Removes the differences that docs/guides/deploys.md lists from the body of a request."""
-        return prompt
-
 
 @dataclass
 class Play:
@@ -90,6 +87,8 @@ class Play:
     """The history of the chat at the end."""
     stored: set[str] = field(default_factory=set)
     """The keys of the calls whose results had reached the model before the fault."""
+    unknown: set[str] = field(default_factory=set)
+    """The keys of the calls whose outcome is unknown in the end."""
 
 
 class Stage:
@@ -115,7 +114,7 @@ class Stage:
     async def compare(self, subject: Subject, script: Script, *, faults: int = 6) -> None:
         """`faults` is the size of the seeded sample that an ordinary run of the tests takes from all faults."""
         want, calm = await self.alone(subject, script), await self.play(subject, script)
-        _check(subject, "no fault", calm, want, ())
+        _check("no fault", calm, want, ())
         every = [f"{kind} at {point}" for point in dict.fromkeys(calm.points) for kind in ("hand-over", "crash")]
         chosen = every if SOAK_SEEDS else random.Random(repr(script)).sample(sorted(every), min(faults, len(every)))
         for fault in [one for one in every if one == os.environ["POINT"]] if "POINT" in os.environ else chosen:
@@ -127,13 +126,13 @@ class Stage:
         """Compares the run with one fault, such as "crash at tool 0_1_0 runs", with the framework alone."""
         got = await self.play(subject, script, fault)
         assert fault.partition(" at ")[2] in got.points, f"{fault}: the run has not reached this point"
-        unknown = {part["input"]["key"] for part in _parts_of(got) if UNKNOWN in _result_of(part)}
-        assert fault.startswith("crash") or not unknown, f"{fault}: a hand-over has interrupted {unknown}"
+        unknown = got.unknown
+        assert not (fault.startswith("hand-over") and unknown), f"{fault}: a hand-over has interrupted {unknown}"
         assert not unknown & got.stored, f"{fault}: a finished call has lost its result"
         assert len({key.rpartition("_")[0] for key in unknown}) <= 1, f"{fault}: {unknown} are of several steps"
         if unknown or not want:
             want = await self.alone(subject, script, unknown)
-        _check(subject, fault, got, want, unknown)
+        _check(fault, got, want, unknown)
         if calm and not unknown:
             assert _shown(got) == _shown(calm), f"{fault}: the tab shows another answer"
         return got
@@ -163,6 +162,7 @@ class Stage:
                     message = _decided(history.messages[-1])
                 play.failed.append(history.messages[-1]["id"] in history.outcomes)
             play.messages = history.messages
+            play.unknown = {part["input"]["key"] for part in _parts_of(play) if UNKNOWN in _result_of(part)}
         assert not self.provider.refusals, f"{fault or 'no fault'}: {self.provider.refusals[0]}"
         return play
 
@@ -233,7 +233,8 @@ class _Servers:
     async def disturb(self) -> None:
         """Returns when the fault has begun."""
         begun = asyncio.Event()
-        change = self._crash(begun) if "crash" in self.fault else self._hand_over(begun)
+        kinds = {"hand-over": self._hand_over, "expiry": self._expire, "crash": self._crash}
+        change = kinds[self.fault.partition(" at ")[0]](begun)
         # In the context of a tool, LangGraph would take the graph of the next server for a subgraph.
         self.change = Context().run(asyncio.create_task, change)
         await begun.wait()
@@ -241,6 +242,11 @@ class _Servers:
     async def _hand_over(self, begun: asyncio.Event) -> None:
         asyncio.get_running_loop().call_soon(begun.set)
         await self._runs.hand_over(grace_seconds=3600)
+        await self.start()
+
+    async def _expire(self, begun: asyncio.Event) -> None:
+        await self._runs.hand_over(grace_seconds=0)
+        begun.set()
         await self.start()
 
     async def _crash(self, begun: asyncio.Event) -> None:
@@ -268,12 +274,12 @@ async def stage(client: Mainstem, cluster: Cluster, monkeypatch: pytest.MonkeyPa
         yield Stage(client, cluster, provider)
 
 
-def _check(subject: Subject, fault: str, got: Play, want: Play, unknown: Collection[str]) -> None:
+def _check(fault: str, got: Play, want: Play, unknown: Collection[str]) -> None:
     ids = [f"call_{key}" for key in unknown]
-    prompts, wanted = ([subject.comparable(_masked(one, ids)) for one in play.prompts] for play in (got, want))
+    prompts, wanted = ([_masked(one, ids) for one in play.prompts] for play in (got, want))
     # A crash can cost one call of the model.
     repeated = [i for i in range(1, len(prompts)) if prompts[i] == prompts[i - 1]]
-    if repeated and fault.startswith("crash"):
+    if repeated and fault.startswith(("crash", "expiry")):
         del prompts[repeated[0]]
     for i, (one, other) in enumerate(zip(prompts, wanted, strict=False)):
         assert one == other, f"{fault}: prompt {i} differs\n got {json.dumps(one)}\nwant {json.dumps(other)}"
