@@ -37,7 +37,7 @@ class Processors:
     async def after(self, _: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
         if lent := self._lent:
             parts = [[part for part in one.parts if part not in lent] for one in messages]
-            messages = [replace(one, parts=some) for one, some in zip(messages, parts, strict=True) if some]  # type: ignore[arg-type]
+            messages = [replace(one, parts=some) for one, some in zip(messages, parts, strict=True) if some]
         self._lent = []
         self._known.clear()
         self._known.update((id(part), part) for message in messages for part in message.parts)

@@ -282,7 +282,7 @@ class Steps:
             parts = [part for part in parts if message is not messages[0] or not isinstance(part, SystemPromptPart)]
             self._known.update((id(part), part) for part in parts)
             if parts:
-                requests.append(replace(message, parts=parts))  # type: ignore[arg-type]
+                requests.append(replace(message, parts=parts))
         if requests:
             await self._loop.keep(lambda: [*map(self._stored_request, requests)])
 
