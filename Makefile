@@ -202,7 +202,7 @@ soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
 soak-prompts: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=10 "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
-	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k same_prompts
+	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
 	SOAK_SEEDS=100 sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
 soak-transport: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts

@@ -2,13 +2,14 @@
 
 import asyncio
 import os
+import re
 import subprocess
 import sys
 import uuid
 from pathlib import Path
 
 import pytest
-from differential import Stage, stage
+from differential import EXPIRED, SOAK_SEEDS, UNKNOWN, Stage, stage
 from providers import Step, question
 from pydantic_ai import Agent
 from pydantic_ai.models.openai import OpenAIChatModel
@@ -19,6 +20,7 @@ from mainstem import Chats, Runs
 from mainstem.frameworks import pydantic_ai
 
 from cluster import ROOT
+from support import send_to_node
 
 __all__ = ["stage"]
 
@@ -100,3 +102,69 @@ async def test_run_goes_to_the_previous_release_and_back(stage: Stage, old_sourc
     results = [message["content"] for message in prompts[-1] if message["role"] == "tool"]
     assert (results, stage.provider.refusals) == (["new 0_0_0", "new 1_0_0", "old 1_1_0", "new 1_2_0"], [])
     assert [len(prompt) for prompt in prompts] == [1, 3, 5, 7, 9, 11, 13]
+
+
+# It answers until the tool with a key begins. The process then dies, unless the script has ended before.
+DYING_SERVER = """
+import asyncio, os, sys
+from mainstem import Chats, Mainstem, Runs
+
+async def main(url, token, provider, name, framework, last_key, text):
+    async def search(key: str) -> str:
+        "Searches."
+        print(key, flush=True)
+        if key == last_key:
+            os._exit(0)
+        return f"Result {key}."
+
+    options = {"base_url": provider, "api_key": "dummy"}
+    if framework == "openai_agents":
+        from agents import Agent, OpenAIResponsesModel, function_tool
+        from openai import AsyncOpenAI
+        from mainstem.frameworks.openai_agents import stream
+        agent = Agent("a", model=OpenAIResponsesModel("gpt-5", AsyncOpenAI(**options)), tools=[function_tool(search)])
+    elif framework == "langgraph":
+        from langchain.agents import create_agent
+        from langchain_openai import ChatOpenAI
+        from mainstem.frameworks.langgraph import stream
+        agent = create_agent(ChatOpenAI(model="mock", streaming=True, **options), [search])
+    else:
+        from pydantic_ai import Agent
+        from pydantic_ai.models.openai import OpenAIChatModel
+        from pydantic_ai.providers.openai import OpenAIProvider
+        from mainstem.frameworks.pydantic_ai import stream
+        agent = Agent(OpenAIChatModel("mock", provider=OpenAIProvider(**options)), tools=[search])
+    async with Mainstem(url, token=token) as client:
+        chats, format = Chats(client, lease_seconds=3600), "ai-sdk" if framework == "pydantic_ai" else "parts"
+        runs = Runs(chats, lambda run: stream(agent, run), folder=f"{name}-runs/", format=format, deadline_seconds=7200)
+        await (chats.answer(name, text, runs) if text else runs.start())
+        while (await chats.history(name)).answer_id:
+            await asyncio.sleep(0.05)
+        await runs.hand_over()
+
+asyncio.run(main(*sys.argv[1:]))
+"""
+
+
+@pytest.mark.skipif(not SOAK_SEEDS, reason="three processes import a framework, so make soak runs it")
+@pytest.mark.parametrize("framework", ["openai_agents", "langgraph", "pydantic_ai"])
+async def test_releases_continue_after_each_others_crash(stage: Stage, old_source: Path, framework: str) -> None:
+    name, cluster = f"tests/{uuid.uuid4().hex}", stage.cluster
+    stage.provider.script = [[*[Step(calls=("search",))] * 4, Step(says="Done.")]]
+    ledger = []
+    for source, last_key, text in (None, "0_1_0", question(0)), (old_source, "0_3_0", ""), (None, "", ""):
+        async for lease in stage.client.list(f"{name}-runs/"):
+            await send_to_node("POST", stage.client.url(lease.name), EXPIRED)
+        server = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-c", DYING_SERVER, cluster.urls[0], cluster.api_key, f"{stage.provider.url}/v1"),
+            *(name, framework, last_key, text),
+            env={**os.environ, **({"PYTHONPATH": str(source)} if source else {})},
+            stdout=subprocess.PIPE,
+        )
+        ledger.append((await server.communicate())[0].decode().split())
+    assert ledger == [["0_0_0", "0_1_0"], ["0_2_0", "0_3_0"], []]
+    assert re.findall(f"Result 0_._0|{UNKNOWN}", str(stage.provider.prompts[-1])) == [
+        *("Result 0_0_0", UNKNOWN, "Result 0_2_0", UNKNOWN)
+    ]
+    history = await Chats(stage.client).history(name)
+    assert (history.outcomes, stage.provider.refusals, len(stage.provider.prompts)) == ({}, [], 5)

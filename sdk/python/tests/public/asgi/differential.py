@@ -40,7 +40,7 @@ UNKNOWN = "It is unknown whether the call took effect."
 DENIED = "The user has denied this call."
 PNG = "iVBORw0KGgo" + "A" * 389
 """The Base64 of the image that the tool "screenshot" returns. The mock refuses it within a text."""
-_EXPIRED = {"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
+EXPIRED = {"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
 
 
 def seeds(*usual: int) -> list[int]:
@@ -259,7 +259,7 @@ class _Servers:
         await self._runs.hand_over(grace_seconds=0)
         async for lease in client.list(f"{self._name}-runs/"):
             with suppress(aiohttp.ClientResponseError):
-                await send_to_node("POST", client.url(lease.name), _EXPIRED)
+                await send_to_node("POST", client.url(lease.name), EXPIRED)
         provider.is_deaf = False
         await self.start()
 
