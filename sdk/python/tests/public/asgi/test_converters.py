@@ -11,6 +11,8 @@ from providers import APIS, Json, Provider, Step
 from mainstem import ModelRun, parts
 from mainstem.frameworks import anthropic, openai
 
+from manual import blocks_of
+
 __all__ = ["stage"]
 
 URL = f"data:image/png;base64,{PNG}"
@@ -177,3 +179,15 @@ async def test_loop_around_a_plain_client_gets_the_same_prompts(stage: Stage, fa
     subject = PlainLoop(stage)
     async with subject.client:
         await stage.check(subject, script, fault)
+
+
+async def test_loop_of_the_manual_keeps_all_calls_of_a_response(stage: Stage) -> None:
+    [sample] = [one for one in blocks_of("docs/python-chats.md") if "run_tool(" in one]
+    subject, script = PlainLoop(stage), [[Step(reasons=True, calls=("search", "search")), Step(says="Done.")]]
+    options = {"model": "m", "max_tokens": 9, "thinking": {"type": "adaptive"}}
+    names = {"parts": parts, "prompt_of": anthropic.prompt_of, "client": subject.client, "OPTIONS": options}
+    exec(sample, names := {**names, "run_tool": lambda name, input: stage.tool(name, **input)})
+    subject.server = lambda: names["model"]
+    async with subject.client:
+        calm, got = [await stage.play(subject, script, fault) for fault in ("", "hand-over at tool 0_0_0 runs")]
+    assert (got.prompts, got.ledger) == (calm.prompts, ["search 0_0_0", "search 0_0_1"])
