@@ -27,8 +27,8 @@ from ..errors import InvalidRequestError
 from ._attempts import reopen, repeated_ids
 from ._content import with_readable_files
 from ._loop import Loop
-from ._pydantic_history import can_load, history_of
-from ._pydantic_steps import Steps
+from ._pydantic_ai.history import can_load, history_of
+from ._pydantic_ai.steps import Steps
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
 

@@ -9,7 +9,7 @@ from pydantic_ai import ModelMessage, ModelRequest, ModelResponse
 from pydantic_ai.messages import ModelMessagesTypeAdapter
 from pydantic_core import to_json
 
-from .._chats.format.fields import Json
+from ..._chats.format.fields import Json
 
 _MESSAGES: TypeAdapter[list[ModelMessage]] = ModelMessagesTypeAdapter
 # No model gets metadata, but a capability can note a little state there.

@@ -15,8 +15,8 @@ from typing import Any
 
 from pydantic_ai import ModelMessage
 
-from .._chats.format.fields import Json
-from ._pydantic_stored import dump, dump_parts, load, load_parts
+from ..._chats.format.fields import Json
+from .stored import dump, dump_parts, load, load_parts
 
 # An edit that adds more than it removes, such as documents for one question, must not pile up in the chat.
 _GROWTH_BYTES_MAX = 256

@@ -6,8 +6,8 @@ from typing import Any
 from pydantic_ai import ModelMessage, ModelRequest, RunContext, SystemPromptPart
 from pydantic_ai.capabilities import ProcessHistory
 
-from .._chats.format.fields import Json
-from ._pydantic_edits import copy_of, edit_of
+from ..._chats.format.fields import Json
+from .edits import copy_of, edit_of
 
 
 class Processors:

@@ -30,13 +30,13 @@ from pydantic_ai import (
 )
 from pydantic_ai.capabilities import CapabilityOrdering, Hooks
 
-from .. import ModelRun, _times
-from .._chats.format.fields import Json
-from ._attempts import Gate
-from ._loop import Loop, Step
-from ._pydantic_history import History, in_order_of_calls
-from ._pydantic_processors import Processors
-from ._pydantic_stored import dump, dump_parts
+from ... import ModelRun, _times
+from ..._chats.format.fields import Json
+from .._attempts import Gate
+from .._loop import Loop, Step
+from .history import History, in_order_of_calls
+from .processors import Processors
+from .stored import dump, dump_parts
 
 _RESULT_EVENTS = ("function_tool_result", "output_tool_result")
 # The result of the output tool that ends the loop.
