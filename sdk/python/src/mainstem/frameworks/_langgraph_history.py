@@ -20,8 +20,7 @@ from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
 from ._attempts import is_of_answer
 from ._langgraph_answer import INTERRUPT_TOOL, json_of
-from ._langgraph_messages import blocks_or_text, messages_of, result_message_of
-from ._langgraph_models import Models
+from ._langgraph_messages import Models, blocks_or_text, messages_of, result_message_of
 from ._loop import Loop, Step
 
 Key = str | None
