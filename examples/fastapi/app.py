@@ -13,7 +13,8 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
-chats = Chats(mainstem, file_urls=[], max_body_bytes=8 * 2**20, max_context_bytes=8 * 2**20)
+limit = 8 * 2**20
+chats = Chats(mainstem, file_urls=[], max_body_bytes=limit, max_context_bytes=limit)
 app = FastAPI()
 
 
