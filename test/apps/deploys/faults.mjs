@@ -1,6 +1,8 @@
 // Runs with six tools each pass through deploys, kills, a frozen server and a killed leader. Usage:
 //   node faults.mjs KIND,KIND RUNS DEPLOYS KILLS SEED PORT,PORT…
 import assert from "node:assert/strict"
+import { once } from "node:events"
+import { connect } from "node:net"
 import { Mainstem } from "@mainstem/sdk"
 import { createChats } from "@mainstem/sdk/ai-sdk"
 import { openPage } from "../chromium.mjs"
@@ -50,7 +52,11 @@ await settle()
 
 // At the signal, some runs are in a tool, and the others in their model. Each then finishes its step on its old server.
 // The servers of both languages swap their places.
-const isClosed = (url) => fetch(url).then((response) => !response.text(), () => true)
+// A server that stops can still serve a connection that it has, so each look needs a new one.
+function isClosed(port) {
+  const socket = connect(port, "127.0.0.1")
+  return once(socket, "connect").then(() => !socket.destroy(), () => true)
+}
 for (let i = 0; i < Number(deploys); i++) {
   const old = [...fleet.servers]
   await Promise.all(old.toReversed().map(({ kind }) => fleet.start(kind)))
@@ -62,7 +68,7 @@ for (let i = 0; i < Number(deploys); i++) {
   await until("the tools", () => held.length === inTool.length)
   world.off("tool", hold)
   const exits = old.map((server) => fleet.signal(server, "SIGTERM"))
-  for (const { name, port } of old) await until(`the closed port of ${name}`, () => isClosed(`http://127.0.0.1:${port}/`))
+  for (const { name, port } of old) await until(`the closed port of ${name}`, () => isClosed(Number(port)))
   for (const call of held) call.isHeld = false
   ids.filter((id) => !inTool.includes(id)).forEach(advance)
   for (const [index, [code, signal]] of (await Promise.all(exits)).entries()) {
@@ -109,7 +115,7 @@ for (let i = 0; i < Number(kills); i++) {
   // The last failover falls into the time in which the runs have no server.
   if (i === Number(kills) - 1) {
     console.log("the test can kill the leader")
-    const isDead = (url) => isClosed(`${url}/readyz`)
+    const isDead = (url) => isClosed(Number(new URL(url).port))
     await until("the end of a node", async () => (await Promise.all(DS_URL.split(",").map(isDead))).includes(true))
   }
   await fleet.start(server.kind)
