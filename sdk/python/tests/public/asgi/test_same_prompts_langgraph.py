@@ -204,3 +204,9 @@ async def test_only_a_started_call_that_cannot_run_again_is_unknown(stage: Stage
     agent.options = {"idempotent": ["search"]}
     repeated = await stage.play(agent, script, "crash at tool 0_0_0 runs")
     assert (repeated.prompts, repeated.ledger) == (want.prompts, want.ledger * 2)
+
+
+@pytest.mark.parametrize(("point", "unknown"), [("tool 0_0_0 runs", {"0_0_0"}), ("model 0_1 begins", set())])
+async def test_expired_grace_loses_only_what_was_running(stage: Stage, point: str, unknown: set[str]) -> None:
+    script = [[Step(calls=("search",)), Step(says="Done.")]]
+    assert (await stage.check(Agent(stage, "chat"), script, f"expiry at {point}")).unknown == unknown
