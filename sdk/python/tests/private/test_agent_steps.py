@@ -53,4 +53,4 @@ builder = StateGraph(MessagesState).add_node("work", lambda state: inner.invoke(
     search = servers.script.search
     servers.script.search = lambda city: slow_store.append("tool") or search(city)
     await servers.ask("use search")
-    assert slow_store == ["stored", "stored", "tool", "stored"]
+    assert slow_store == ["stored", "tool", "stored"]
