@@ -171,6 +171,30 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
     }),
   )
 
+  for (const [name, suffixOf] of Object.entries({ equal: () => "", changing: String })) {
+    it(
+      `stores few of its long and ${name} instructions`,
+      withSite(async (site) => {
+        const prepareStep: Prepare = ({ stepNumber }) =>
+          stepNumber < 3 ? { instructions: `rules${" ".repeat(3000)}${suffixOf(stepNumber)}` } : {}
+        const id = await compare(site, () => prepareStep)
+        assert.equal(JSON.stringify(await site.records(id)).split("rules").length - 1, name === "equal" ? 1 : 2)
+      }),
+    )
+  }
+
+  it(
+    "is not called as step 0 after a failure of the network",
+    withSite(async (site) => {
+      const prepareStep: Prepare = ({ stepNumber }) => {
+        if (stepNumber === 3) throw new TypeError("fetch failed", { cause: new Error("ECONNRESET") })
+        return {}
+      }
+      const { ledger, outcomes } = await answer(site, () => prepareStep, {})
+      assert.deepEqual([ledger.length, Object.values(outcomes!)], [3, ["failed"]])
+    }),
+  )
+
   const needy: Record<string, () => Prepare> = {
     "a method of a result":
       () =>

@@ -17,6 +17,9 @@ interface Carried<T extends ToolSet> {
   length: number
 }
 
+// The notes count for the user's quota, so an attempt stores only this many characters of instructions.
+const instructionsMax = 4096
+
 export class Position<T extends ToolSet> {
   /** The number of steps that the loop has got from this package, and not from the model. */
   hidden = 0
@@ -25,6 +28,7 @@ export class Position<T extends ToolSet> {
   readonly #own: PrepareOptions<T>
   readonly #onError: (error: unknown) => void
   #hasWarned = false
+  #instructionsLeft = instructionsMax
   #earlier: Promise<StepResult<T>[]> | undefined
   #carried: Carried<T> | undefined
 
@@ -122,29 +126,37 @@ export class Position<T extends ToolSet> {
     const editOf = carriesMessages(step) ? editorOf(step.messages) : undefined
     const own = await this.#ask(step, earlierCount)
     const { messages, instructions, ...contexts } = lastingOf(step, own)
-    const settings = packForRecord({ edit: messages && editOf!(messages), instructions })
-    await this.#steps.note({ number: step.stepNumber, carries: Object.keys(contexts).length > 0, job: { settings } })
+    const edit = messages && editOf!(messages)
+    const text = JSON.stringify(instructions) ?? ""
+    const length = text === JSON.stringify(step.instructions) ? 0 : text.length
+    const lacksInstructions = length > this.#instructionsLeft
+    if (!lacksInstructions) this.#instructionsLeft -= length
+    const settings = packForRecord(
+      lacksInstructions ? { edit, lacksInstructions } : { edit, instructions: length ? instructions : undefined },
+    )
+    const carries = lacksInstructions || Object.keys(contexts).length > 0
+    await this.#steps.note({ number: step.stepNumber, carries, job: { settings } })
     return own
   }
 
   // The function can miss a variable that it has set in another process, or a value that no stream can hold. It then
-  // gets only the steps of this attempt, which are whole. Any other error is a decision of the application.
+  // gets only the steps of this attempt, which are whole. Any other error is a decision of the application, or a
+  // failure of `fetch`, whose TypeError has a cause.
   async #ask(step: StepOptions<T>, earlierCount: number): Promise<Settings<T> | undefined> {
     try {
       const own = await this.#own.prepareStep!(step)
       if (earlierCount && own?.messages?.some(lacksContent)) throw new TypeError("A message has no content.")
       return own
     } catch (cause) {
-      if (!earlierCount || !(cause instanceof TypeError)) throw cause
+      if (!earlierCount || !(cause instanceof TypeError) || cause.cause) throw cause
       const steps = step.steps.slice(earlierCount)
       const own = await this.#own.prepareStep!({ ...step, steps, stepNumber: steps.length })
       const text = "prepareStep has failed with the steps of an earlier attempt, so it has got only those of this one."
       if (!this.#hasWarned) this.#onError(new Error(`${text} Let it handle a missing value.`, { cause }))
       this.#hasWarned = true
-      const forced = forcedBy(own)
       const hasRun = step.steps
         .slice(steps.length)
-        .some(({ toolCalls }) => toolCalls.some(({ toolName }) => toolName === forced))
+        .some(({ toolCalls }) => toolCalls.some(({ toolName }) => canForce(own, toolName)))
       return hasRun ? { ...own, toolChoice: "auto" } : own
     }
   }
@@ -183,9 +195,10 @@ function storedSettings<T extends ToolSet>(
   text: string | null | undefined,
   given: ModelMessage[],
 ): Settings<T> | undefined {
-  const stored = unpack(text) as { edit?: Edit; instructions?: unknown } | undefined
+  const stored = unpack(text) as { edit?: Edit; instructions?: unknown; lacksInstructions?: true } | undefined
   const messages = stored?.edit && applyEdit(stored.edit, given)
   if (!stored || (stored.edit && !messages)) return undefined
+  if (stored.lacksInstructions) return { messages }
   return { messages, instructions: stored.instructions, system: undefined } as Settings<T>
 }
 
@@ -196,10 +209,10 @@ function lacksContent(message: ModelMessage | undefined): boolean {
   )
 }
 
-function forcedBy<T extends ToolSet>(own: Settings<T> | undefined): unknown {
+function canForce<T extends ToolSet>(own: Settings<T> | undefined, name: string): boolean {
   const { toolChoice, activeTools } = own ?? {}
-  if (typeof toolChoice === "object") return toolChoice.toolName
-  return toolChoice === "required" && activeTools?.length === 1 ? activeTools[0] : undefined
+  if (typeof toolChoice === "object") return toolChoice.toolName === name
+  return toolChoice === "required" && (activeTools?.includes(name) ?? true)
 }
 
 function carriesMessages<T extends ToolSet>(step: StepOptions<T>): boolean {
