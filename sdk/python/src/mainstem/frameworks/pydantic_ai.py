@@ -24,9 +24,10 @@ from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
 from ..errors import InvalidRequestError
-from ._attempts import reopen, repeated_ids
+from ._attempts import is_of_answer, reopen, repeated_ids
 from ._content import with_readable_files
 from ._loop import Loop
+from ._pydantic_ai.edits import without_edits
 from ._pydantic_ai.history import can_load, history_of
 from ._pydantic_ai.steps import Steps
 
@@ -132,6 +133,8 @@ async def _continue(
     options: dict[str, Any],
 ) -> tuple[Steps, dict[str, Any]]:
     stored_steps = await loop.history(can_take=can_load)
+    # A history processor can count on the whole chat in each turn, without its own earlier changes.
+    stored_steps = [step if is_of_answer(run, step.message) else without_edits(step) for step in stored_steps]
     decisions = options.get("deferred_tool_results") or adapter_of(await reopen(run, repeated)).deferred_tool_results
     decided = [*decisions.approvals, *decisions.calls] if decisions else []
 

@@ -193,20 +193,21 @@ needs_hook = pytest.mark.skipif(not hasattr(Hooks().on, "process_history"), reas
 
 @needs_hook
 @pytest.mark.parametrize("fault", ["hand-over at tool 0_2_0 runs", "crash at model 0_2 begins"])
-async def test_summary_of_a_processor_lasts(stage: Stage, fault: str) -> None:
+async def test_summary_of_a_processor_lasts_within_its_answer(stage: Stage, fault: str) -> None:
     def summarize(messages: list[Any]) -> list[Any]:
         if len(messages) < 5:
             return messages
         earlier = [part.content for one in messages[:-2] for part in one.parts if part.part_kind == "user-prompt"]
         summary = UserPromptPart(f"{earlier[-1]} Summary of {len(messages) - 2} messages.")
-        return [ModelRequest([messages[0].parts[0], summary]), *messages[-2:]]
+        prompts = [part for part in messages[0].parts if part.part_kind == "system-prompt"]
+        return [ModelRequest([*prompts, summary]), *messages[-2:]]
 
     subject = PydanticAI(stage, "chat", capabilities=[ProcessHistory(summarize)])
-    await stage.check(subject, [[SEARCH, SEARCH, SEARCH, DONE], [DONE]], fault)
+    await stage.check(subject, [[SEARCH, SEARCH, SEARCH, DONE]], fault)
 
 
 @needs_hook
-async def test_processor_masks_in_place_and_its_documents_do_not_pile_up(stage: Stage, name: str) -> None:
+async def test_changes_of_a_processor_end_with_their_answer(stage: Stage, name: str) -> None:
     def mask(messages: list[Any]) -> list[Any]:
         messages[-1].parts[-1].content += " Masked."
         return messages
@@ -214,15 +215,27 @@ async def test_processor_masks_in_place_and_its_documents_do_not_pile_up(stage: 
     def retrieve(messages: list[Any]) -> list[Any]:
         return [*messages[:-1], ModelRequest([UserPromptPart("Document. " * 2000), *messages[-1].parts])]
 
-    stage.provider.script, model = [[DONE]] * 3, PydanticAI(stage, "chat").agent.model
-    agents = [Agent(model, capabilities=[ProcessHistory(one)]) for one in (mask, retrieve, retrieve)]
-    assert await ask(stage, name, agents) < 10_000
+    stage.provider.script, model = [[DONE]] * 4, PydanticAI(stage, "chat").agent.model
+    processors = mask, retrieve, lambda messages: messages[-1:], retrieve
+    agents = [Agent(model, capabilities=[ProcessHistory(one)]) for one in processors]
+    assert await ask(stage, name, agents) < 13_000
     texts = [one["content"][:19] for one in stage.provider.prompts[-1]["messages"] if one["role"] == "user"]
-    assert texts == ["Question 0. Masked.", "Question 1.", "Document. Document.", "Question 2."]
-    chats = Chats(stage.client)
-    await chats.delete_messages(name, [(await chats.history(name)).messages[0]["id"]])
-    await ask(stage, name, [Agent(model)])
-    assert "Masked" not in str(stage.provider.prompts[-1])
+    assert texts == ["Question 0.", "Question 1.", "Question 2.", "Document. Document.", "Question 3."]
+    assert "Masked" in str(stage.provider.prompts[0])
+
+
+async def test_system_prompt_runs_once_beside_a_processor(stage: Stage, name: str) -> None:
+    agent = Agent(PydanticAI(stage, "chat").agent.model, capabilities=[ProcessHistory(lambda messages: messages[-9:])])
+    questions = []
+
+    @agent.system_prompt
+    def documents(context: RunContext[Any]) -> str:
+        questions.append(context.messages[-1].parts[-1].content)
+        return "Documents."
+
+    stage.provider.script = [[DONE]]
+    await ask(stage, name, [agent])
+    assert questions == [question(0)]
 
 
 async def test_result_and_enqueued_message_of_a_tool_last(stage: Stage, name: str) -> None:

@@ -1,8 +1,7 @@
 """What the history processors of Pydantic AI have changed before a call of the model, such as a summary.
 
-An edit replaces the first `count` parts of the history, and only if they have its `digest`. So it ends when one of its
-messages is deleted or leaves the window. Its `messages` has ranges of these parts, and new messages, in which a number
-stands for such a part.
+An edit applies only within its answer. It replaces the first `count` parts of the history, and only if they have its
+`digest`. Its `messages` has ranges of these parts, and new messages, in which a number stands for such a part.
 """
 
 import hashlib
@@ -16,6 +15,7 @@ from typing import Any
 from pydantic_ai import ModelMessage
 
 from ..._chats.format.fields import Json
+from .._loop import Step
 from .stored import dump, dump_parts, load, load_parts
 
 # An edit that adds more than it removes, such as documents for one question, must not pile up in the chat.
@@ -69,6 +69,10 @@ def edited(messages: list[ModelMessage], edit: Json) -> list[ModelMessage]:
             mixed = [next(new) if isinstance(one, dict) else old[one][1] for one in entry["parts"]]
             result.append(replace(load({**entry, "parts": []}), parts=mixed))
     return result
+
+
+def without_edits(step: Step) -> Step:
+    return replace(step, own=step.own and [stored for stored in step.own if stored["kind"] != "edit"])
 
 
 # A converted part gets a new timestamp in each attempt.

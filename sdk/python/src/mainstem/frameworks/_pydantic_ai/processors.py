@@ -1,10 +1,8 @@
 """Two hooks that enclose the history processors of an agent of Pydantic AI, and note what these change."""
 
-from dataclasses import replace
 from typing import Any
 
-from pydantic_ai import ModelMessage, ModelRequest, RunContext, SystemPromptPart
-from pydantic_ai.capabilities import ProcessHistory
+from pydantic_ai import ModelMessage, RunContext, SystemPromptPart
 
 from ..._chats.format.fields import Json
 from .edits import copy_of, edit_of
@@ -15,8 +13,6 @@ class Processors:
         """`known` has the parts that need no keeping, by their identity."""
         self._known = known
         self._notes = {id for id, part in known.items() if isinstance(part, SystemPromptPart)}
-        self._is_first = True
-        self._lent: list[Any] = []
         # The system prompts of the agent, which each run adds.
         self._prompts: list[Any] = []
         self._before: list[ModelMessage] = []
@@ -24,21 +20,13 @@ class Processors:
         # The chat lacks what a processor has added, so no later edit would fit to it.
         self._has_grown = False
 
-    async def before(self, context: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
-        # The adapter adds the system prompts only after the processors of its first step.
-        if self._is_first and isinstance(first := messages[0], ModelRequest) and (agent := _with_processor(context)):
-            self._lent = await agent.system_prompt_parts(deps=context.deps, model=context.model, usage=context.usage)
-            messages = [replace(first, parts=[*self._lent, *first.parts]), *messages[1:]]
+    def before(self, messages: list[ModelMessage]) -> list[ModelMessage]:
         parts = messages[0].parts
         self._prompts = [one for one in parts if isinstance(one, SystemPromptPart) and id(one) not in self._notes]
-        self._is_first, self._before = False, copy_of(messages, self._prompts.__contains__)
+        self._before = copy_of(messages, self._prompts.__contains__)
         return messages
 
     async def after(self, _: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
-        if lent := self._lent:
-            parts = [[part for part in one.parts if part not in lent] for one in messages]
-            messages = [replace(one, parts=some) for one, some in zip(messages, parts, strict=True) if some]
-        self._lent = []
         self._known.clear()
         self._known.update((id(part), part) for message in messages for part in message.parts)
         self._after = copy_of(messages, self._prompts.__contains__)
@@ -50,10 +38,3 @@ class Processors:
         edit = None if self._has_grown else edit_of(before, after)
         self._has_grown = edit is None
         return edit or []
-
-
-def _with_processor(context: RunContext[Any]) -> Any:
-    capabilities: list[Any] = []
-    if context.root_capability:
-        context.root_capability.apply(capabilities.append)
-    return context.agent if any(isinstance(one, ProcessHistory) for one in capabilities) else None

@@ -193,11 +193,11 @@ class Steps:
             await self._loop.next_step()
 
     # A hand-over precedes the processors, because a summary costs a call of a model.
-    async def _before_processors(self, context: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
+    async def _before_processors(self, _: RunContext[Any], messages: list[ModelMessage]) -> list[ModelMessage]:
         self._has_begun = False
         await self._begin_step(messages)
         self._has_begun = True
-        return await self._processors.before(context, messages)
+        return self._processors.before(messages)
 
     async def _before_model(self, context: RunContext[Any], request: Any) -> Any:
         await self._begin_step(context.messages)
