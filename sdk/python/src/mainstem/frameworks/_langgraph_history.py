@@ -20,7 +20,7 @@ from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
 from ._attempts import is_of_answer
 from ._langgraph_answer import INTERRUPT_TOOL, json_of
-from ._langgraph_messages import Models, blocks_or_text, messages_of, result_message_of
+from ._langgraph_messages import Models, blocks_or_text, messages_of, plain_form_of, result_message_of
 from ._loop import Loop, Step
 
 Key = str | None
@@ -134,7 +134,10 @@ class History:
     # Returns the messages that later turns get for this state.
     def _lasting(self, state: list[BaseMessage]) -> list[BaseMessage]:
         if self._keeps_hidden:
-            return state
+            # The plain form for another model is no change by the graph.
+            whole = {one.id: one for one in self.messages if isinstance(one, AIMessage)}
+            pairs = ((whole.get(one.id, one), one) for one in state)
+            return [kept if _is_same(plain_form_of(kept), one) else one for kept, one in pairs]
         known = [*zip(_keys_of(self.messages), self.messages, strict=True)]
         old, new, earlier = dict(known), dict(zip(_keys_of(state), state, strict=True)), {*_keys_of(self.before)}
 
@@ -156,7 +159,10 @@ class History:
         if not removed:
             self._hidden.update(added)
         elif not (is_summary and all(map(may_change, removed))):
-            return [version_of(key, one) for key, one in known]
+            # A response that this answer has taken back is dropped in any case, with its results.
+            dropped = {key for key in removed if key not in earlier and isinstance(old[key], AIMessage)}
+            dropped |= {f"{key} {call['id']}" for key in dropped for call in getattr(old[key], "tool_calls", ())}
+            return [version_of(key, one) for key, one in known if key is None or key not in dropped]
         shown = (key for key in new if key in old or heads[key] in old or heads[key] not in self._hidden)
         return [version_of(key, old[key]) if key in old else new[key] for key in shown]
 

@@ -118,6 +118,13 @@ class Models(BaseCallbackHandler):
             self._of_responses |= {message.id: model for message in messages if message and message.id}
 
 
+def plain_form_of(message: BaseMessage) -> BaseMessage:
+    """Returns what `Models` makes of a message for another model."""
+    if isinstance(message, AIMessage) and _MODEL_KEY in message.response_metadata:
+        _make_plain(message := message.model_copy())
+    return message
+
+
 # An option or a tool of the provider lets LangChain choose another API of OpenAI for the same model.
 def _model_of(serialized: Json | None, metadata: Json | None, params: Json | None) -> str:
     options, metadata, params = (serialized or {}).get("kwargs", {}), metadata or {}, params or {}

@@ -32,12 +32,12 @@ def graph_of(llm: Any, prepare: Any, *, has_saver: bool) -> Any:
     return builder.add_edge(START, "first").add_edge("first", "agent").compile(InMemorySaver() if has_saver else None)
 
 
-async def ask_each(stage: Stage, graphs: list[Any]) -> str:
+async def ask_each(stage: Stage, graphs: list[Any], **options: Any) -> str:
     """Returns the log of the chat."""
     from mainstem.frameworks import langgraph
 
     name, chats, rest = f"tests/{uuid.uuid4().hex}", Chats(stage.client, lease_seconds=300), iter(graphs)
-    runs = Runs(chats, lambda run: langgraph.stream(next(rest), run), folder=f"{name}-runs/", format="parts")
+    runs = Runs(chats, lambda run: langgraph.stream(next(rest), run, **options), folder=f"{name}-runs/", format="parts")
     for turn in range(len(graphs)):
         await chats.answer(name, question(turn), runs)
         await runs.idle()
@@ -74,12 +74,34 @@ async def test_what_a_node_adds_lasts_for_one_answer(stage: Stage, change: str, 
     assert "Documents" not in stored
 
 
+@pytest.mark.parametrize("notes", [["system"], ["user"] * 3])
+async def test_removed_response_stays_removed_beside_other_messages(stage: Stage, notes: list[str]) -> None:
+    from langchain_core.messages import RemoveMessage
+    from langgraph.graph import START, MessagesState, StateGraph
+    from langgraph.prebuilt import ToolNode
+
+    subject = Graph(stage, "chat")
+
+    async def agent(state: Json) -> Json:
+        return {"messages": [await subject.llm.ainvoke(state["messages"])]}
+
+    async def guard(state: Json) -> Json:
+        removals = [RemoveMessage(one.id) for one in state["messages"][1:]]
+        return {"messages": [*removals, *((role, "Refused.") for role in notes)]}
+
+    builder = StateGraph(MessagesState).add_sequence([agent, ToolNode(subject.tools), guard]).add_edge(START, "agent")
+    stage.provider.script, stage.provider.is_lenient = [[Step(says="Secret.", calls=("search",))], DONE], True
+    await ask_each(stage, [builder.compile(), graph_of(subject.llm, lambda _: [], has_saver=False)])
+    assert [one["content"] for one in stage.provider.prompts[-1]["messages"]] == [question(0), question(1)]
+
+
 @pytest.mark.parametrize("apis", ["responses messages", "responses chat", "messages responses"])
-async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str) -> None:
+@pytest.mark.parametrize("keep_hidden", [False, True])
+async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str, keep_hidden: bool) -> None:
     llms = [Graph(stage, api).llm for api in apis.split()]
     search = {"type": "web_search_20250305", "name": "web_search"} if apis[0] == "m" else {"type": "web_search"}
     first, other = (graph_of(llm, lambda _: [], has_saver=True) for llm in (llms[0].bind_tools([search]), llms[1]))
     stage.provider.script = [[Step(reasons=True, searches_web=True, says="Found.")], DONE, DONE]
-    await ask_each(stage, [first, other, first])
+    await ask_each(stage, [first, other, first], keep_hidden=keep_hidden)
     prompts = [json.dumps(one.get("input") or one["messages"]) for one in stage.provider.prompts[1:]]
     assert [("Found." in prompt, "web_search" in prompt) for prompt in prompts] == [(True, False), (True, True)]
