@@ -258,3 +258,25 @@ async def test_handoff_with_a_filter_stores_no_copy_of_the_chat(stage: Stage, na
     assert (await chats.history(name)).outcomes == {}
     log = str((await stage.client.page(f"{name}/log")).messages)
     assert (len(stage.provider.prompts), log.count("Word.") < 6000) == (2, True)
+
+
+async def test_provider_is_asked_for_a_model_only_by_the_sdk(stage: Stage, name: str) -> None:
+    from agents import ModelProvider, RunConfig
+
+    subject, names = Agents(stage), []
+    model, subject.agent.model = subject.agent.model, "first"
+
+    class Provider(ModelProvider):
+        def get_model(self, model_name: str | None) -> Any:
+            names.append(model_name)
+            return model
+
+    subject.options = {"run_config": RunConfig(model_provider=Provider())}
+    stage.provider.script = [[Step(searches_web=True, says="Done.")], [DONE], [DONE]]
+    await subject.alone()(question(0))
+    count = len(names)
+    names.clear()
+    for turn, subject.agent.model in enumerate(["first", "second", "first"]):
+        await Call(await Chats(stage.client).answer(name, question(turn), subject.server(), format="parts"), "POST /")
+    assert len(names) == 3 * count
+    assert ["web_search_call" in str(prompt["input"]) for prompt in stage.provider.prompts[-2:]] == [False, True]

@@ -19,7 +19,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from agents import Agent, Handoff, Model, RunConfig
+from agents import Agent, Handoff, RunConfig
+from agents.models import get_default_model
 from agents.models.fake_id import FAKE_RESPONSES_ID
 
 from ..._chats.format.fields import Json
@@ -173,9 +174,11 @@ def with_distinct_ids(items: list[Json]) -> list[Json]:
 
 
 def origin_of(agent: Agent[Any], config: RunConfig) -> str:
-    """Returns a digest of the API, the server and the name of the model of an agent."""
-    given = config.model or agent.model
-    model = given if isinstance(given, Model) else config.model_provider.get_model(given)
+    """Returns a digest of the name of the model of an agent, with its API and server, or with its provider."""
+    model = config.model or agent.model or get_default_model()
+    # A provider can count its calls, or open a client in each one.
+    if isinstance(model, str):
+        return _digest([type(config.model_provider).__name__, model])
     name, url = getattr(model, "model", None), getattr(getattr(model, "_client", None), "base_url", "")
     return _digest([type(model).__name__, name if isinstance(name, str) else "", str(url)])
 
