@@ -4,7 +4,12 @@ import { origin } from "../lib/demo.mjs"
 import { serve } from "../lib/http.mjs"
 import { model } from "./model.mjs"
 
-const chats = createChats(new Mainstem({ url: origin }), { ttlSeconds: 3600, leaseSeconds: 5, fileUrls: [] })
+const chats = createChats(new Mainstem({ url: origin }), {
+  ttlSeconds: 3600,
+  leaseSeconds: 5,
+  fileUrls: [],
+  commonFiles: true,
+})
 const maxBytes = 16 * 2 ** 20
 const chatOf = (request) => new URL(request.url).pathname.split("/")[3]
 

@@ -11,6 +11,7 @@ const options = {
   history: { ttlSeconds: 90 * 86_400 },
   context: "store",
   fileUrls: [],
+  commonFiles: true,
   maxContextBytes: 8 * 1024 * 1024,
 } as const
 

@@ -361,8 +361,8 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await lifetimes(), [forever, forever])
   })
 
-  it("reach a model in a steering message, whose answer keeps the reference", async () => {
-    const { chats, upload, idle, errors, prefix } = open({ overlap: "steer" })
+  async function steerWithFile(commonFiles: boolean, content: string) {
+    const { chats, upload, idle, errors, prefix } = open({ overlap: "steer", commonFiles })
     const [prompts, steered] = [[] as string[], deferred()]
     const tokens = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 }
     const usage = { inputTokens: tokens, outputTokens: tokens }
@@ -396,11 +396,16 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     await idle()
     assert.doesNotMatch(prompts.join(), /file-of-bob/)
     assert.deepEqual(
-      prompts.map((prompt) => prompt.includes(btoa("steering"))),
+      prompts.map((prompt) => prompt.includes(content)),
       [false, true, true],
     )
     assert.deepEqual(summary((await chats.history("c")).messages), ["q1", "a (q2) a", "q3", "a"])
     const stored = (await first) + JSON.stringify(await all(mainstem.messages(`${prefix}c/log`, { live: false })))
     assert.deepEqual([stored.includes(btoa("steering")), (await first).includes(file.url), errors], [false, true, []])
-  })
+  }
+
+  it("reach a model in a steering message, whose answer keeps the reference", () =>
+    steerWithFile(false, btoa("steering")))
+
+  it("become texts in a steering message too, with commonFiles", () => steerWithFile(true, "[File f]\\nsteering"))
 })

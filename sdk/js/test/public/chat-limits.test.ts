@@ -195,6 +195,45 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(begun.slice(4).toSorted(), ["fourth", "third"])
   })
 
+  it("let a body wait only for earlier prompts, and only once it is known to be large", async () => {
+    const [mainstem, prefix, options] = [connect(), `${unique()}/`, { history: true, maxContextBytes: 25_000 }]
+    const [chats, gates] = [createChats(mainstem, { prefix, ...options }), new Map<string, () => void>()]
+    let isOver = false
+    const generate: GenerateRun = (_, messages) => {
+      const gate = deferred()
+      gates.set(messages.at(-1)!.id, gate.resolve)
+      return streamOf(...say("a"), ...(isOver ? [] : [gate.promise]))
+    }
+    const post = (id: string, bytes: number, headers = {}) => {
+      const body = JSON.stringify({ id, messages: [large(id, bytes)] })
+      return chats.handle(new Request("http://localhost/api/chat", { method: "POST", body, headers }), generate)
+    }
+    const responses = [await post("a", 20_000), await post("b", 20_000), await post("c", 20_000)]
+    await until("two models", () => gates.size === 2)
+    responses.push(await post("tiny", 10, { "Transfer-Encoding": "chunked" }))
+    await until("the tiny body", () => gates.has("tiny"))
+    const read: string[] = []
+    const upload = new Request("http://localhost/api/chat/u/stream?mainstem-file", {
+      method: "PUT",
+      body: "x".repeat(2000),
+    })
+    const waiting = [
+      chats.serve("u", upload).finally(() => read.push("upload")),
+      post("body", 2000).finally(() => read.push("body")),
+    ]
+    responses.push(await post("small", 10))
+    await until("the small body", () => gates.has("small"))
+    const later = chats.answer({ id: "later", messages: [large("later", 20_000)] }, generate)
+    await until("the later prompt", async () => (await chats.history("later")).messages.length)
+    assert.deepEqual(read, [])
+    gates.get("a")!()
+    await waiting[0]
+    assert.equal(gates.has("later"), false)
+    isOver = true
+    for (const open of gates.values()) open()
+    await Promise.all([...responses, ...waiting, later].map(async (response) => (await response).text()))
+  })
+
   it("have options that are checked", () => {
     for (const options of [{ maxContextBytes: 0 }, { maxLiveReads: NaN }]) {
       assert.throws(() => createChats(connect(), options), InvalidRequestError)

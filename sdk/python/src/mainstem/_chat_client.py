@@ -25,7 +25,7 @@ from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_f
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
 from ._chats.routes.naming import id_in_path, is_folder, name_in
-from ._chats.routes.request import chat_and_question, chat_for, is_body, request_of
+from ._chats.routes.request import chat_and_question, chat_for, claimed_body, is_body, request_of
 from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
@@ -35,7 +35,6 @@ from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
 from ._chats.store.files import StoredFile, media_type_of
-from ._chats.store.large_requests import take_memory
 from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
@@ -336,13 +335,11 @@ class Chats:
 
     # Returns the run of a request, or the response to a bad one.
     async def _ask(self, name: str, argument: object, *more: Any) -> Answering | Reservation | Reply:
-        size = argument.expected_bytes(self._options.max_body_bytes) if isinstance(argument, Request) else 0
-        prefix = escape_name(name[: name.rfind("/") + 1]) if size and "/" in name else ""
-        release = await take_memory(self._mainstem, prefix, self._options, "body", size)
-        try:
+        if not isinstance(argument, Request):
             return await self._read_and_ask(name, argument, *more)
-        finally:
-            release()
+        prefix = escape_name(name[: name.rfind("/") + 1]) if "/" in name else ""
+        with claimed_body(self._mainstem, prefix, self._options, argument) as claimed:
+            return await self._read_and_ask(name, claimed, *more)
 
     async def _read_and_ask(
         self,

@@ -17,6 +17,11 @@ export interface FileOptions {
    * permits only uploads and data URLs. Default: `["http://", "https://", "/"]`.
    */
   fileUrls?: readonly string[]
+  /**
+   * Of the files in user messages, a model gets only PNG, JPEG, GIF, WebP and PDF. It gets the text of a text file, and
+   * a note for each other one. Default: it gets all files.
+   */
+  commonFiles?: boolean
 }
 
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {

@@ -11,9 +11,8 @@ import { checkContainers, checkMessageSize } from "../format/sizes.ts"
 import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
-import { defaultFileBytes } from "../store/files.ts"
 import { describe, openBranch } from "../store/history.ts"
-import { takeMemory } from "../store/large-requests.ts"
+import { claimedBody } from "../store/large-requests.ts"
 import { waitMsOf } from "../store/listing.ts"
 import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
@@ -78,10 +77,7 @@ export async function handle<M extends UIMessage>(
   const [, parent = path, segment] = (path !== base && /^(.*)\/([^/]+)\/stream$/.exec(path)) || []
   if (base !== undefined && parent !== base) return refuse("NO_ROUTE", `The chats at ${api} have no such route.`)
   if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) return wrongMethod("GET, POST, PATCH, DELETE")
-  // A body without a length can have any. One beyond its limit is refused at once.
-  const bytesMax = method === "PUT" ? (scope.options.maxFileBytes ?? defaultFileBytes) : maxBodyBytes
-  const bytes = headers.has("Transfer-Encoding") ? bytesMax : Number(headers.get("Content-Length"))
-  const release = await takeMemory(scope, "body", bytes > bytesMax ? 0 : bytes, signal)
+  const { chunks, release } = claimedBody(scope, request, maxBodyBytes)
   try {
     if (segment && asksForFile(request)) {
       const id = idOf(segment)
@@ -90,7 +86,7 @@ export async function handle<M extends UIMessage>(
       return await promptly(scope, id, request, serveIt)
     }
     if (method === "POST" || method === "PATCH") {
-      const body = await readBody(request, maxBodyBytes)
+      const body = await readBody(request, chunks, maxBodyBytes)
       if (body instanceof Response) return body
       checkContainers(body, maxBodyBytes)
       if (method === "POST" && !segment) return await ask(scope, body, answerer, options)
@@ -233,7 +229,11 @@ async function fieldsOf({ body }: Request): Promise<Record<string, unknown>> {
   return parseObject(() => text) ?? {}
 }
 
-async function readBody({ method, headers, body }: Request, bytesMax: number): Promise<string | Response> {
+async function readBody(
+  { method, headers }: Request,
+  body: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+): Promise<string | Response> {
   // A web page of another site can post a form or a text with the cookies of the user, but no JSON.
   const isJson = /^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")
   if (method === "POST" && headers.has("Origin") && !isJson) {

@@ -6,7 +6,7 @@ import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
-import { withCommonContent, withContent } from "../format/input/readable.ts"
+import { readableMessage } from "../format/input/readable.ts"
 import type { InterruptedCall } from "../format/progress.ts"
 import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
 import { sizeOf } from "../format/sizes.ts"
@@ -16,7 +16,6 @@ import { takeMemory } from "../store/large-requests.ts"
 import type { Attempt } from "./attempt-interface.ts"
 import type { LateResults } from "./late-results.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
-import { isRejection, unlessRejected } from "./rejections.ts"
 import { sourceOf, withFewerPreviews, withoutFiles } from "./sources.ts"
 import type { PassOptions, Steering, SteeringMessages } from "./steering.ts"
 import type { Turn } from "./turn.ts"
@@ -88,49 +87,30 @@ interface Parts {
 export async function callModel(generate: Generate, parts: Parts): Promise<Puller<UIMessageChunk>> {
   const { chat, turn, attempt, isCurrent, onCall } = parts
   const { signal } = parts.recording
-  const [messages, run, simplify] = await argumentsOf(parts).catch((error: unknown) =>
+  const [messages, run] = await argumentsOf(parts).catch((error: unknown) =>
     signal.aborted ? [] : throwToHandler(error),
   )
   if (!messages || !run || signal.aborted) return sourceOf([])
   onCall()
-  const again = async () => {
-    const simpler = signal.aborted ? undefined : simplify?.()
-    return simpler && generate(signal, simpler, run)
-  }
-  let answer: Answer | undefined
-  try {
-    answer = await generate(signal, messages, run)
-  } catch (error) {
-    answer = isRejection(error) ? await again() : undefined
-    if (!answer) throw error
-  }
+  const answer = await generate(signal, messages, run)
   const isOfFramework = "toUIMessageStream" in answer
-  const chunksAgain = () => again().then((second) => second && chunksOf(second))
-  const source = parts.late.follow(
-    isOfFramework ? unlessRejected(answer, chunksOf(answer), chunksAgain) : chunksOf(answer),
-  )
+  const source = parts.late.follow(pullerOf(isOfFramework ? answer.toUIMessageStream() : answer))
   const whole = turn.withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
   return withFewerPreviews(attempt?.steps.follow(whole, isOfFramework) ?? whole, onCall)
 }
 
-function chunksOf(answer: Answer): Puller<UIMessageChunk> {
-  return pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
-}
-
-// Returns the messages and the run for `generate`. The function leaves in the messages only what each provider takes,
-// and returns them if this has changed one.
-async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun, () => UIMessage[] | undefined]> {
+// Returns the messages and the run for `generate`.
+async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const { chat, turn, steering, late, pass, recording, attempt, data } = parts
   const { id, request, continues, context = new Context(chat, request.messages) } = turn
   const { files, options } = chat
   const steps = attempt?.steps
   const onError = (error: unknown) => report(error, options)
-  let readable = withContent
   const prompt = async () => {
     const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages
     const whole = messages.map((message, i) => (i < messages.length - 1 ? withoutCutReferences(message) : message))
     const repaired = omitEmptySteps(denyEarlierApprovals(whole)).map(withUnknownOutcomes)
-    return (await files.inline(repaired, files.room(), recording.signal)).map(readable)
+    return (await files.inline(repaired, files.room(), recording.signal)).map((one) => readableMessage(one, options))
   }
   // A discarded steering message can be the only thing to which the model has to respond, so the first step needs it.
   // So does a message that has waited for an approval.
@@ -172,11 +152,5 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun, () => 
       return { ...prepared, tools: late.watch(prepared.tools) }
     },
   }
-  const simplify = () => {
-    const given = messages
-    readable = withCommonContent
-    messages = given.map(readable)
-    return messages.some((message, i) => message !== given[i]) ? messages : undefined
-  }
-  return [messages, run, simplify]
+  return [messages, run]
 }

@@ -9,7 +9,7 @@ import {
 } from "ai"
 import { answerTimes } from "../../times.ts"
 import { filesOf } from "../format/file-parts.ts"
-import { withContent } from "../format/input/readable.ts"
+import { readableMessage } from "../format/input/readable.ts"
 import { messagesOf } from "../log/tree.ts"
 import type { Chat } from "../store/chat.ts"
 
@@ -48,7 +48,7 @@ export class SteeringMessages {
         if (asks !== "steer" || this.#kept.has(id) || this.#loaded.has(id)) continue
         const [stored] = await messagesOf(log, [{ entry }])
         const inlined = await this.#chat.files.inline(stored ? [stored] : [], this.#room)
-        const [message] = await convertToModelMessages(inlined.map(withContent))
+        const [message] = await convertToModelMessages(inlined.map((one) => readableMessage(one, this.#chat.options)))
         if (this.#room.isExceeded) break // With its own answer, the user message gets all its files.
         if (stored && filesOf(stored).length) {
           this.#parts.set(

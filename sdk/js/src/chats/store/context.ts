@@ -5,10 +5,11 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
+import { isRestricted } from "../format/input/permitted.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { Log, State } from "../log/log.ts"
-import { deletedIds, type Node, nodesFrom } from "../log/tree.ts"
+import { deletedIds, isSame, type Node, nodesFrom } from "../log/tree.ts"
 import type { Chat } from "./chat.ts"
 import { messagesPerTurnMax, Room, wholeTurnsIn } from "./history.ts"
 
@@ -54,7 +55,8 @@ export class Context {
   }
 
   /** Returns the messages of a browser, whose last one the log has. After a reload, a tab has only the last turns. */
-  static async ofBrowser(chat: Chat, log: Log, messages: UIMessage[]): Promise<Context> {
+  static async ofBrowser(chat: Chat, log: Log, given: UIMessage[]): Promise<Context> {
+    const messages = await withStoredParts(log, given, chat.options.fileUrls)
     const ownNotes = messages.findIndex(({ role }) => role !== "system")
     const context = new Context(chat, messages.slice(ownNotes))
     const userIds = messages.filter(({ role }) => role === "user").map(({ id }) => id)
@@ -132,6 +134,25 @@ export async function openingOf(log: Log): Promise<NonNullable<State["opening"]>
   const firstId = await findUserMessage().catch(ignore(GoneError))
   log.state.opening = { question: firstId, notes: notes.length ? notes : undefined }
   return log.state.opening
+}
+
+// A tab's copy of a message of the server has lost what a browser may not send. Other requests need no read.
+async function withStoredParts(log: Log, given: UIMessage[], fileUrls?: readonly string[]): Promise<UIMessage[]> {
+  const indexes = new Map(given.flatMap((message, i) => (isRestricted(message) ? [[message.id, i] as const] : [])))
+  if (!indexes.size) return given
+  const messages = [...given]
+  for await (const node of shownNodes(log, log.state.head)) {
+    const index = indexes.get(node.id)
+    if (index === undefined) continue
+    const message = given[index]!
+    const [first] = node.steps
+    if (first?.type === "message" && isSame(node, message, fileUrls)) {
+      messages[index] = { ...message, parts: first.message.parts }
+    }
+    indexes.delete(node.id)
+    if (!indexes.size) break
+  }
+  return messages
 }
 
 async function* shownNodes(log: Log, leaf: number | undefined): AsyncGenerator<Node, void> {

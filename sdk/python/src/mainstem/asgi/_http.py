@@ -52,16 +52,13 @@ async def always_responding(send: Send) -> AsyncIterator[Send]:
         await reply(send, 499)
 
 
-async def read_bytes(receive: Receive, bytes_max: int) -> bytes | None:
-    """Returns the body of a request, or None if it is larger or its client has left."""
-    body = bytearray()
+async def parts_of(receive: Receive) -> AsyncGenerator[bytes | None, None]:
+    """Returns the parts of the body of a request, and None if its client has left."""
     while (message := await receive())["type"] == "http.request":
-        body += message.get("body", b"")
-        if len(body) > bytes_max:
-            break
+        yield message.get("body", b"")
         if not message.get("more_body"):
-            return bytes(body)
-    return None
+            return
+    yield None
 
 
 async def send_body(

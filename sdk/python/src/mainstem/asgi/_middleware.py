@@ -28,7 +28,7 @@ from .._chats.routes.answering import refusal_of_files
 from .._chats.routes.applications import until_disconnect
 from .._chats.routes.errors import refuse, reply_to_error
 from .._chats.routes.request import admit
-from .._chats.routes.responses import Reply, Request, header, text_reply
+from .._chats.routes.responses import Reply, Request, header, reader_of, text_reply
 from .._chats.routes.sse import ANSWER_ID, EventId
 from .._chats.run.local_runs import LocalRuns
 from .._chats.store.chat import Chat
@@ -39,7 +39,7 @@ from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
 from ._body import EarlierBodies
-from ._http import App, Message, Receive, Scope, Send, always_responding, read_bytes, reply, send_reply
+from ._http import App, Message, Receive, Scope, Send, always_responding, parts_of, reply, send_reply
 from ._owner import Owner, default_owner
 from ._readers import RoutePlace, show_reader
 from ._request_body import chat_request_of, read_body
@@ -284,8 +284,10 @@ async def _with_errors(work: Awaitable[None], request: Request, send: Send) -> N
 
 # The body of a reconnection has been read before.
 def _request_of(method: str, scope: Scope, receive: Receive, reconnection: Json | None) -> Request:
+    read_posted = reader_of(parts_of(receive))
+
     async def read(bytes_max: int) -> bytes | None:
-        return json.dumps(reconnection).encode() if reconnection else await read_bytes(receive, bytes_max)
+        return json.dumps(reconnection).encode() if reconnection else await read_posted(bytes_max)
 
     return Request(method, scope["path"], _query_of(scope), scope["headers"], read)
 

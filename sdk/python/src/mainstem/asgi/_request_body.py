@@ -80,7 +80,7 @@ def body_for_model(turn: Turn) -> Json | None:
         return None
     if request.format == "ai-sdk":
         differs = turn.context or has_steering(request.messages) or files_of(request.messages)
-        return {**body, "messages": turn.prompt} if differs or request.is_restricted else None
+        return {**body, "messages": turn.prompt} if differs or request.restricted_ids else None
     changed = {**body, "resume": resume.known} if resume and resume.entries else {**body}
     # The prompt has a result for each call before a new user message. An agent expects the calls of `resume` open.
     if turn.context and not (resume and resume.known and not resume.continues):

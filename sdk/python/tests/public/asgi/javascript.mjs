@@ -3,9 +3,10 @@ import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
 import { createAnthropic } from "@ai-sdk/anthropic"
 import { createOpenAI } from "@ai-sdk/openai"
-import { AbstractChat, APICallError, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
+import { AbstractChat, convertToModelMessages, DefaultChatTransport, streamText } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../../js/src/adapters/ai-sdk.ts"
+import { readableMessage } from "../../../../js/src/chats/format/input/readable.ts"
 
 const connection = { url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN }
 const mainstem = new Mainstem(connection)
@@ -76,18 +77,14 @@ const functions = {
   async post(prefix, options, body) {
     const result = {}
     const finish = { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } }
-    const doStream = async ({ prompt }) => {
-      if (prompt.some(({ role, content }) => role === "user" && !content.length)) {
-        throw new APICallError({ message: "A message is empty.", statusCode: 400 })
-      }
-      result.prompt = prompt
-      return { stream: streamOf([finish]) }
-    }
+    const doStream = async ({ prompt }) => ((result.prompt = prompt), { stream: streamOf([finish]) })
     // The model takes each URL, so the AI SDK downloads none.
     const model = new MockLanguageModelV3({ doStream, supportedUrls: { "*/*": [/^/] } })
     const generate = async (_, messages) => {
-      result.messages ??= messages
-      return streamText({ model, messages: await convertToModelMessages(messages), onError() {}, experimental_download: async (files) => files.map(() => null) })
+      // The tests see the messages of the default, and the prompt of the guides.
+      result.messages = messages
+      const common = messages.map((one) => readableMessage(one, { commonFiles: true }))
+      return streamText({ model, messages: await convertToModelMessages(common), onError() {}, experimental_download: async (files) => files.map(() => null) })
     }
     const response = await chatsIn(prefix, options).handle(new Request("http://localhost/", { method: "POST", body }), generate)
     const text = await response.text()
@@ -98,7 +95,7 @@ const functions = {
    * Posts a body for the package of a provider, and returns the number of calls of generate and the last request. The
    * provider responds with `status`, or rejects HEIC and empty content.
    */
-  async postToProvider(prefix, name, body, status) {
+  async postToProvider(prefix, name, body, status, options = { commonFiles: true }) {
     const result = { calls: 0 }
     const fetch = async (_, { body }) => {
       if (status || /heic;|"media_type":"image.heic|"content":\[\]/.test(body)) return new Response("{}", { status: status ?? 400 })
@@ -117,7 +114,7 @@ const functions = {
       return streamText({ model, messages: await convertToModelMessages(messages), maxRetries: 0, onError() {} })
     }
     const request = new Request("http://localhost/", { method: "POST", body: JSON.stringify({ id: "c", ...body }) })
-    const text = await (await chatsIn(prefix, { context: "store" }).handle(request, generate)).text()
+    const text = await (await chatsIn(prefix, { context: "store", ...options }).handle(request, generate)).text()
     await Promise.all(work)
     return { text, ...result }
   },

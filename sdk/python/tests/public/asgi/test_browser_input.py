@@ -212,7 +212,8 @@ async def test_messages_of_the_server_reach_a_model_unchanged(
         await Chats(client).add_messages(f"{prefix}c", stored)
         assert (await route.post(prefix, {"fileUrls": []}, [message("q2")]))["messages"][:2] == stored
         # The copy of a tab is no edit.
-        await route.post(prefix, {}, [*stored, message("q2"), message("q3")], "page")
+        result = await route.post(prefix, {}, [*stored, message("q2"), message("q3")], "page")
+        assert result["messages"][0] == own
         assert (await Chats(client).history(f"{prefix}c")).messages[:2] == stored
         assert await Chats(client).branches(f"{prefix}c") == []
     assert await Chats(client).inline_files(name, stored) == await js("inline", f"{name}/", {}, stored) == stored
@@ -252,13 +253,12 @@ async def test_file_that_a_provider_rejects_fails_no_turn(js: JavaScript, name: 
         for question in message_of({"parts": given}), message("q2"):
             result = await js("postToProvider", f"{name}/{i}/", provider, {"messages": [question]})
             assert (result["text"].count('"type":"start"'), '"type":"error"' in result["text"]) == (1, False), result
-            # The Responses API gets some files itself.
-            assert result["calls"] == 1 or all(text in result["request"] for text in wanted), result
-    # Another failure is not repeated, and neither is a prompt without anything to replace.
-    for status, part in (429, file_of("image/heic", b"a")), (400, png):
-        body = {"messages": [message_of({"parts": [part]})]}
-        result = await js("postToProvider", f"{name}/{status}/", provider, body, status)
-        assert (result["calls"], '"type":"error"' in result["text"]) == (1, True)
+            assert result["calls"] == 1
+            assert all(text in result["request"] for text in wanted), result
+    # Without the option, the provider gets the file. A second call would repeat what `generate` has done.
+    body = {"messages": [message_of({"parts": [file_of("image/heic", b"a")]})]}
+    result = await js("postToProvider", f"{name}/all/", provider, body, None, {})
+    assert (result["calls"], '"type":"error"' in result["text"]) == (1, True)
 
 
 async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, name: str) -> None:

@@ -270,6 +270,68 @@ async def test_large_requests_of_a_prefix_take_turns(connect: Connect) -> None:
     assert sorted(begun[4:]) == ["fourth", "third"]
 
 
+async def test_body_waits_only_for_earlier_prompts_and_only_if_it_is_large(connect: Connect) -> None:
+    user, gates, read = User(connect(), max_context_bytes=25_000), {}, []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        yield "a"
+        await gates.setdefault(run.messages[-1]["id"], asyncio.Event()).wait()
+
+    async def post(id: str, size: int) -> httpx.Response:
+        async def route(request: Request) -> Any:
+            response = await user.chats.answer(user.folder, request, fine)
+            read.append(id)
+            return response
+
+        async def chunks() -> AsyncIterator[bytes]:
+            body = json.dumps({"id": id, "messages": [large(id, size)]}).encode()
+            for start in range(0, len(body), 500):
+                yield body[start : start + 500]
+
+        transport = httpx.ASGITransport(Starlette(routes=[Route("/", route, methods=["POST"])]))
+        async with httpx.AsyncClient(transport=transport) as http:
+            return await http.post("http://127.0.0.1/", content=chunks())
+
+    for id in "abc":
+        await user.chats.answer(user.folder + id, large(id, 20_000), model)
+    await eventually(lambda: len(gates) == 2)
+    assert (await post("tiny", 10)).status_code == 200
+    waiting = asyncio.create_task(post("body", 2000))
+    assert (await post("small", 10)).status_code == 200
+    await user.chats.answer(user.folder + "later", large("later", 20_000), model)
+    assert read == ["tiny", "small"]
+    gates["a"].set()
+    await eventually(lambda: "body" in read)
+    assert "later" not in gates
+    for id in "b", "c", "later":
+        gates.setdefault(id, asyncio.Event()).set()
+    assert (await waiting).status_code == 200
+
+
+async def test_wait_for_memory_is_no_silence(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    user, gate, begun = User(client := connect(), max_context_bytes=25_000), asyncio.Event(), []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        begun.append(run.messages[-1]["id"])
+        yield "a"
+        await gate.wait()
+
+    async def has_ended(id: str) -> bool:
+        return (await user.chats.history(user.folder + id)).answer_id is None
+
+    for id in "ab":
+        await user.chats.answer(user.folder + id, large(id, 20_000), model)
+    strict = Chats(client, max_context_bytes=25_000, silence_seconds=0.3, lease_seconds=3600)
+    await strict.answer(user.folder + "held", large("held", 20_000), model)
+    # This later model is silent, so its end shows that the limit has passed.
+    await strict.answer(user.folder + "silent", large("silent", 10), model)
+    await eventually(lambda: has_ended("silent"))
+    assert not await has_ended("held")
+    assert "silent has failed" in errors.pop().getMessage()
+    gate.set()
+    await eventually(lambda: has_ended("held"))
+
+
 async def test_readers_of_an_answer_count_as_live_reads(connect: Connect, proxy: Proxy) -> None:
     user, reads, gate = User(connect(proxy.url), max_live_reads=2), LiveReads(proxy), asyncio.Event()
 

@@ -12,7 +12,7 @@ async function handle(request: NextRequest) {
   if (!user) return new Response("Sign in first.", { status: 401 })
   const chats = createChats(mainstem, {
     prefix: path`users/${user}/chats/`,
-    history: true, context: "store", fileUrls: [], waitUntil: after,
+    history: true, context: "store", fileUrls: [], commonFiles: true, waitUntil: after,
     maxContextBytes: 8 * 1024 * 1024,
   })
   return chats.handle(request, async (abortSignal, messages) => streamText({

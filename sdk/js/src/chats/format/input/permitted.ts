@@ -15,9 +15,15 @@ const namesReference = /^((image-)?file-(id|reference)|uploaded-file)$/
 const referenceFields = ["fileId", "file_id", "providerReference"]
 const namesUrl = /^(file|image|audio|video|document)-url$/
 
+const restricted = new WeakSet<UIMessage>()
+
 /** Returns a message of a browser as a chat stores it. */
 export function permittedMessage<M extends UIMessage>(message: M, fileUrls: FileUrls): M {
-  if (message.role === "user") return { ...message, parts: userParts(message.parts, fileUrls) }
+  if (message.role === "user") {
+    const permitted = { ...message, parts: userParts(message.parts, fileUrls) }
+    if (!isKept(message.parts, permitted.parts)) restricted.add(permitted)
+    return permitted
+  }
   const parts = message.parts.map((part) => {
     if (part.type === "steering-message" && Array.isArray(part.parts)) {
       return { ...part, parts: userParts(part.parts, fileUrls) }
@@ -26,6 +32,16 @@ export function permittedMessage<M extends UIMessage>(message: M, fileUrls: File
     return "toolCallId" in part ? resultOf(part, fileUrls) : part
   })
   return { ...message, parts }
+}
+
+/** Reports whether a user message from `permittedMessage` has lost something there. */
+export function isRestricted(message: UIMessage): boolean {
+  return restricted.has(message)
+}
+
+function isKept(given: unknown, kept: unknown): boolean {
+  if (given === kept || !given || !kept || typeof given !== "object") return given === kept
+  return Object.entries(given).every(([key, value]) => isKept(value, (kept as Fields)[key]))
 }
 
 function userParts(given: unknown[], fileUrls: FileUrls): Part[] {
@@ -56,9 +72,9 @@ function isPermitted(url: unknown, fileUrls: FileUrls): boolean {
   return typeof url === "string" && (url.startsWith("data:") || isPermittedUrl(url, fileUrls))
 }
 
-// Nobody can fetch a path.
+// Nobody can fetch a path. A converter makes a text of any other value, such as a list.
 function isFetched(url: unknown, fileUrls: FileUrls): boolean {
-  return typeof url === "string" && !url.startsWith("/") && !isPermitted(url, fileUrls)
+  return url !== undefined && !(typeof url === "string" && url.startsWith("/")) && !isPermitted(url, fileUrls)
 }
 
 function resultOf<R extends object>(result: R, fileUrls: FileUrls): R {
@@ -95,7 +111,7 @@ function valueOf(value: unknown, fileUrls: FileUrls, depth: number): unknown {
   const source = type === "file" && isFields(data) ? data : {}
   const isReference = names.some((name) => namesReference.test(name)) && referenceFields.some((field) => field in value)
   if (isReference || source.type === "reference") return { ...omitted }
-  if (isFetched(hasUrl ? url : source.type === "url" && source.url, fileUrls)) return { ...omitted }
+  if (isFetched(hasUrl ? url : source.type === "url" ? source.url : undefined, fileUrls)) return { ...omitted }
   const entries = Object.entries(value).filter(([key]) => !hasUrl || key !== "force_download")
   return Object.fromEntries(entries.map(([key, one]) => [wellFormed(key), valueOf(one, fileUrls, depth + 1)]))
 }

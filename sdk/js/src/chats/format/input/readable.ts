@@ -3,6 +3,7 @@ import type { FileUIPart, UIMessage } from "ai"
 import { textOf } from "./charsets.ts"
 import { isFields } from "../fields.ts"
 import { bytesOf } from "../file-parts.ts"
+import type { FileOptions } from "../options.ts"
 
 type Part = UIMessage["parts"][number]
 
@@ -13,8 +14,13 @@ const imageStarts = /^data:[^,]*,(iVBORw|\/9j\/|R0lGOD|UklGR)/
 // Browsers give the last two types to Markdown and to CSV.
 const textTypes = /^text\/|^application\/(json|xml|octet-stream|vnd\.ms-excel)$/
 
-/** Replaces only what no provider takes: an empty message, an empty image, and a file without a URL. */
-export function withContent<M extends UIMessage>(message: M): M {
+/** Returns a message as a model gets it. */
+export function readableMessage<M extends UIMessage>(message: M, { commonFiles }: FileOptions): M {
+  return commonFiles ? withCommonContent(withContent(message)) : withContent(message)
+}
+
+// Replaces only what no provider takes: an empty message, an empty image, and a file without a URL.
+function withContent<M extends UIMessage>(message: M): M {
   return withUserParts(message, (given) => {
     const parts = given
       .filter((part) => !(part.type === "file" && "file" in part && !("url" in part)))
@@ -23,8 +29,8 @@ export function withContent<M extends UIMessage>(message: M): M {
   })
 }
 
-/** Leaves what each provider takes: texts, common images and PDFs. It returns the same message if it has no more. */
-export function withCommonContent<M extends UIMessage>(message: M): M {
+// Leaves texts, common images and PDFs.
+function withCommonContent<M extends UIMessage>(message: M): M {
   return withUserParts(message, (given) => {
     const parts = given.filter((part) => !isBlank(part)).map((part) => (part.type === "file" ? commonFile(part) : part))
     return parts.some(({ type }) => type === "text" || type === "file") ? parts : [...parts, noteOf(noText)]
@@ -46,6 +52,7 @@ function withUserParts<M extends { role?: string; parts: Part[] }>(owner: M, cha
 }
 
 function commonFile(file: FileUIPart): Part {
+  if (file.providerReference) return file
   const { url, filename } = file
   // The type in a data URL outranks that of its part.
   const mediaType = /^data:([^;,]+)/.exec(url)?.[1] ?? file.mediaType

@@ -76,8 +76,8 @@ class ChatRequest:
     body: Json = field(default_factory=dict)
     # The format of the events that the tab expects.
     format: Format = "sse"
-    # The messages lack something of the body that a browser may not send.
-    is_restricted: bool = False
+    # These messages lack something of the body that a browser may not send.
+    restricted_ids: frozenset[str] = frozenset()
 
     @staticmethod
     def of_stored(fields: Json) -> "ChatRequest":

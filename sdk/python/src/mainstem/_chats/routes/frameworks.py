@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl
 
 from ...errors import InvalidRequestError
 from .applications import AnswerResponse
-from .responses import Headers, Receive, Request, Scope, Send
+from .responses import Headers, Receive, Request, Scope, Send, reader_of, take_bytes
 
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.
 Framework = Literal["starlette", "django", "flask", "none"]
@@ -67,18 +67,19 @@ def request_of(request: Any) -> Request:
     framework = framework_of(request)
     if framework == "starlette":
         path, query, headers = request.scope["path"], request.scope.get("query_string", b""), request.scope["headers"]
-        read = _in_loop_of_server(functools.partial(_read_starlette, request))
+        read = _in_loop_of_server(reader_of(_parts_of_starlette(request)))
         parameters = request.path_params
     elif framework == "django":
         request = getattr(request, "_request", request)
         path, query, headers = request.path, request.META.get("QUERY_STRING", "").encode(), _raw(request.headers)
-        read = functools.partial(_read_file, request.read)
+        read = functools.partial(_read_file, request.read, bytearray())
         parameters = request.resolver_match and request.resolver_match.kwargs
     else:
         path, query, headers = request.path, request.query_string, _raw(request.headers)
         # After `request.json`, only the cache has the body.
         cached = getattr(request, "_cached_data", None)
-        read = functools.partial(_read_file, (request.stream if cached is None else io.BytesIO(cached)).read)
+        stream = request.stream if cached is None else io.BytesIO(cached)
+        read = functools.partial(_read_file, stream.read, bytearray())
         parameters = getattr(request, "view_args", None)
     fields = dict(parse_qsl(query.decode("latin-1"), keep_blank_values=True))
     return Request(request.method, path, fields, list(headers), read, (parameters or {}).get("id"))
@@ -168,16 +169,12 @@ def _raw(headers: Any) -> Headers:
     return [(name.lower().encode("latin-1"), value.encode("latin-1", "replace")) for name, value in headers.items()]
 
 
-async def _read_starlette(request: Any, bytes_max: int) -> bytes | None:
-    body = bytearray()
+async def _parts_of_starlette(request: Any) -> AsyncGenerator[bytes | None, None]:
     try:
         async for part in request.stream():
-            body += part
-            if len(body) > bytes_max:
-                return None
+            yield part
     except import_module("starlette.requests").ClientDisconnect:
-        return None
-    return bytes(body)
+        yield None
 
 
 # Starlette runs a route without async in a thread, and the blocking client has another event loop than the server.
@@ -190,12 +187,11 @@ def _in_loop_of_server(
     return lambda bytes_max: asyncio.wrap_future(asyncio.run_coroutine_threadsafe(read(bytes_max), loop))
 
 
-async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | None:
+async def _read_file(read: Callable[[int], bytes], body: bytearray, bytes_max: int) -> bytes | None:
     def read_all() -> bytes | None:
-        body = bytearray()
         while len(body) <= bytes_max and (part := read(bytes_max + 1 - len(body))):
-            body += part
-        return bytes(body) if len(body) <= bytes_max else None
+            body.extend(part)
+        return take_bytes(body) if len(body) <= bytes_max else None
 
     return await asyncio.get_running_loop().run_in_executor(None, read_all)
 

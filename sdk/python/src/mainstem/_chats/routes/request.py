@@ -2,9 +2,12 @@
 
 import json
 import re
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import Any
 
+from ..._client import Mainstem
 from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.declared import DeclaredFormat
@@ -16,9 +19,28 @@ from ..format.records import Format
 from ..format.request import ChatRequest, message_of
 from ..format.sizes import check_containers, check_message_size
 from ..store.chat import Chat
+from ..store.large_requests import small_bytes_of, take_memory
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
+
+
+@contextmanager
+def claimed_body(mainstem: Mainstem, prefix: str, options: Options, request: Request) -> Iterator[Request]:
+    """Returns the request with a `read` that waits for the memory of a large body. The end gives it back."""
+
+    async def read(bytes_max: int) -> bytes | None:
+        size, small = request.declared_bytes, small_bytes_of(options)
+        if size is None and small < bytes_max:
+            if (body := await request.read(int(small))) is not None:
+                return body
+            size = bytes_max  # A large body without a length can have any.
+        if size and size <= bytes_max:
+            stack.callback(await take_memory(mainstem, prefix, options, "body", size))
+        return await request.read(bytes_max)
+
+    with ExitStack() as stack:
+        yield replace(request, read=read)
 
 
 async def chat_and_question(name: str, argument: object, bytes_max: int) -> tuple[str, object, bool]:
@@ -67,7 +89,9 @@ def admit(request: ChatRequest, options: Options) -> None:
             trusts_browser=options.trusts_browser and _has_context(request),
         )
     given, request.messages = request.messages, [permitted_message(one, options.file_urls) for one in request.messages]
-    request.is_restricted = request.messages != given
+    request.restricted_ids = frozenset(
+        kept["id"] for one, kept in zip(given, request.messages, strict=True) if one != kept
+    )
     request.results = [permitted_result(result, options.file_urls) for result in request.results]
     if resume:
         resume.user_message = resume.user_message and permitted_message(resume.user_message, options.file_urls)

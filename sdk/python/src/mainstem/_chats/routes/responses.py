@@ -2,7 +2,16 @@
 
 import json
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, MutableMapping
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Mapping,
+    MutableMapping,
+)
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Literal
@@ -60,21 +69,18 @@ class Request:
     query: Mapping[str, str]
     headers: Headers
     read: Callable[[int], Awaitable[bytes | None]]
-    """Returns the body, or None if it has more than this number of bytes. A route calls it at most once."""
+    """Returns the body, or None if it has more than this number of bytes. A call with a higher limit continues."""
     id: object = None
     """The parameter `id` of the route, in which the framework has found the ID of the chat."""
 
     def is_incomplete(self, body: bytes) -> bool:
         """A WSGI server returns the bytes that have arrived, also if the connection has ended early."""
-        declared = header(self.headers, b"content-length")
-        return bool(re.fullmatch("[0-9]{1,15}", declared)) and len(body) < int(declared)
+        return len(body) < (self.declared_bytes or 0)
 
-    def expected_bytes(self, bytes_max: int) -> int:
-        """Returns how much `read` can return. A body without a length can have any."""
+    @property
+    def declared_bytes(self) -> int | None:
         declared = header(self.headers, b"content-length")
-        if re.fullmatch("[0-9]{1,15}", declared):
-            return int(declared) if int(declared) <= bytes_max else 0
-        return bytes_max if header(self.headers, b"transfer-encoding") else 0
+        return int(declared) if re.fullmatch("[0-9]{1,15}", declared) else None
 
     async def json(self, bytes_max: int) -> Any:
         """Returns None if the body is too large or is no JSON. It raises if the body has too many objects."""
@@ -99,6 +105,29 @@ class Reply:
     def __post_init__(self) -> None:
         if not header(self.headers, b"cache-control"):
             self.headers = [*self.headers, NO_STORE]
+
+
+def reader_of(parts: AsyncIterator[bytes | None]) -> Callable[[int], Coroutine[Any, Any, bytes | None]]:
+    """Returns `Request.read` for the parts of a body. The part None means that the client has left."""
+    body, has_left = bytearray(), False
+
+    async def read(bytes_max: int) -> bytes | None:
+        nonlocal has_left
+        async for part in parts:
+            has_left = part is None
+            body.extend(part or b"")
+            if len(body) > bytes_max:
+                break
+        return None if has_left or len(body) > bytes_max else take_bytes(body)
+
+    return read
+
+
+def take_bytes(body: bytearray) -> bytes:
+    """Empties the buffer of a request, which outlives its read."""
+    whole = bytes(body)
+    body.clear()
+    return whole
 
 
 def text_reply(

@@ -356,7 +356,8 @@ class ModelCall:
     async def _take_memory(self) -> None:
         run, chat, messages = self.run, self.run.turn.chat, self.run.turn.stored_prompt
         size = size_of(messages) + await impatiently(chat.files.bytes_for(messages))
-        release = await take_memory(chat.mainstem, chat.prefix, chat.options, "prompt", size, lambda: run.is_active)
+        with run.held():
+            release = await take_memory(chat.mainstem, chat.prefix, chat.options, "prompt", size, lambda: run.is_active)
         run.task.add_done_callback(lambda _: release())
 
     def _finish(self) -> None:

@@ -15,8 +15,8 @@ import asyncio
 import enum
 import math
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Protocol
 
 from ... import _connection, _times
@@ -96,6 +96,7 @@ class Run:
         self.steering = Steering(turn.chat, turn.id)
         self.tools = Tools()
         self._heard_at = 0.0
+        self._is_held = False
         self._local = local
         self._on_stop = on_stop
         self._recording = Recording(turn.chat.options.history)
@@ -164,6 +165,16 @@ class Run:
     def hear(self) -> None:
         """Takes note that the model is not silent."""
         self._heard_at = time.monotonic()
+
+    @contextmanager
+    def held(self) -> Iterator[None]:
+        """The model cannot begin in this time, so it is not silent."""
+        self._is_held = True
+        try:
+            yield
+        finally:
+            self._is_held = False
+            self.hear()
 
     async def room(self) -> None:
         """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
@@ -256,6 +267,8 @@ class Run:
         await self.until(lambda: self.state not in (State.ENTERING, State.WAITING))
         self._heard_at = time.monotonic()
         while self.is_active:
+            if self._is_held:
+                self.hear()
             rest = self._heard_at + limit - time.monotonic() if limit else None
             if rest is None or rest > 0:
                 await self.until(lambda: not self.is_active, rest)

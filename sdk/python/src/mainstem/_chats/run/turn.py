@@ -28,7 +28,7 @@ from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, find_run, place
 from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, recent_nodes, take_waiting
 from ..store.chat import Chat
-from ..store.context import Context, opening_of
+from ..store.context import Context, opening_of, with_stored_parts
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, behind_approval, page_of
 from ..store.run_streams import add_end
@@ -420,7 +420,10 @@ class Turn:
     # The messages of the browser stay. The window only finds the older ones.
     async def _relate_browser(self, log: Log) -> None:
         if messages := self.context or self.request.messages:
-            self._window = await Context.of_browser(log, messages)
+            restored = await with_stored_parts(log, messages, self.request.restricted_ids, self.chat.options)
+            self._window = await Context.of_browser(log, restored)
+            if restored != messages:
+                self.context = self._window.messages
 
     # An approved call runs with the name and input of the log, whatever the browser has sent. The tab also lacks what
     # the answer has gained while the approval was waiting.

@@ -114,6 +114,20 @@ class Context:
         return {*await deleted_ids(log), *(message["id"] for message in [*self._notes, *self._window])}
 
 
+async def with_stored_parts(log: Log, given: list[Json], ids: frozenset[str], options: Options) -> list[Json]:
+    """A tab's copy of a message of the server has lost what a browser may not send. `ids` names such copies."""
+    indexes = {one["id"]: i for i, one in enumerate(given) if one["id"] in ids and one["role"] == "user"}
+    if not indexes:
+        return given
+    messages = [*given]
+    async for node in Context([])._nodes(log, log.head):
+        if (index := indexes.pop(node.id, None)) is not None and node.is_same(given[index], options.file_urls):
+            messages[index] = {**given[index], "parts": node.steps[0]["message"]["parts"]}
+        if not indexes:
+            break
+    return messages
+
+
 async def opening_of(log: Log) -> Json:
     """Returns how the chat begins. The state keeps it, so that no later run reads the beginning of a long log."""
     if log.state.get("opening") is None:

@@ -44,8 +44,7 @@ async def take_memory(
     is_wanted: Callable[[], bool] | None = None,
 ) -> Callable[[], None]:
     """Waits until the bytes fit, or are no longer wanted. It returns the function that gives them back."""
-    limit = 2 * (options.max_context_bytes or math.inf)
-    if size <= limit * _SMALL_PART:
+    if size <= small_bytes_of(options):
         return lambda: None
     prefixes, claim = _of_connections.setdefault(mainstem._connection, {}), _Claim(kind, size)
     claims = prefixes.setdefault(prefix, [])
@@ -58,13 +57,22 @@ async def take_memory(
 
     try:
         # The expiry of a claim sends no signal.
-        while (not is_wanted or is_wanted()) and not _fits(claim, claims, limit):  # noqa: ASYNC110
+        while (not is_wanted or is_wanted()) and not _fits(claim, claims, _limit_of(options)):  # noqa: ASYNC110
             await asyncio.sleep(_times.MEMORY_CHECK_SECONDS)
     except asyncio.CancelledError:
         release()
         raise
     claim.waits, claim.until = False, time.monotonic() + _times.MEMORY_HELD_SECONDS
     return release
+
+
+def small_bytes_of(options: Options) -> float:
+    """Returns the most bytes that neither wait nor count."""
+    return _limit_of(options) * _SMALL_PART
+
+
+def _limit_of(options: Options) -> float:
+    return 2 * (options.max_context_bytes or math.inf)
 
 
 def _fits(claim: _Claim, claims: list[_Claim], limit: float) -> bool:
@@ -74,5 +82,7 @@ def _fits(claim: _Claim, claims: list[_Claim], limit: float) -> bool:
             break
         if earlier.kind == claim.kind and earlier.until > now and (size := size + earlier.size) > limit:
             return False
-    # A prompt that waits has its messages in memory, so further bodies would pile up behind it.
-    return claim.kind == "prompt" or not any(one.kind == "prompt" and one.waits for one in claims)
+        # A prompt that waits has its messages in memory, so further bodies would pile up behind it.
+        if claim.kind == "body" and earlier.kind == "prompt" and earlier.waits:
+            return False
+    return True

@@ -72,9 +72,9 @@ def _is_permitted(url: object, file_urls: FileUrls) -> bool:
     return isinstance(url, str) and (url.startswith("data:") or is_permitted_url(url, file_urls))
 
 
-# Nobody can fetch a path.
+# Nobody can fetch a path. A converter makes a text of any other value, such as a list.
 def _is_fetched(url: object, file_urls: FileUrls) -> bool:
-    return isinstance(url, str) and not url.startswith("/") and not _is_permitted(url, file_urls)
+    return not (isinstance(url, str) and url.startswith("/")) and not _is_permitted(url, file_urls)
 
 
 # AG-UI has each output as a text, and Pydantic AI parses the JSON in it.
@@ -106,8 +106,8 @@ def _value_of(value: object, file_urls: FileUrls, depth: int) -> object:
     has_url = any(map(_NAMES_URL.fullmatch, names)) and "url" in value
     source = value["data"] if value.get("type") == "file" and isinstance(value.get("data"), dict) else {}
     is_reference = any(map(_NAMES_REFERENCE.fullmatch, names)) and _REFERENCE_FIELDS & value.keys()
-    url = value["url"] if has_url else source.get("type") == "url" and source.get("url")
-    if is_reference or source.get("type") == "reference" or _is_fetched(url, file_urls):
+    owner = value if has_url else source if source.get("type") == "url" else {}
+    if is_reference or source.get("type") == "reference" or ("url" in owner and _is_fetched(owner["url"], file_urls)):
         return {**_OMITTED}
     entries = ((key, one) for key, one in value.items() if not has_url or key != "force_download")
     return {well_formed(str(key)): _value_of(one, file_urls, depth + 1) for key, one in entries}
