@@ -54,6 +54,8 @@ async def serve(
         reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
     except MainstemError as error:
         reply = reply_to_error(error, request.path)
+    if request.method == "HEAD" and isinstance(reply.body, bytes):  # Some servers would send the text of a refusal.
+        reply.body = b""
     is_event_source = request.method == "GET" and header(request.headers, b"accept") == "text/event-stream"
     return _broken_events() if reply.status == 503 and is_event_source else reply
 
