@@ -140,7 +140,7 @@ const functions = {
   async askRuns(prefix, message, data) {
     await chatsIn(prefix, { overlap: "wait" }).answer({ id: "c", messages: [message] }, continuing.runs, { data })
   },
-  handOver: () => continuing.runs.handOver({ graceSeconds: 3600 }),
+  handOver: () => continuing.runs.handOver({ graceSeconds: 0 }),
 
   open: (name, api, messages) => void openPage(name, messages, new DefaultChatTransport({ api })),
   follow(name, api) {

@@ -520,8 +520,8 @@ async def test_both_languages_continue_the_runs_of_the_other(js: JavaScript, cli
         records = await collect(client.messages(f"{chat}/answers/{running}", live=False)) if running else []
         return any(one.get("toolCallId") == id and "output" in one for one in records)
 
-    def server() -> Runs:
-        return Runs(chats, model, folder=folder, format="parts", deadline_seconds=7200, grace_seconds=3600)
+    def server() -> Runs:  # The models pause for ever, so no step would end within a grace.
+        return Runs(chats, model, folder=folder, format="parts", deadline_seconds=7200, grace_seconds=0)
 
     async def has_no_runs() -> bool:
         return not await collect(client.list(folder))
