@@ -15,7 +15,7 @@ import times
 
 NAME, NOTES = os.environ["CHAT"], Path(os.environ["NOTES"])
 times.reset()
-times.change(keep_alive=0.1)
+times.change(keep_alive=0.1, runs_signal=3600)  # The end of a step notices the signal by itself.
 
 
 def tool() -> parts.ToolResult:

@@ -38,6 +38,8 @@ class ContinuingRun(Run):
         """They are called if this attempt finishes the answer."""
         self.is_leaving = False
         """A hand-over has begun. steps.py leaves the run at the end of its step."""
+        self.notice_shutdown: Callable[[], object] = lambda: None
+        """Begins the hand-over if the server has got its signal, so that no step begins before the next look."""
         self._recording = Recording(has_history=serves_sender, collects=serves_sender)
 
     @property

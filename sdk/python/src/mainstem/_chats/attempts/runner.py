@@ -246,6 +246,7 @@ class _Runner:
     def add(self, call: StepwiseCall) -> None:
         """Includes an attempt in the hand-over, also if this has begun."""
         self._calls.add(call)
+        call.run.notice_shutdown = self._notice_shutdown
         call.run.task.add_done_callback(lambda _: self._calls.discard(call))
         self._track(call.run.task)
         if self.leaving.is_set():
@@ -285,14 +286,16 @@ class _Runner:
         task.add_done_callback(self._work.discard)
         return task
 
+    # A server first waits for its requests, and only then ends the lifespan. A script waits for its threads.
+    def _notice_shutdown(self) -> bool:
+        if not self.leaving.is_set() and (shutdown.has_begun() or not threading.main_thread().is_alive()):
+            self.hand_over(None)
+        return self.leaving.is_set()
+
     def _watch(self) -> None:
-        # A server first waits for its requests, and only then ends the lifespan. A script waits for its threads.
         async def watch() -> None:
-            while self._calls or self._following:
-                if shutdown.has_begun() or not threading.main_thread().is_alive():
-                    return self.hand_over(None)
+            while (self._calls or self._following) and not self._notice_shutdown():  # noqa: ASYNC110
                 await asyncio.sleep(_times.RUNS_SIGNAL_SECONDS)
-            return None
 
         if not self.leaving.is_set() and (not self._watching or self._watching.done()):
             shutdown.watch()

@@ -110,6 +110,7 @@ class StepwiseCall(ModelCall):
             super()._add_all(self._admit(record) if self._is_ordered else [record])
         # A loop that does not say when it asks for another step continues from the results of its last one.
         if not self._memory and any(is_result(one) and not one.get("providerExecuted") for one in records):
+            self.run.notice_shutdown()
             self._is_due = self.run.is_leaving and self._is_between_tools()
             if not self._generator:
                 self._leave_if_due()
@@ -121,6 +122,7 @@ class StepwiseCall(ModelCall):
             self._loop.call_soon(lambda: self._leave_if_due() if generator.ag_frame else None)
 
     def _leave_if_due(self) -> None:
+        self.run.notice_shutdown()
         if self.run.is_leaving and self._is_between_tools():
             self.run.leave()
 
