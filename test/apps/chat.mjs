@@ -295,7 +295,7 @@ await attach(ada, [fileOf("menu.png", "image/png", picture), fileOf("wrong.txt",
 await click(ada, "Remove wrong.txt")
 call = await askMock(ada, "Look")
 const sent = call.body.messages.at(-1).content.map((part) => part.image_url?.url ?? part.text)
-assert.deepEqual(sent, [`data:image/png;base64,${picture.toString("base64")}`, "milk", "Look"])
+assert.deepEqual(sent, [`data:image/png;base64,${picture.toString("base64")}`, "[File to do.txt]\nmilk", "Look"])
 call.think("It is a **menu**.")
 await tab.locator(".reasoning[open] strong").waitFor()
 call.say("## Plan\n\n- *one*\n- [two](/two) ![three](/three.png)\n\n| a | b |\n|---|---|\n| 1 | `2` |\n\n```js\nlet x\n```")
