@@ -43,7 +43,7 @@ var (
 func TestNamesInTheDocumentationExist(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	settings, metrics := readDoc(t, "docs/configuration.md"), readDoc(t, "docs/metrics.md")
-	sources := readSources(t)
+	sources := readSources(t) + readDoc(t, "sdk/python/src/mainstem/_chats/format/refusals.py") // the reasons of the chat routes
 	program := &helpTexts{t: t, texts: map[string]string{}}
 	for _, page := range docPages(t) {
 		text := readDoc(t, page)
