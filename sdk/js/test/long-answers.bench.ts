@@ -3,7 +3,6 @@
 // the steps cost more than 15 times as much.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import { readFileSync, writeFileSync } from "node:fs"
 import { availableParallelism, loadavg } from "node:os"
 import { join } from "node:path"
 import { promisify } from "node:util"
@@ -12,6 +11,7 @@ import { createChats } from "../src/adapters/ai-sdk.ts"
 import { apiKey, connect, urls } from "./public/cluster.ts"
 import { question, say } from "./public/pages.ts"
 import { range, streamOf } from "./public/support.ts"
+import { writeSection } from "./sections.bench.ts"
 
 const root = join(import.meta.dirname, "../../..")
 const rounds = Number(process.env.ROUNDS || 3)
@@ -67,12 +67,6 @@ A chat has one answer. Each of its steps has a text, a call and a result of 5 KB
 ${rows.join("\n")}
 
 `
-console.log(section)
-if (!process.argv.includes("--print")) {
-  const path = join(root, "docs/benchmarks.md")
-  const parts = readFileSync(path, "utf8").split(/^(?=## )/m)
-  // The section follows that of the runs that continue.
-  const others = parts.filter((part) => !part.startsWith(title))
-  writeFileSync(path, others.toSpliced(4, 0, section).join(""))
-}
+// The section follows that of the runs that continue.
+writeSection(title, section, 4)
 process.exit()

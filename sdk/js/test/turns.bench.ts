@@ -4,12 +4,13 @@
 import assert from "node:assert/strict"
 import { type ChildProcess, execFileSync, spawn, type SpawnOptions } from "node:child_process"
 import { once } from "node:events"
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs"
 import { type AddressInfo, createServer } from "node:net"
 import { availableParallelism, loadavg, tmpdir } from "node:os"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
 import { range, until } from "./public/support.ts"
+import { writeSection } from "./sections.bench.ts"
 import type { Figures, Load } from "./turns-application.bench.ts"
 
 type Target = "mainstem" | "recipe"
@@ -158,12 +159,6 @@ A stop from another server passes the node. These are the times until the signal
 | is silent | ${ms(median(stopWhileSilent))} | ${ms(Math.max(...stopWhileSilent))} |
 
 `
-console.log(section)
-if (!process.argv.includes("--print")) {
-  const path = join(root, "docs/benchmarks.md")
-  const parts = readFileSync(path, "utf8").split(/^(?=## )/m)
-  const others = parts.filter((part) => !part.startsWith(title))
-  // The section follows the introduction and the method.
-  writeFileSync(path, others.toSpliced(2, 0, section).join(""))
-}
+// The section follows the introduction and the method.
+writeSection(title, section, 2)
 process.exit()
