@@ -79,7 +79,8 @@ export async function findRun(log: Log, { messages }: ChatRequest, id: string): 
   let fork: number | undefined
   const endsRecent = recentCounter()
   for await (const node of nodesFrom(log, log.state.head)) {
-    if (runIn(node)) return runIn(node)
+    const run = runIn(node)
+    if (run) return run
     if (node.id === messages.at(-1)?.id) fork ??= node.parent ?? -1
     if (endsRecent(node)) break
   }
@@ -87,7 +88,8 @@ export async function findRun(log: Log, { messages }: ChatRequest, id: string): 
     for await (const leaf of otherLeaves(log, fork)) {
       for await (const node of nodesFrom(log, leaf)) {
         if (node.last <= fork) break
-        if (runIn(node)) return runIn(node)
+        const run = runIn(node)
+        if (run) return run
       }
     }
   }
