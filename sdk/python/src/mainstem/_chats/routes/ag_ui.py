@@ -8,7 +8,7 @@ from ...errors import InvalidRequestError
 from ..format.fields import Json, present
 from ..format.formats import json_or_text
 from ..format.input.readable import NO_TEXT, content_of
-from ..format.prompts import is_call, result_of, steps_of
+from ..format.prompts import inline_data_of, is_call, result_of, steps_of
 from ..format.request import ChatRequest, Resume, message_of
 from ..format.results import name_of
 
@@ -109,8 +109,8 @@ def _content_of(parts: list[Json]) -> str | list[Json]:
             content.append(part)
         elif part["type"] == "file" and "url" in part:
             media_type, url = str(part.get("mediaType")), str(part.get("url"))
-            kind, (prefix, _, data) = media_type.partition("/")[0], url.partition(";base64,")
-            source = {"type": "data", "value": data} if prefix.startswith("data:") and data else {"value": url}
+            kind, data = media_type.partition("/")[0], inline_data_of(part)
+            source = {"type": "data", "value": data} if data else {"value": url}
             source = {"type": "url", **source, "mimeType": media_type}
             content.append({"type": kind if kind in _MEDIA else "document", "source": source})
     return content[0]["text"] if [part["type"] for part in content] == ["text"] else content or NO_TEXT

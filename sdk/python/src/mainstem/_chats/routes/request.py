@@ -152,9 +152,7 @@ async def _read_body(request: Request, bytes_max: int) -> bytes:
     if header(request.headers, b"origin") and not is_json:
         text = "The body is no JSON. Send it with the Content-Type application/json."
         raise InvalidRequestError(text, reason="NOT_JSON")
-    declared = header(request.headers, b"content-length")
-    is_too_large = re.fullmatch("[0-9]{1,15}", declared) and int(declared) > bytes_max
-    body = None if is_too_large else await request.read(bytes_max)
+    body = None if (request.declared_bytes or 0) > bytes_max else await request.read(bytes_max)
     if body is None:
         remedy = "Send less text or smaller files. If the request has all messages of the chat, start a new chat."
         raise InvalidRequestError(f"The request has more than {bytes_max} bytes. {remedy}", reason="BODY_TOO_LARGE")
