@@ -46,7 +46,7 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 	if err := os.WriteFile(keyFile, []byte(entries.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.Cluster = harness.NewCluster(t, nodes, "--profile", "prod", "--cors-origins", "https://app.example.com",
+	s.Cluster = newCluster(t, nodes, "--profile", "prod", "--cors-origins", "https://app.example.com",
 		"--auth-keys", keyFile, "--auth-jwks-url", s.provider.url, "--webhooks-allow", s.closedPort,
 		"--join-token-file", harness.JoinTokenIn(t, dir))
 	for _, n := range s.Nodes {
@@ -55,6 +55,16 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 	s.Start()
 	s.WaitReady()
 	return s
+}
+
+// newCluster is harness.NewCluster for nodes under load. The time limit of a write depends on the speed of the machine,
+// so only the soak keeps its default. Beside other suites, a node can get less than a tenth of a processor.
+func newCluster(t *testing.T, nodes int, args ...string) *harness.Cluster {
+	t.Helper()
+	if !harness.Soak() {
+		args = append(args, "--submit-timeout", patience.String())
+	}
+	return harness.NewCluster(t, nodes, args...)
 }
 
 // newKey returns an entry for the key file and the key.

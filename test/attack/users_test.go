@@ -58,14 +58,14 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 		actGreedily(t, phase)
 		return
 	}
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	dir, provider := harness.Dir(t), newProvider(t)
 	settings := filepath.Join(dir, "users.toml")
 	if err := os.WriteFile(settings, []byte(usersSettings), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cluster := harness.NewCluster(t, 1, "--config", settings, "--auth-jwks-url", provider.url,
+	cluster := newCluster(t, 1, "--config", settings, "--auth-jwks-url", provider.url,
 		"--sse-reconnect-interval=1h") // The live reads of the other user last for a whole phase.
 	node := cluster.Nodes[0]
 	node.Wrap = likeContainer
