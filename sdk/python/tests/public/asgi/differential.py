@@ -8,7 +8,8 @@ A test describes its framework as a `Subject`, and calls `Stage.compare` with a 
 
 The script runs with the framework alone, and with `Runs`. Then it runs again for each point, once with a hand-over and
 once with a crash. A point is a place in a response of the provider, a running tool, or a value of the adapter.
-`SOAK_SEEDS=N` selects N seeds and all points. `POINT="crash at value 7"` repeats one failure.
+`SOAK_SEEDS=N` selects N seeds and all points. `POINT="crash at value 7"` repeats one failure, and
+`POINT="crash at tool *"` selects all faults that match.
 `Stage.check` also takes the fault "expiry", which is a hand-over whose grace ends at the point.
 """
 
@@ -22,6 +23,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, aclosing, suppress
 from contextvars import Context
 from dataclasses import dataclass, field
+from difflib import unified_diff
+from fnmatch import fnmatchcase
 from typing import Any
 
 import aiohttp
@@ -41,6 +44,8 @@ DENIED = "The user has denied this call."
 PNG = "iVBORw0KGgo" + "A" * 389
 """The Base64 of the image that the tool "screenshot" returns. The mock refuses it within a text."""
 EXPIRED = {"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
+# A soak has no limit for a whole test.
+_FAULT_SECONDS = 200
 
 
 def seeds(*usual: int) -> list[int]:
@@ -89,6 +94,8 @@ class Play:
     """The keys of the calls whose results had reached the model before the fault."""
     unknown: set[str] = field(default_factory=set)
     """The keys of the calls whose outcome is unknown in the end."""
+    variants: dict[frozenset[str], "Play"] = field(default_factory=dict)
+    """For the framework alone, its runs in which these calls are unknown."""
 
 
 class Stage:
@@ -117,8 +124,17 @@ class Stage:
         _check("no fault", calm, want, ())
         every = [f"{kind} at {point}" for point in dict.fromkeys(calm.points) for kind in ("hand-over", "crash")]
         chosen = every if SOAK_SEEDS else random.Random(repr(script)).sample(sorted(every), min(faults, len(every)))
-        for fault in [one for one in every if one == os.environ["POINT"]] if "POINT" in os.environ else chosen:
-            await self.check(subject, script, fault, want, calm)
+        if pattern := os.environ.get("POINT"):
+            chosen = [one for one in every if fnmatchcase(one, pattern)]
+        failures = []
+        for fault in chosen:
+            try:
+                await asyncio.wait_for(self.check(subject, script, fault, want, calm), _FAULT_SECONDS)
+            except Exception as error:
+                failures.append(f"{fault}: {type(error).__name__}: {str(error).removeprefix(f'{fault}: ')}")
+                print(failures[-1], flush=True)
+        if failures:
+            pytest.fail("\n".join([f"{len(failures)} of {len(chosen)} faults fail.", *failures]), pytrace=False)
 
     async def check(
         self, subject: Subject, script: Script, fault: str, want: Play | None = None, calm: Play | None = None
@@ -130,8 +146,12 @@ class Stage:
         assert not (fault.startswith("hand-over") and unknown), f"{fault}: a hand-over has interrupted {unknown}"
         assert not unknown & got.stored, f"{fault}: a finished call has lost its result"
         assert len({key.rpartition("_")[0] for key in unknown}) <= 1, f"{fault}: {unknown} are of several steps"
-        if unknown or not want:
+        if not want:
             want = await self.alone(subject, script, unknown)
+        elif unknown:
+            if (key := frozenset(unknown)) not in want.variants:
+                want.variants[key] = await self.alone(subject, script, unknown)
+            want = want.variants[key]
         _check(fault, got, want, unknown)
         if calm and not unknown:
             assert _shown(got) == _shown(calm), f"{fault}: the tab shows another answer"
@@ -221,14 +241,18 @@ class _Servers:
         await self._runs.idle()
         if self.change:
             await self.change
-        chats = Chats(self._stage.client)
+        chats, history = Chats(self._stage.client), None
 
+        # Only the time until the next server takes the run needs a poll.
         async def has_ended() -> bool:
-            return not (await chats.history(self._name)).answer_id
+            nonlocal history
+            await self._runs.idle()
+            history = await chats.history(self._name)
+            return not history.answer_id
 
         await eventually(has_ended)
         await self._runs.idle()
-        return await chats.history(self._name)
+        return history
 
     async def disturb(self) -> None:
         """Returns when the fault has begun."""
@@ -282,13 +306,21 @@ def _check(fault: str, got: Play, want: Play, unknown: Collection[str]) -> None:
     if repeated and fault.startswith(("crash", "expiry")):
         del prompts[repeated[0]]
     for i, (one, other) in enumerate(zip(prompts, wanted, strict=False)):
-        assert one == other, f"{fault}: prompt {i} differs\n got {json.dumps(one)}\nwant {json.dumps(other)}"
+        assert one == other, f"{fault}: prompt {i} differs\n{_difference(other, one)}"
     assert len(prompts) == len(wanted), f"{fault}: {len(prompts)} calls of the model in place of {len(wanted)}"
     # The crash can have come between the storage of a call and its start.
     missing = [line for line in Counter(want.ledger) - Counter(got.ledger) if line.split()[1] not in unknown]
     extra = [*(Counter(got.ledger) - Counter(want.ledger))]
     assert not (missing or extra), f"{fault}: the ledger lacks {missing}, and has {extra} too often"
     assert got.failed == want.failed, f"{fault}: the failed turns are {got.failed} in place of {want.failed}"
+
+
+def _difference(want: Json, got: Json) -> str:
+    def lines_of(prompt: Json) -> list[str]:
+        lists = {key: value if isinstance(value, list) else [value] for key, value in sorted(prompt.items())}
+        return [f"{key}: {json.dumps(one, sort_keys=True)}" for key, values in lists.items() for one in values]
+
+    return "\n".join(unified_diff(lines_of(want), lines_of(got), "want", "got", n=1, lineterm=""))
 
 
 # Each framework has its own form for the error of a tool.
