@@ -49,7 +49,10 @@ class PydanticAI(Subject):
             model = kind(name, provider=OpenAIProvider(base_url=f"{stage.provider.url}/v1", api_key="dummy"))
 
         async def finish(key: str) -> str:
-            return await stage.tool("finish", key)
+            # An interrupted call has given the agent no output, so the loop goes on.
+            if UNKNOWN in (text := await stage.tool("finish", key)):
+                raise ModelRetry(text)
+            return text
 
         def settings(context: RunContext[None]) -> Any:
             return {"tool_choice": ["search"]} if forces_search and context.run_step == 1 else {}
@@ -61,6 +64,7 @@ class PydanticAI(Subject):
             instructions="Use tools.",
             output_type=output_type,
             model_settings=settings,
+            retries=2,
             capabilities=[] if api == "chat" else [NativeTool(WebSearchTool())],
         )
 
@@ -124,6 +128,12 @@ EVERYTHING = [
 
 async def test_same_prompts_with_all_features(stage: Stage) -> None:
     await stage.compare(PydanticAI(stage, "responses"), EVERYTHING, faults=3)
+
+
+async def test_model_is_asked_again_after_a_crash_in_the_output_tool(stage: Stage) -> None:
+    script = [[Step(calls=("finish",)), Step(says="Done.")]]
+    play = await stage.check(PydanticAI(stage, "chat"), script, "crash at tool 0_0_0 runs")
+    assert (play.unknown, len(play.prompts)) == ({"0_0_0"}, 2)
 
 
 @pytest.mark.parametrize("fault", ["hand-over at tool 0_f0_0 runs", "crash at model 0_0 begins"])
