@@ -2,12 +2,14 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { jsonSchema, type ModelMessage, type PrepareStepFunction, stepCountIs, streamText, type ToolSet } from "ai"
+import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
 import { MockLanguageModelV3 } from "ai/test"
+import { z } from "zod"
 import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { type Site, withSite } from "./attempts.ts"
 import { readableOf } from "./streams.ts"
-import { timeout, until } from "./support.ts"
+import { aborted, deferred, timeout, until } from "./support.ts"
 
 type Prepare = PrepareStepFunction<ToolSet>
 
@@ -243,4 +245,58 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
       assert.deepEqual([ledger.length, Object.values(outcomes!)], [3, ["failed"]])
     }),
   )
+})
+
+describe("the steps before a crash", { concurrency: 4, timeout }, () => {
+  const ends = {
+    v2: { usage: { inputTokens: 7, outputTokens: 3, totalTokens: 10 }, finishReason: "tool-calls" },
+    v3: { usage: { inputTokens: { total: 7 }, outputTokens: { total: 3 } }, finishReason: { unified: "tool-calls" } },
+  }
+  // Version 5 can start a tool before the end of the response, so its crash comes later.
+  for (const [version, stream, specificationVersion, place, hasStopWhen] of [
+    [7, streamText, "v3", "tool", true],
+    [6, streamText6, "v3", "tool", true],
+    [5, streamText5, "v2", "model", true],
+    [7, streamText, "v3", "model", false],
+  ] as const) {
+    it(
+      `keep their tokens and metadata if the ${place} is running, in version ${version}`,
+      withSite(async (site) => {
+        const [reached, seen] = [deferred(), [] as unknown[]]
+        const generate: GenerateRun = async (signal, _, run) => {
+          const pass = async (point: string) => {
+            if (run.attempt > 1 || point !== place) return
+            reached.resolve()
+            await aborted(signal)
+          }
+          async function* parts(isFirst: boolean) {
+            if (!isFirst) await pass("model")
+            yield { type: "response-metadata", id: "r" }
+            if (isFirst) yield { type: "tool-call", toolCallId: "c", toolName: "look", input: "{}" }
+            yield { type: "finish", ...ends[specificationVersion], providerMetadata: { x: { n: 1 } } }
+          }
+          const doStream = ({ prompt }: { prompt: unknown[] }) =>
+            Promise.resolve({ stream: readableOf(() => parts(prompt.length === 1)) })
+          const model = { specificationVersion, provider: "test", modelId: "test", supportedUrls: {}, doStream }
+          const execute = () => pass("tool").then(() => new Date(7))
+          const tools: ToolSet = { look: { inputSchema: z.object({}), execute } }
+          const prepareStep: Prepare = ({ steps }) => {
+            for (const { usage, providerMetadata, response, toolResults } of run.attempt > 1 ? steps : [])
+              seen.push(usage.totalTokens, providerMetadata, response.id, toolResults[0]?.output)
+            return {}
+          }
+          const limit = { stopWhen: stepCountIs(2) }
+          const options = await run.prepare({ tools, prepareStep, ...(hasStopWhen && limit) })
+          return (stream as typeof streamText)({ model: model as never, onError() {}, ...limit, ...options })
+        }
+        const first = site.add(generate)
+        await site.ask(first)
+        await reached.promise
+        await site.crash(first)
+        await site.start(generate)
+        await site.ended()
+        assert.deepEqual(seen, [10, { x: { n: 1 } }, "r", place === "model" ? new Date(7) : undefined])
+      }),
+    )
+  }
 })

@@ -49,7 +49,10 @@ const usual: [Fault, string][][] = [
     ["hand-over", "tool call_1_1_0"],
     ["crash before", '"type":"finish"'],
   ],
-  [["crash", "tool call_1_0_0"]],
+  [
+    ["crash", "tool call_1_0_0"],
+    ["crash", "model 1 0"],
+  ],
   [["crash", "tool call_1_0_0"]],
 ]
 
@@ -67,21 +70,29 @@ async function disturb(site: Site, agent: ScriptedAgent, fault: Fault, point: st
     if (fault === "hand-over") gate.open()
     await left
   }
-  const before = agent.provider.prompts.length
   await second.runs.start()
   assert.deepEqual([(await history).outcomes, second.errors, agent.provider.refusals], [undefined, [], []])
-  return before
+}
+
+// The list of differences has this: if a step waits for an approval, its calls after the interrupted one never start.
+function besideApproval({ steps, isSequential }: Script, point: string) {
+  const [, step, cut] = /^tool call_1_(\d)_(\d)$/.exec(point) ?? []
+  const names = steps[Number(step)] ?? []
+  const waits = !!isSequential && names.includes("refund") && names[Number(cut)] !== "refund"
+  return (toolCallId: string) => {
+    const index = Number(toolCallId.split(`call_1_${step}_`)[1])
+    return waits && index > Number(cut) && names[index] !== "refund"
+  }
 }
 
 async function compare(site: Site, [name, script]: [ProviderName, Script], fault: Fault, point: string) {
   const [agent, oracle] = [new ScriptedAgent(name, script), new ScriptedAgent(name, script)]
-  const before = await disturb(site, agent, fault, point)
+  await disturb(site, agent, fault, point)
   const cutsTools = fault !== "hand-over" && !point.startsWith("model")
   const interrupted = site.attempts.flatMap((attempt) => attempt.interrupted)
   const repeated = interrupted.filter(({ toolCallId }) => agent.ledger.filter((id) => id === toolCallId).length > 1)
   oracle.interrupted = interrupted.filter((call) => !repeated.includes(call)).map(({ toolCallId }) => toolCallId)
-  // The list of differences has this: the AI SDK reports the tokens of a step only after its tools.
-  if (cutsTools && point.startsWith("tool")) oracle.uncounted = point.slice("tool ".length)
+  if (cutsTools) oracle.unstarted = besideApproval(script, point)
   await oracle.alone()
 
   // Whatever differs, only the idempotent tool runs twice, and only for a call that was interrupted.
@@ -89,13 +100,6 @@ async function compare(site: Site, [name, script]: [ProviderName, Script], fault
   assert.deepEqual(twice.sort(), repeated.map(({ toolCallId }) => toolCallId).sort())
   assert.ok(repeated.every(({ toolName }) => toolName === "look"))
   if (!cutsTools) assert.deepEqual(interrupted, [])
-
-  // The list has this too: an open call beside an approval gets an error. Before the end, the cut step is not known.
-  const besideApproval = script.isSequential && script.steps.flat().includes("refund")
-  if (cutsTools && (besideApproval || (script.stop === "tokens" && point.includes("finish")))) {
-    assert.deepEqual(agent.provider.prompts.slice(0, before), oracle.provider.prompts.slice(0, before))
-    return
-  }
 
   // Only an unfinished call of the model is made again.
   const prompts = agent.provider.prompts.map((prompt) => JSON.stringify(prompt))
@@ -117,14 +121,15 @@ async function allFaultsOf(name: ProviderName, script: Script) {
   ]
 }
 
-for (const [index, [name, script]] of scripts.entries()) {
-  // After a wait, these tests would follow those that kill the nodes. With SOAK_SEEDS, this file runs alone.
-  const faults = seeds ? await allFaultsOf(name, script) : usual[index]!
+// After a wait, these tests would follow those that kill the nodes. With SOAK_SEEDS, this file runs alone. The wait
+// precedes the first test, because --test-force-exit ends the process when no known test is left.
+const faults = seeds ? await Promise.all(scripts.map(([name, script]) => allFaultsOf(name, script))) : usual
 
-  describe(`the prompts of script ${index} with ${name}`, { concurrency: 4, timeout }, () => {
-    for (const [fault, point] of faults) {
+for (const [index, [name, script]] of scripts.entries()) {
+  describe(`the prompts of script ${index} with ${name}`, { concurrency: 4 }, () => {
+    for (const [fault, point] of faults[index]!) {
       const test = (site: Site) => compare(site, [name, script], fault, point)
-      it(`are those of the AI SDK alone after a ${fault} ${point}`, withSite(test))
+      it(`are those of the AI SDK alone after a ${fault} ${point}`, { timeout }, withSite(test))
     }
   })
 }

@@ -16,6 +16,7 @@ import { type Block, Provider, type ProviderName } from "./providers.ts"
 import { aborted, deferred, unique } from "./support.ts"
 
 export const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
+const unstartedText = "The tool was not started, so the call had no effect."
 
 export interface Script {
   /** The blocks of each step of the first turn. A block is "reasoning", "text", "search", or the name of a tool. */
@@ -56,8 +57,8 @@ export class ScriptedAgent {
   readonly points: string[] = []
   /** The tools of these calls fail as if a crash had interrupted them. */
   interrupted: string[] = []
-  /** The tokens of the step with this call do not count, as if a crash had cut the step. */
-  uncounted: string | undefined
+  /** The tools of these calls fail without a start. */
+  unstarted: (toolCallId: string) => boolean = () => false
   readonly #script: Script
   #gate: { point: string; reached: () => void; opened: Promise<void> } | undefined
 
@@ -143,6 +144,7 @@ export class ScriptedAgent {
       _: unknown,
       { toolCallId, abortSignal }: { toolCallId: string; abortSignal?: AbortSignal },
     ) => {
+      if (this.unstarted(toolCallId)) throw unstartedText as unknown as Error
       this.ledger.push(toolCallId)
       await this.#pass(toolCallId.startsWith("call_1") && `tool ${toolCallId}`, abortSignal)
       if (this.interrupted.includes(toolCallId)) throw unknownText as unknown as Error
@@ -175,10 +177,7 @@ export class ScriptedAgent {
     const conditions: Record<string, StopCondition<ToolSet>> = {
       count: stepCountIs(2),
       call: hasToolCall("shoot", "look"),
-      tokens: ({ steps }) =>
-        steps
-          .filter(({ toolCalls }) => toolCalls.every(({ toolCallId }) => toolCallId !== this.uncounted))
-          .reduce((sum, { usage }) => sum + usage.totalTokens!, 0) >= 20,
+      tokens: ({ steps }) => steps.reduce((sum, { usage }) => sum + usage.totalTokens!, 0) >= 20,
     }
     return {
       model: this.provider.model,

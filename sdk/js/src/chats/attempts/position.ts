@@ -1,9 +1,10 @@
 // Gives the loop of the AI SDK its position back. Its own count begins at 0 in each attempt, so the `prepareStep` and
 // `stopWhen` of the application get the steps of the earlier attempts too.
-import type { ModelMessage, PrepareStepFunction, StepResult, ToolSet } from "ai"
+import type { LanguageModel, ModelMessage, PrepareStepFunction, StepResult, ToolSet } from "ai"
 import type { PrepareOptions } from "../run/prepare.ts"
 import { callsOfModel, noteOf, stepResultOf } from "./earlier-steps.ts"
 import { applyEdit, type Edit, editorOf } from "./edits.ts"
+import { observed } from "./model-end.ts"
 import { packForRecord, unpack } from "./packing.ts"
 import type { Steps } from "./steps.ts"
 
@@ -28,6 +29,8 @@ export class Position<T extends ToolSet> {
   readonly #own: PrepareOptions<T>
   readonly #onError: (error: unknown) => void
   #hasWarned = false
+  // The number of the last step whose response has its note.
+  #noted: number | undefined
   #instructionsLeft = instructionsMax
   #earlier: Promise<StepResult<T>[]> | undefined
   #carried: Carried<T> | undefined
@@ -43,7 +46,24 @@ export class Position<T extends ToolSet> {
   async noteLast(steps: StepResult<T>[]): Promise<void> {
     if (!(this.#own.prepareStep || this.#own.stopWhen) || steps.length <= this.hidden) return
     const number = (await this.#allSteps(steps)).length - 1
-    await this.#steps.note({ number, ...noteOf(steps.at(-1)!) })
+    const step = steps.at(-1)!
+    const note = noteOf(step)
+    await this.#steps.note({ number, ...note })
+    // A crash in the next call of the model must not lose what only this note has.
+    if (this.#noted !== number || step.sources.length || note.job!.values !== "[]") await this.#steps.stored()
+  }
+
+  /**
+   * Returns a model whose tokens and metadata reach the store with the calls of its response. Without `stopWhen`, it
+   * returns none: a program of 0.3.0 can choose its model outside the `prepareStep` of this package.
+   */
+  async modelOf(step: StepOptions<T>, model: LanguageModel): Promise<LanguageModel | undefined> {
+    if (!this.#own.stopWhen || typeof model === "string") return undefined
+    const number = (await this.#allSteps(step.steps)).length
+    return observed(model, (note) => {
+      this.#noted = number
+      return this.#steps.note({ number, ...note })
+    })
   }
 
   /** Reports whether a condition of the application ends the loop after these steps of the current attempt. */

@@ -50,10 +50,9 @@ export async function prepare<T extends ToolSet>(
       steps.onLastStep()
       return lastStep(step)
     }
-    return {
-      ...(merged && { messages: merged }),
-      ...(await position.settings({ ...step, messages: merged ?? step.messages })),
-    }
+    const settings = await position.settings({ ...step, messages: merged ?? step.messages })
+    const model = await position.modelOf(step, settings.model ?? step.model)
+    return { ...(merged && { messages: merged }), ...settings, ...(model && { model }) }
   }
   return {
     tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start)])) as T,

@@ -149,12 +149,17 @@ export class Steps implements StepOrder {
     this.#owner.onRest()
   }
 
-  /** Adds a note about a step. It reaches the store with the next call. */
+  /** Adds a note about a step. It reaches the store with the next call of a tool, or with `stored`. */
   note(note: StepNote & { number: number }): Promise<void> {
     const { settings } = note.job ?? {}
     // Empty settings reveal nothing, and spare the next attempt a call of prepareStep.
     const job = this.#owner.isDirect ? { settings: settings && (settings === "{}" ? settings : null) } : note.job
     return this.#add({ mainstem: "step", ...note, job })
+  }
+
+  /** Waits until the store has the notes, or the attempt has ended. */
+  stored(): Promise<void> {
+    return this.#flush().catch(noop)
   }
 
   /** Takes note that some tools wait for the store, and holds their approved calls. */
@@ -164,7 +169,7 @@ export class Steps implements StepOrder {
       .splice(0)
       .filter((call) => waits(call) && this.#calls.get(call.toolCallId) === "stored")
     for (const { toolCallId } of calls) await this.#add({ mainstem: "held", toolCallId })
-    if (calls.length) await this.#flush().catch(noop)
+    if (calls.length) await this.stored()
   }
 
   /** Is called when the loop asks for a step. It returns `false` if the attempt has ended, or leaves the run now. */

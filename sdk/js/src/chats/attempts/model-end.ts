@@ -1,0 +1,56 @@
+// Reads the end of a response from the model itself. The AI SDK reports a step only after its tools, so a crash during
+// a tool would lose the tokens of the step, and a `stopWhen` would let the loop go on.
+import type { LanguageModel } from "ai"
+import type { StepNote } from "../format/progress.ts"
+import { packForRecord } from "./packing.ts"
+
+type Model = Extract<LanguageModel, { specificationVersion: "v3" }>
+type Part = Awaited<ReturnType<Model["doStream"]>>["stream"] extends ReadableStream<infer P> ? P : never
+type Finish = Extract<Part, { type: "finish" }>
+
+/**
+ * Returns a model that calls `onEnd` before the loop gets the end of a response. Unlike `wrapLanguageModel`, it keeps
+ * the specification of the model, which the loop may still have to convert.
+ */
+export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: StepNote) => Promise<void>): LanguageModel {
+  const model = own as Model
+  const { specificationVersion, provider, modelId, supportedUrls } = model
+  const doStream: Model["doStream"] = async (options) => {
+    const { stream, ...rest } = await model.doStream(options)
+    let response = {}
+    const transform = async (part: Part, output: TransformStreamDefaultController<Part>) => {
+      if (part.type === "response-metadata") {
+        const fields = Object.entries({ id: part.id, timestamp: part.timestamp, modelId: part.modelId })
+        response = { ...response, ...Object.fromEntries(fields.filter(([, value]) => value != null)) }
+      }
+      if (part.type === "finish") await onEnd({ ...noteOfEnd(part, response), model: { provider, modelId } })
+      output.enqueue(part)
+    }
+    return { ...rest, stream: stream.pipeThrough(new TransformStream({ transform })) }
+  }
+  const doGenerate: Model["doGenerate"] = (options) => model.doGenerate(options)
+  return { specificationVersion, provider, modelId, supportedUrls, doGenerate, doStream }
+}
+
+function noteOfEnd({ usage, finishReason, providerMetadata }: Finish, response: object): StepNote {
+  const job = { details: packForRecord({ providerMetadata, rawFinishReason: finishReason.raw, response }) }
+  // The specification v2 has the numbers that a step has.
+  if (typeof finishReason === "string")
+    return { usage: { ...usage, inputTokenDetails: {}, outputTokenDetails: {} }, finishReason, job }
+  const { inputTokens: input, outputTokens: output } = usage
+  return {
+    usage: {
+      inputTokens: input.total,
+      inputTokenDetails: {
+        noCacheTokens: input.noCache,
+        cacheReadTokens: input.cacheRead,
+        cacheWriteTokens: input.cacheWrite,
+      },
+      outputTokens: output.total,
+      outputTokenDetails: { textTokens: output.text, reasoningTokens: output.reasoning },
+      totalTokens: (input.total ?? output.total) === undefined ? undefined : (input.total ?? 0) + (output.total ?? 0),
+    },
+    finishReason: finishReason.unified,
+    job,
+  }
+}
