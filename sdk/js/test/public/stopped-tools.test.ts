@@ -236,3 +236,29 @@ describe("the hand-over of an own loop", { concurrency: 4, timeout }, () => {
     )
   }
 })
+
+describe("a tool that returns a generator", { timeout }, () => {
+  it(
+    "has its last output as its result after its own timeout",
+    withSite(async (site) => {
+      async function* search(signal: AbortSignal) {
+        await aborted(signal)
+        yield "found so far"
+      }
+      const execute = (_: unknown, { abortSignal }: { abortSignal?: AbortSignal }) => search(abortSignal!)
+      const { model } = new Provider("anthropic", () => ({
+        blocks: [{ type: "call", id: "c", name: "search", input: "{}" }],
+        pause: async () => {},
+      }))
+      const tools = { search: { inputSchema: jsonSchema({ type: "object" }), execute } }
+      const generate: GenerateRun = async (_, __, run) =>
+        streamText({ model, timeout: { toolMs: 1 }, ...(await run.prepare({ tools })) })
+      await site.ask(site.add(generate))
+      const { parts } = (await site.ended()).messages.at(-1)!
+      assert.deepEqual(
+        parts.flatMap((part) => ("output" in part ? [part.output] : [])),
+        ["found so far"],
+      )
+    }),
+  )
+})

@@ -55,7 +55,9 @@ export async function prepare<T extends ToolSet>(
     return { ...(merged && { messages: merged }), ...settings, ...(model && { model }) }
   }
   return {
-    tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start)])) as T,
+    tools: Object.fromEntries(
+      Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start, abortSignal)]),
+    ) as T,
     messages,
     abortSignal,
     prepareStep,
@@ -71,7 +73,12 @@ function lastStep<T extends ToolSet>({ model, messages, experimental_steeringMes
 
 // The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function
 // decides.
-function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) => Promise<void>): ToolSet[string] {
+function waiting(
+  toolName: string,
+  tool: ToolSet[string],
+  start: (call: Call) => Promise<void>,
+  signal: AbortSignal,
+): ToolSet[string] {
   const execute = tool.execute?.bind(tool) as Execute | undefined
   if (!execute) return tool
   async function* streaming(...[input, options]: Parameters<Execute>) {
@@ -80,16 +87,17 @@ function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) =>
   }
   const plain: Execute = async (input, options) => {
     await start({ toolCallId: options.toolCallId, toolName, input })
-    return outputOf(execute(input, options), options.abortSignal)
+    return outputOf(execute(input, options), signal)
   }
   const value = Object.prototype.toString.call(tool.execute) === "[object AsyncGeneratorFunction]" ? streaming : plain
   return withExecute(tool, value)
 }
 
-async function outputOf(result: unknown, signal: AbortSignal | undefined): Promise<unknown> {
+// `signal` is that of the run. After a timeout of the tool, the AI SDK takes its last output as the result.
+async function outputOf(result: unknown, signal: AbortSignal): Promise<unknown> {
   if (!(Symbol.asyncIterator in Object(result))) return result
   let last
   for await (last of result as AsyncIterable<unknown>);
-  signal?.throwIfAborted() // The last output can be a fragment.
+  signal.throwIfAborted() // The last output can be a fragment.
   return last
 }
