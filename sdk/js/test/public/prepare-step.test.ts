@@ -186,6 +186,19 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
   }
 
   it(
+    "stores no large document that it adds, but a long summary",
+    withSite(async (site) => {
+      const prepareStep: Prepare = ({ stepNumber, messages }) => {
+        if (stepNumber === 3) return { messages: [user("summary".padEnd(20_000))] }
+        return stepNumber < 3 ? { messages: [user(`document ${stepNumber}`.padEnd(20_000)), ...messages] } : {}
+      }
+      const id = await compare(site, () => prepareStep)
+      const stored = JSON.stringify(await site.records(id))
+      assert.deepEqual(stored.match(/document \d|summary/g), ["summary"])
+    }),
+  )
+
+  it(
     "is not called as step 0 after a failure of the network",
     withSite(async (site) => {
       const prepareStep: Prepare = ({ stepNumber }) => {

@@ -9,20 +9,27 @@ export interface Edit {
   pieces: (ModelMessage | [number, number])[]
 }
 
-/** Returns a function that compares its messages with these, as they are now. `prepareStep` can change them in place. */
-export function editorOf(messages: ModelMessage[]): (edited: ModelMessage[]) => Edit {
+/**
+ * Returns a function that compares its messages with these, as they are now. `prepareStep` can change them in place.
+ * `added` counts the characters of the new messages. It is 0 for a summary, which replaces at least twice as many.
+ */
+export function editorOf(messages: ModelMessage[]): (edited: ModelMessage[]) => { edit: Edit; added: number } {
   const keys = joined(messages).map(keyOf)
   const positions = new Map(keys.map((key, i) => [key, i]))
   return (edited) => {
     const pieces: Edit["pieces"] = []
+    let added = 0
+    let removed = keys.reduce((sum: number, key) => sum + lengthOf(key), 0)
     for (const message of joined(edited)) {
       const key = keyOf(message)
       const last = pieces.at(-1)
       const position = positions.get(key)
+      if (position === undefined) added += lengthOf(key)
+      else removed -= lengthOf(key)
       if (Array.isArray(last) && keys[last[1]] === key) last[1]++
       else pieces.push(position === undefined ? message : [position, position + 1])
     }
-    return { of: keys.length, pieces }
+    return { edit: { of: keys.length, pieces }, added: 2 * added <= removed ? 0 : added }
   }
 }
 
@@ -34,6 +41,10 @@ export function applyEdit({ of, pieces }: Edit, messages: ModelMessage[]): Model
 
 function keyOf(message: ModelMessage): unknown {
   return pack(message) ?? message
+}
+
+function lengthOf(key: unknown): number {
+  return typeof key === "string" ? key.length : 0
 }
 
 // The loop has an approval and its result in two messages, and the stored answer in one. A model always gets one.

@@ -18,8 +18,10 @@ interface Carried<T extends ToolSet> {
   length: number
 }
 
-// The notes count for the user's quota, so an attempt stores only this many characters of instructions.
+// The notes count for the user's quota. So an attempt stores only this many characters of instructions, and of new
+// messages other than summaries.
 const instructionsMax = 4096
+const addedMax = 16_384
 
 export class Position<T extends ToolSet> {
   /** The number of steps that the loop has got from this package, and not from the model. */
@@ -32,6 +34,7 @@ export class Position<T extends ToolSet> {
   // The number of the last step whose response has its note.
   #noted: number | undefined
   #instructionsLeft = instructionsMax
+  #addedLeft = addedMax
   #earlier: Promise<StepResult<T>[]> | undefined
   #carried: Carried<T> | undefined
 
@@ -146,7 +149,12 @@ export class Position<T extends ToolSet> {
     const editOf = carriesMessages(step) ? editorOf(step.messages) : undefined
     const own = await this.#ask(step, earlierCount)
     const { messages, instructions, ...contexts } = lastingOf(step, own)
-    const edit = messages && editOf!(messages)
+    const { edit, added = 0 } = messages ? editOf!(messages) : {}
+    if (added > this.#addedLeft) {
+      await this.#steps.note({ number: step.stepNumber, carries: true, job: { settings: null } })
+      return own
+    }
+    this.#addedLeft -= added
     const text = JSON.stringify(instructions) ?? ""
     const length = text === JSON.stringify(step.instructions) ? 0 : text.length
     const lacksInstructions = length > this.#instructionsLeft
