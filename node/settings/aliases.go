@@ -34,17 +34,17 @@ const (
 // effect. The files and variables of that server thus work here too.
 func otherNames() []setting {
 	return []setting{
-		{key: longPollKey + "_secs", aliasOf: longPollKey, example: "30",
+		{key: longPollKey + "_secs", aliasOf: longPollKey, example: "20",
 			value: seconds(),
 			usage: "Name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
-		{key: sseReconnectKey + "_secs", aliasOf: sseReconnectKey, example: "60",
+		{key: sseReconnectKey + "_secs", aliasOf: sseReconnectKey, example: "45",
 			value: secondsWithZeroAsYear(),
 			usage: "Name of transport.connection.sse_reconnect_interval in durable-streams-server, in seconds. " +
 				"0 keeps connections open for up to a year."},
 		{key: "limits.max_memory_bytes", aliasOf: totalBytesKey, example: "500GiB",
 			value: sameSize(),
 			usage: "Name of limits.max_total_bytes in durable-streams-server. In Mainstem, the data is on disk."},
-		{key: "observability.rust_log", aliasOf: logLevelKey, example: "info",
+		{key: "observability.rust_log", aliasOf: logLevelKey, example: "debug",
 			value: logFilter(),
 			usage: "Name of observability.log_level in durable-streams-server. In a filter, only the level for the " +
 				"whole server has an effect. The variable RUST_LOG also works: it overrides files, but no other " +
@@ -52,13 +52,13 @@ func otherNames() []setting {
 		{key: "proxy.identity.require_tls",
 			value: boolean(new(bool)),
 			usage: "Setting of durable-streams-server without effect: the node accepts the header only with mtls."},
-		{key: "server.port", aliasOf: addrKey, deprecated: true, example: "4437",
+		{key: "server.port", aliasOf: addrKey, deprecated: true, example: "8080",
 			value: port(),
 			usage: "Older name of server.bind_address in durable-streams-server: a port on all addresses."},
-		{key: "server.long_poll_timeout_secs", aliasOf: longPollKey, deprecated: true, example: "30",
+		{key: "server.long_poll_timeout_secs", aliasOf: longPollKey, deprecated: true, example: "20",
 			value: seconds(),
 			usage: "Older name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
-		{key: "server.sse_reconnect_interval_secs", aliasOf: sseReconnectKey, deprecated: true, example: "60",
+		{key: "server.sse_reconnect_interval_secs", aliasOf: sseReconnectKey, deprecated: true, example: "45",
 			value: secondsWithZeroAsYear(),
 			usage: "Older name of transport.connection.sse_reconnect_interval in durable-streams-server, in " +
 				"seconds."},
@@ -68,7 +68,7 @@ func otherNames() []setting {
 		{key: "tls.key_path", aliasOf: tlsKeyKey, deprecated: true, exampleFile: olderTLSExample,
 			value: value{kind: "text", convert: asIs},
 			usage: "Older name of transport.tls.key_path in durable-streams-server."},
-		{key: "log.rust_log", aliasOf: logLevelKey, deprecated: true, example: "info",
+		{key: "log.rust_log", aliasOf: logLevelKey, deprecated: true, example: "debug",
 			value: logFilter(),
 			usage: "Older name of observability.log_level in durable-streams-server."},
 		{key: "storage.acid_shard_count", deprecated: true, example: "16",

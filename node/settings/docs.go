@@ -11,18 +11,18 @@ import (
 // Document returns docs/configuration.md.
 func Document() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, documentHead, documentProfiles())
-	section := ""
+	fmt.Fprintf(&b, documentHead, documentCommonSettings(), documentProfiles())
+	section, examples := "", shownExamples{}
 	for _, s := range ownSettings(new(Config)) {
 		if name, _, _ := strings.Cut(s.key, "."); name != section {
 			section = name
 			fmt.Fprintf(&b, "\n## %s\n", section)
 		}
-		s.document(&b)
+		s.document(&b, examples)
 	}
 	b.WriteString("\n## Names from durable-streams-server\n")
 	for _, s := range otherNames() {
-		s.document(&b)
+		s.document(&b, examples)
 	}
 	return b.String()
 }
@@ -50,16 +50,22 @@ func DocumentLimit(key string) (text string, ok bool) {
 }
 
 // document writes the section of the setting. test/promises/record_test.go reads its heading and its variable.
-func (s setting) document(b *strings.Builder) {
+func (s setting) document(b *strings.Builder, examples shownExamples) {
 	fmt.Fprintf(b, "\n### `%s`\n\nType: %s. Default: %s.", s.key, s.value.documentType(), s.documentDefault())
 	if s.command != "" {
 		fmt.Fprintf(b, " Only for `mainstem %s`.", s.command)
+	}
+	if slices.Contains(tuningSettings, s.key) {
+		b.WriteString(" " + tuningMark)
 	}
 	b.WriteString("\n\n")
 	if s.flag != "" {
 		fmt.Fprintf(b, "Flag: `--%s`. ", s.flag)
 	}
-	fmt.Fprintf(b, "Variable: `%s`.\n\n%s\n\n%s", s.env(), s.usage, s.documentExample())
+	fmt.Fprintf(b, "Variable: `%s`.\n\n%s\n", s.env(), s.usage)
+	if example := examples.next(s); example != "" {
+		b.WriteString("\n" + example)
+	}
 	for _, c := range s.value.columns {
 		def := "Default: not set"
 		if c.required {
@@ -89,11 +95,22 @@ func (s setting) documentDefault() string {
 	return "not set"
 }
 
+const tuningMark = "**For tuning.**"
+
 const documentHead = `# Configuration
 
-` + "`make docs`" + ` generates this page from the table in package ` + "`settings`" + `.
+<!-- make docs generates this page from the table in package settings. -->
 
-Each setting has a key, which is its place in a TOML file, and an environment variable ` + "`DS_SECTION__KEY`" + `. Most settings
+A node has many settings, but most installations change only the following ones. Each task links to its guide.
+
+%s
+Some other settings have the mark ` + tuningMark + ` They trade speed, memory and waiting times against each other. Keep their
+defaults unless a measurement, a guide or a runbook gives you a reason to change them.
+
+## Files, variables and flags
+
+Each setting has a key, which is its place in a TOML file, and an environment variable ` + "`DS_SECTION__KEY`" + `. For example, the key
+` + "`limits.max_body_bytes` stands for a line such as `max_body_bytes = \"20MiB\"` below `[limits]`" + `. Most settings
 also have a flag. A value in a later source of this list overrides the earlier ones:
 
 1. the defaults below
@@ -145,6 +162,11 @@ func documentProfiles() string {
 		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", name, strings.Join(list, ", "), conditions)
 	}
 	return b.String()
+}
+
+// linkTo returns a link to the section of a setting.
+func linkTo(key string) string {
+	return "[" + code(key) + "](#" + strings.ReplaceAll(key, ".", "") + ")"
 }
 
 // code returns text as code in Markdown.

@@ -1,15 +1,30 @@
 package settings
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
 )
 
-// documentExample returns the example of a setting as a block of Markdown. Unless the row has an example, it shows the
-// default, or the opposite of a boolean default. A secret gets no value, because readers would copy it.
+// shownExamples has the examples that the page has shown so far, each with the key of its setting.
+type shownExamples map[string]string
+
+// next returns the example of a setting, or a link if an earlier setting has the same one.
+func (shown shownExamples) next(s setting) string {
+	example := s.documentExample()
+	if key, ok := shown[example]; ok && example != "" {
+		return "See the example of " + linkTo(key) + ".\n"
+	}
+	shown[example] = s.key
+	return example
+}
+
+// documentExample returns the example of a setting as a block of Markdown, or "" if the default shows the form of a value.
+// A boolean gets the opposite of its default. A secret gets no value, because readers would copy it.
 func (s setting) documentExample() string {
+	if s.def != "" && !s.value.boolean && s.example == "" && s.exampleFile == "" {
+		return ""
+	}
 	dot := strings.LastIndex(s.key, ".")
 	section, name := s.key[:dot], s.key[dot+1:]
 	if s.secret && s.example == "" {
@@ -27,16 +42,15 @@ func (s setting) documentExample() string {
 
 // exampleValue returns the value of the example in TOML.
 func (s setting) exampleValue() string {
-	text := cmp.Or(s.example, s.def)
 	switch {
 	case s.value.boolean:
 		return strconv.FormatBool(s.def != "true")
 	case s.value.list:
-		return `["` + strings.ReplaceAll(text, ",", `", "`) + `"]`
+		return `["` + strings.ReplaceAll(s.example, ",", `", "`) + `"]`
 	case s.value.number && s.value.kind != "bytes":
-		return text
+		return s.example
 	}
-	return strconv.Quote(text)
+	return strconv.Quote(s.example)
 }
 
 // The examples of arrays of tables. Each has all keys.

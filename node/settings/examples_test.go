@@ -14,9 +14,16 @@ var secretExampleForm = regexp.MustCompile("^```sh\nexport (\\w+)=\"\\$\\(cat [\
 // TestEachExampleIsAValidConfiguration loads each example alone. Load opens none of the files and addresses in it.
 func TestEachExampleIsAValidConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "example.toml")
+	defaults, err := load(t, Serve, []string{"--data-dir=d"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, s := range table(new(Config)) {
 		t.Run(s.key, func(t *testing.T) {
 			example := s.documentExample()
+			if example == "" && s.def != "" {
+				return
+			}
 			file, source := strings.TrimSuffix(strings.TrimPrefix(example, "```toml\n"), "```\n"), path
 			var environ []string
 			if m := secretExampleForm.FindStringSubmatch(example); m != nil {
@@ -37,6 +44,9 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 			if !strings.Contains(l.sources[key], source) || l.texts[key] == "" {
 				t.Fatalf("the example does not set %s; add one to its row\n%s", key, example)
 			}
+			if l.texts[key] == defaults.texts[key] {
+				t.Errorf("the example repeats the default; remove it, or choose another value\n%s", example)
+			}
 			for _, c := range s.value.columns {
 				if !strings.Contains(file, "\n"+c.name+" = ") {
 					t.Errorf("the example lacks the key %s", c.name)
@@ -46,5 +56,14 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 				t.Errorf("the example causes the warnings %q", l.Notes)
 			}
 		})
+	}
+}
+
+func TestThePageShowsEachExampleOnce(t *testing.T) {
+	page := Document()
+	for _, s := range table(new(Config)) {
+		if example := s.documentExample(); example != "" && strings.Count(page, example) != 1 {
+			t.Errorf("%s: got its example %d times, want once", s.key, strings.Count(page, example))
+		}
 	}
 }

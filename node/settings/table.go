@@ -26,7 +26,7 @@ type setting struct {
 	value   value  // parses the text and stores it in a field of Config
 	usage   string // sentences for operators
 
-	// The example in the manual. A row with a useful default needs neither field.
+	// The example in the manual. A row with a default needs neither field, and then gets no example.
 	example     string // value, in the form of def
 	exampleFile string // TOML that precedes example with the settings that it needs, or else the whole example
 
