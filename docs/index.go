@@ -3,6 +3,7 @@ package docs
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -12,8 +13,11 @@ type Section struct {
 	Entries []Entry
 }
 
-// Entry is a page in the index. Topics can be empty.
-type Entry struct{ Path, Title, Topics string }
+// Entry is a page in the index. Group is the heading above it within its section. Group and Topics can be empty.
+type Entry struct{ Path, Title, Topics, Group string }
+
+// Internals names the section of the pages for those who work on the packages. llms-full.txt leaves them out.
+const Internals = "Internals"
 
 // Unlisted names the section of the pages to which README.md has no link. Tools that read llms.txt can skip it.
 const Unlisted = "Optional"
@@ -24,7 +28,7 @@ const llmsIntro = `# Mainstem
 > Its packages for JavaScript and Python make the answers and chats of AI applications resumable.
 
 These pages describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
-[llms-full.txt](llms-full.txt) has all pages in one file.
+[llms-full.txt](llms-full.txt) has all pages in one file, except those below "` + Internals + `".
 `
 
 var (
@@ -33,22 +37,25 @@ var (
 	itemForm = regexp.MustCompile(`^- \[[^\]]*\]\(([^)#]*)\): (.+)`)
 )
 
-// Index returns each page once, in the sections and the order of README.md.
+// Index returns each page once, in the sections and the order of README.md. It omits sections without pages.
 func Index() []Section {
 	contents, _ := Read(Contents)
 	var sections []Section
-	listed := map[string]bool{Contents: true}
+	listed, group := map[string]bool{Contents: true}, ""
 	add := func(page, topics string) {
 		text, ok := Read(page)
 		if ok && strings.HasSuffix(page, ".md") && !listed[page] && len(sections) > 0 {
 			last := &sections[len(sections)-1]
-			last.Entries = append(last.Entries, Entry{Path: page, Title: Title(text), Topics: topics})
+			last.Entries = append(last.Entries, Entry{Path: page, Title: Title(text), Topics: topics, Group: group})
 			listed[page] = true
 		}
 	}
 	for line := range strings.Lines(contents) {
 		if name, ok := strings.CutPrefix(line, "## "); ok {
-			sections = append(sections, Section{Name: strings.TrimSpace(name)})
+			sections, group = append(sections, Section{Name: strings.TrimSpace(name)}), ""
+		}
+		if name, ok := strings.CutPrefix(line, "### "); ok {
+			group = strings.TrimSpace(name)
 		}
 		if m := itemForm.FindStringSubmatch(line); m != nil {
 			add(m[1], linkForm.ReplaceAllString(m[2], "$1"))
@@ -57,11 +64,11 @@ func Index() []Section {
 			add(m[2], "")
 		}
 	}
-	sections = append(sections, Section{Name: Unlisted})
+	sections, group = append(sections, Section{Name: Unlisted}), ""
 	for _, page := range Pages() {
 		add(page, "")
 	}
-	return sections
+	return slices.DeleteFunc(sections, func(s Section) bool { return len(s.Entries) == 0 })
 }
 
 // LLMsText returns the index in the format of llms.txt, for coding assistants. Its links begin with docs/.

@@ -126,3 +126,18 @@ func TestLLMsTextListsEachPageOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestLongSectionsOfTheIndexHaveGroups(t *testing.T) {
+	const pagesMax = 8
+	for _, section := range Index() {
+		sizes := map[string]int{}
+		for _, e := range section.Entries {
+			sizes[e.Group]++
+		}
+		for group, size := range sizes {
+			if size > pagesMax && section.Name != Unlisted {
+				t.Errorf("%s: got %d pages in the group %q; divide it with a heading in README.md", section.Name, size, group)
+			}
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,8 +95,31 @@ func TestEachLinkInMarkdownHasATarget(t *testing.T) {
 	}
 	reached := crawl(t, "/"+llmsIndex, load)
 	wantAllPages(t, reached, ".md")
-	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1; got != want {
+	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1-len(internals); got != want {
 		t.Errorf("got %d pages in one file, want %d", got, want)
+	}
+}
+
+var internals = []string{"chat-format.md", "chat-routes.md", "session-format.md"}
+
+func TestTheWholeTextHasOnlyThePagesForUsers(t *testing.T) {
+	text := get("GET", "/"+llmsFull, "*/*").Body.String()
+	for _, page := range docs.Pages() {
+		want := page != docs.Contents && !slices.Contains(internals, page)
+		if got := strings.Contains(text, "<!-- "+folder+page+" -->"); got != want {
+			t.Errorf("%s: got %v, want %v", page, got, want)
+		}
+	}
+}
+
+func TestTheSidebarShowsEachGroupOnceAboveItsPages(t *testing.T) {
+	r := renderer{index: []docs.Section{
+		{Name: "Build", Entries: []docs.Entry{{Title: "a", Group: "Chats"}, {Title: "b", Group: "Chats"}, {Title: "c", Group: "Streams"}}},
+		{Name: "Operate", Entries: []docs.Entry{{Title: "d"}}},
+	}}
+	got := strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(r.sidebar(contents, ""), " "))
+	if want := strings.Fields("Build Chats a b Streams c Operate d"); !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
 	}
 }
 

@@ -147,7 +147,12 @@ func (r *renderer) sidebar(name, sections string) string {
 		}
 		label := cmp.Or(map[string]string{docs.Unlisted: "Runbooks and more"}[part.Name], part.Name)
 		fmt.Fprintf(&b, "<details%s><summary>%s</summary>", open, html.EscapeString(label))
+		group := ""
 		for _, e := range part.Entries {
+			if e.Group != group {
+				group = e.Group
+				fmt.Fprintf(&b, `<p class="group">%s</p>`, html.EscapeString(group))
+			}
 			link, title := relative(name, folder+e.Path), html.EscapeString(titleOf(e.Title))
 			if isCurrent(e) {
 				fmt.Fprintf(&b, `<a href="%s" aria-current="page">%s</a><div class="sections">%s</div>`, link, title, sections)

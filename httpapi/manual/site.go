@@ -38,7 +38,7 @@ var linkForm = regexp.MustCompile("(?ms)^ *```.*?^ *```|`[^`\n]*`|\\]\\([^)\\s]+
 func files() map[string]func() string {
 	all := map[string]func() string{
 		llmsIndex: docs.LLMsText,
-		llmsFull:  allPages,
+		llmsFull:  pagesForUsers,
 		logo: func() string {
 			_, svg := console.Look()
 			return svg
@@ -112,9 +112,12 @@ func redirection(page string) string {
 		`<meta http-equiv="refresh" content="0; url=%[1]s"><a href="%[1]s">The manual of Mainstem</a></html>`, htmlName(page))
 }
 
-func allPages() string {
+func pagesForUsers() string {
 	var b strings.Builder
 	for _, section := range docs.Index() {
+		if section.Name == docs.Internals {
+			continue
+		}
 		for _, e := range section.Entries {
 			fmt.Fprintf(&b, "<!-- %s -->\n\n%s\n", folder+e.Path, read(folder+e.Path, llmsFull))
 		}
