@@ -195,8 +195,11 @@ func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	appendTo := func(name string) userRequest { return userRequest{"POST", ownStream + name, `"hello"`, nil, 204} }
 	begin := func(target string) func() error { return expect(userRequest{"GET", target, "", nil, 200}) }
 	follow := func(target, kind, text, name string) func() error {
-		events := u.follow(t, target)
-		return func() error { return u.awaitEvent(ctx, events, kind, text, appendTo(name)) }
+		events, giveUp := u.follow(t, target)
+		return func() error {
+			defer time.AfterFunc(patience, giveUp).Stop()
+			return u.awaitEvent(ctx, events, kind, text, appendTo(name))
+		}
 	}
 	all := map[string]report{}
 	var mu sync.Mutex // guards all
@@ -237,17 +240,21 @@ func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	return all
 }
 
-// follow begins a live read that ends with the test, and returns its lines.
-func (u *user) follow(t *testing.T, target string) *bufio.Scanner {
+// follow begins a live read, and returns its lines. It lasts until end is called or the test ends.
+func (u *user) follow(t *testing.T, target string) (lines *bufio.Scanner, end func()) {
 	t.Helper()
-	res, err := u.open(t.Context(), userRequest{method: "GET", target: target}, 0)
+	ctx, end := context.WithCancel(t.Context())
+	defer time.AfterFunc(patience, end).Stop()
+	follower := *u
+	follower.http = &http.Client{Transport: u.http.Transport} // The timeout of a client covers the whole response.
+	res, err := follower.open(ctx, userRequest{method: "GET", target: target}, 0)
 	if err != nil || res.StatusCode != http.StatusOK {
 		t.Fatalf("GET %s: got %v, %v", target, res, err)
 	}
 	t.Cleanup(func() { res.Body.Close() })
-	lines := bufio.NewScanner(res.Body)
+	lines = bufio.NewScanner(res.Body)
 	lines.Buffer(nil, 1<<20) // A listing is one line.
-	return lines
+	return lines, end
 }
 
 // awaitEvent sends a write, and reads up to the next event of a kind whose data has a text.
