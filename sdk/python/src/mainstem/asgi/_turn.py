@@ -101,6 +101,9 @@ class RouteTurn(Turn):
                 _set_pending(log, [id for id in ids if id != self.id])
 
         await self.change(edit)
+        # A visitor whom the application refuses must not fill the store, however long the route has needed.
+        if (log := self._log) and log.offset and log.is_blank:
+            await log.delete()
 
     async def add_start(self, log: Log) -> None:
         if self.follows_run and not self.context:

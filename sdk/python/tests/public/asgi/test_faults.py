@@ -68,6 +68,25 @@ async def test_refused_visitor_leaves_no_history(client: Mainstem, overlap: str,
     assert not await client.info(f"{app.name}/log")
 
 
+@pytest.mark.parametrize("count", [1, 2])
+async def test_slowly_refused_visitor_leaves_no_history(client: Mainstem, count: int) -> None:
+    app, gate = Application(client), asyncio.Event()
+
+    async def refuse(*arguments: Any) -> None:
+        await gate.wait()
+        await REFUSAL(*arguments)
+
+    async def are_announced() -> bool:
+        info = await client.info(f"{app.name}/log")
+        return bool(info and info.next_index == count)
+
+    calls = [app.ask([f"q{i}"], refuse) for i in range(count)]
+    await eventually(are_announced)
+    gate.set()
+    assert [(await call).status for call in calls] == [429] * count
+    assert not await client.info(f"{app.name}/log")
+
+
 @pytest.mark.parametrize("fields", [{"id": "x" * 1025}, {"metadata": json.loads("[" * 600 + "]" * 600)}])
 async def test_message_that_would_damage_the_chat_is_refused(client: Mainstem, fields: dict[str, Any]) -> None:
     asked = await Application(client).ask(["q", {**message("a"), **fields}], say("a"))

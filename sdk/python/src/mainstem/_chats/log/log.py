@@ -72,6 +72,11 @@ class Log:
         return present(self.state) != self._stored_state or repr(old) != repr(new)
 
     @property
+    def is_blank(self) -> bool:
+        """The stored state has nothing, so the chat is the same without this log."""
+        return not (self._stored_state or self.is_partial)
+
+    @property
     def added(self) -> list[Json]:
         """The entries that are not yet stored."""
         return [self._entries[number] for number in range(self._stored_length, self.length) if number in self._entries]

@@ -288,7 +288,7 @@ class Turn:
 
         async def guarded(log: Log) -> T | Literal["deleted"]:
             nonlocal is_new
-            if self.offset and not log.offset:
+            if self._log and self._log.offset and not (self._log.is_blank or log.offset):
                 return "deleted"
             self._log, is_new = log, not log.offset
             return await edit(log)
