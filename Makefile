@@ -200,6 +200,7 @@ soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
+	SOAK_MEMORY=1 sdk/python/run.sh pytest tests/public/asgi/test_small_memory.py
 soak-prompts: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=10 "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
 	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'

@@ -13,6 +13,7 @@ from . import _times
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format
+from ._chats.format.garbage import return_large_blocks
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
@@ -35,6 +36,7 @@ from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
 from ._chats.store.files import StoredFile, media_type_of
+from ._chats.store.large_requests import Claim
 from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
@@ -105,6 +107,8 @@ class Chats:
         self._mainstem = mainstem
         self._deadline_seconds = deadline_seconds
         self._options = Options.of(locals())
+        if self._options.max_context_bytes:
+            return_large_blocks()
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
 
@@ -338,8 +342,15 @@ class Chats:
         if not isinstance(argument, Request):
             return await self._read_and_ask(name, argument, *more)
         prefix = escape_name(name[: name.rfind("/") + 1]) if "/" in name else ""
-        with claimed_body(self._mainstem, prefix, self._options, argument) as claimed:
-            return await self._read_and_ask(name, claimed, *more)
+        claim, call = Claim(self._mainstem, prefix, self._options, "body"), None
+        try:
+            call = await self._read_and_ask(name, claimed_body(argument, claim, self._options), *more)
+            return call
+        finally:
+            if isinstance(call, Answering):
+                call.keep_claim(claim)
+            else:
+                claim.release()
 
     async def _read_and_ask(
         self,
@@ -363,7 +374,7 @@ class Chats:
         check_format(format)
         data = checked_data(data)
         try:
-            name, argument, is_posted = await chat_and_question(name, argument, self._options.max_body_bytes)
+            name, argument, is_posted = await chat_and_question(name, argument, self._options)
         except InvalidRequestError as error:
             return reply_to_error(error, name)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))

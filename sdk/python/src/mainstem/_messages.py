@@ -29,11 +29,11 @@ def encode(message: object) -> bytes:
     return _Encoded(text, "utf-8", "backslashreplace")
 
 
-def decode(data: bytes) -> Any:
+def decode(data: bytes, **parsers: Any) -> Any:
     """Returns a JSON value. What another client has stored must not keep a reader from the other messages."""
     try:
         try:
-            return json.loads(data)
+            return json.loads(data, **parsers)
         except ValueError:
             # Python refuses an integer with thousands of digits. JavaScript reads it as infinity.
             return json.loads(data, parse_int=lambda digits: int(digits) if len(digits) < 640 else float(digits))

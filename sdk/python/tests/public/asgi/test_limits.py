@@ -270,6 +270,35 @@ async def test_large_requests_of_a_prefix_take_turns(connect: Connect) -> None:
     assert sorted(begun[4:]) == ["fourth", "third"]
 
 
+async def test_text_with_an_emoji_counts_twice_and_waits_unparsed(connect: Connect) -> None:
+    user, gate, begun, parsed = User(connect(), max_context_bytes=25_000), asyncio.Event(), [], []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        begun.append(run.messages[-1]["id"])
+        yield "a"
+        await gate.wait()
+
+    async def route(request: Request) -> Any:
+        response = await user.chats.answer(user.folder, request, model)
+        parsed.append(request.query_params["id"])
+        return response
+
+    def post(id: str, size: int) -> Call:
+        body = json.dumps({"id": id, "messages": [message(f"q{id}=😀{'x' * size}")]}, ensure_ascii=False).encode()
+        app = Starlette(routes=[Route("/", route, methods=["POST"])])
+        call = Call(app, f"POST /?id={id}", {"content-length": str(len(body))})
+        call.request = [{"type": "http.request", "body": body}]
+        return call
+
+    calls = [post(id, 20_000) for id in "abc"]
+    await eventually(lambda: begun and len(parsed) >= 2)
+    calls.append(post("small", 10))
+    await eventually(lambda: "qsmall" in begun and "small" in parsed)
+    assert (begun, parsed) == (["qa", "qsmall"], ["a", "b", "small"])
+    gate.set()
+    assert [(await call).status for call in calls] == [200] * 4
+
+
 async def test_body_waits_only_for_earlier_prompts_and_only_if_it_is_large(connect: Connect) -> None:
     user, gates, read = User(connect(), max_context_bytes=25_000), {}, []
 

@@ -1,10 +1,12 @@
 """The log of a chat."""
 
 import copy
+import re
 import uuid
 from collections.abc import AsyncGenerator, Callable, Collection, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from datetime import datetime, timezone
+from itertools import islice
 
 from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request
@@ -13,7 +15,8 @@ from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 from ..format.fields import Json, present, type_of
-from ..format.sizes import size_of, size_of_json
+from ..format.large_json import parse_large
+from ..format.sizes import memory_of_json, size_of, size_of_json
 from . import DamagedError
 from .cache import EntryCache
 
@@ -42,7 +45,9 @@ class Log:
         self.length = (page.index or 0) + len(page.messages) if page else 0
         """The number of the next entry."""
         self.seen_bytes = 0
-        """The size of the entries that were added, or read after the first request."""
+        """An estimate of the memory of the entries that were added, or read after the first request."""
+        self.large_sizes: dict[int, int] = {}
+        """The sizes of the entries with pieces, by their number. To measure one again would need two copies of it."""
         self._mainstem = mainstem
         self._name = name
         # The entries of the first read, and the added ones.
@@ -98,12 +103,11 @@ class Log:
     async def get(self, number: int) -> Json:
         entry = await self._get(number)
         if entry.get("type") == "large":
-            texts = [(await self._get(piece))["text"] for piece in reversed(entry["pieces"])]
-            for piece in entry["pieces"]:
-                self._cache.delete(piece)
+            data = await self._join(entry["pieces"])
             self._cache.trim()
-            entry = decode(data := "".join(reversed(texts)).encode())
-            self._keep(number, entry, size_of_json(data))
+            entry = parse_large(data, decode)
+            self.large_sizes[number] = size_of_json(data)
+            self._keep(number, entry, memory_of_json(data))
         return entry
 
     async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
@@ -151,14 +155,19 @@ class Log:
             self.state.update(time=now, timeRun=(entry if entry["type"] == "run" else self.run).get("id"))
             entry = {**entry, "time": now}
         entry = present(entry)
+        self._cache.trim()
         data = encode(entry)
-        self.seen_bytes += size_of_json(data)
+        self.seen_bytes += memory_of_json(data)
+        size = None
         if len(text := data.decode()) > _ENTRY_LENGTH_MAX:
+            size = size_of_json(data)
             texts = (text[i : i + _ENTRY_LENGTH_MAX] for i in range(0, len(text), _ENTRY_LENGTH_MAX))
             pieces = [self._push(encode({"type": "piece", "text": piece})) for piece in texts]
             data = encode({"type": "large", "pieces": pieces})
         number = self._push(data)
         self._entries[number] = entry
+        if size:
+            self.large_sizes[number] = size
         return number
 
     def extend(self, step: Json) -> int:
@@ -177,6 +186,7 @@ class Log:
         def roll_back() -> None:
             self.state, self._appends, self.length = saved
             self._entries = {number: entry for number, entry in self._entries.items() if number < self.length}
+            self.large_sizes = {number: size for number, size in self.large_sizes.items() if number < self.length}
 
         return roll_back
 
@@ -202,6 +212,7 @@ class Log:
         self.is_partial, self._stored_state = False, present(self.state)
         self.state = copy.deepcopy(self._stored_state)
         self._write, self._appends = str(uuid.uuid4()), [[]]
+        self._cache.trim()
         return True
 
     async def delete(self) -> None:
@@ -224,6 +235,14 @@ class Log:
         self._appends[-1].append(data)
         self.length += 1
         return self.length - 1
+
+    # A text can need four times the memory of its bytes, so each piece leaves the cache at once.
+    async def _join(self, pieces: list[int]) -> bytes:
+        parts = []
+        for piece in reversed(pieces):
+            parts.append((await self._get(piece))["text"].encode())
+            self._cache.delete(piece)
+        return b"".join(reversed(parts))
 
     async def _get(self, number: int) -> Json:
         while not self._has(number):
@@ -338,5 +357,8 @@ def _title_of(user_message: Json) -> str:
     return " ".join(words).encode(errors="replace")[:TITLE_BYTES_MAX].decode(errors="ignore")
 
 
+# Returns no more than a title can need.
 def _words_of(values: list[object]) -> list[str]:
-    return " ".join(value for value in values if isinstance(value, str)).split()
+    texts = (value for value in values if isinstance(value, str))
+    words = (word[0] for text in texts for word in re.finditer(rf"\S{{1,{TITLE_BYTES_MAX}}}", text))
+    return [*islice(words, TITLE_BYTES_MAX)]

@@ -8,7 +8,7 @@ from ..format.messages import build
 from ..format.options import Options
 from ..format.request import ChatRequest, Resume
 from ..format.results import approved_of, results_of, tools_of
-from ..format.sizes import check_results_size, size_of, takes_more
+from ..format.sizes import check_results_size, takes_more
 from .browser_input import permitted_results
 from .interrupts import decisions_in, is_expired, open_interrupts, responds_to
 from .log import Log
@@ -33,7 +33,7 @@ class _Recent:
 
     def ends_with(self, node: Node) -> bool:
         self._count += 1
-        self._bytes += size_of(node.steps)
+        self._bytes += node.size
         return self._count >= (RECENT_MESSAGES if self._bytes < _RECENT_BYTES else _RECENT_MESSAGES_MIN)
 
 

@@ -34,6 +34,14 @@ class Node:
     outcome: str | None
     # The IDs of the messages that have become parts of this answer.
     steered: list[str]
+    # For each step, its size if the log knows it.
+    known_sizes: list[int | None]
+
+    @property
+    def size(self) -> int:
+        """The bytes with which the message counts for a page and a context."""
+        others = [step for step, size in zip(self.steps, self.known_sizes, strict=True) if size is None]
+        return size_of(others) + sum(filter(None, self.known_sizes))
 
     def is_same(self, message: Json, file_urls: FileUrls) -> bool:
         """Reports whether a message of a tab is this one. An edit keeps the ID of a user message, but not its parts."""
@@ -48,6 +56,7 @@ class Node:
 async def nodes_from(log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
     """Returns the messages of the branch that ends with an entry, newest first."""
     steps: list[Json] = []
+    sizes: list[int | None] = []
     number = last = leaf
     while number is not None and last is not None:
         try:
@@ -55,6 +64,7 @@ async def nodes_from(log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
         except GoneError:
             return  # A retention has removed the beginning of the chat.
         steps.append(step)
+        sizes.append(log.large_sizes.get(number))
         # A parent precedes its child, so each walk ends.
         number = step["parent"] if step.get("parent", number) < number else None
         ends = [one for one in steps if one["type"] == "end"]
@@ -65,8 +75,9 @@ async def nodes_from(log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:
         else:
             continue
         steered = [one for end in ends for one in end.get("steered", ())]
-        yield Node(id, role, steps[::-1], first, last, number, ends[0]["outcome"] if ends else None, steered)
-        steps, last = [], number
+        outcome = ends[0]["outcome"] if ends else None
+        yield Node(id, role, steps[::-1], first, last, number, outcome, steered, sizes[::-1])
+        steps, sizes, last = [], [], number
 
 
 async def recent_nodes(log: Log, count: int) -> AsyncGenerator[Node, None]:

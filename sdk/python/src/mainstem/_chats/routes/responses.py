@@ -1,6 +1,5 @@
 """Requests and responses without a framework."""
 
-import json
 import re
 from collections.abc import (
     AsyncGenerator,
@@ -17,6 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ..._messages import encode
+from ..format.large_json import parse_large
 from ..format.sizes import check_containers
 
 Headers = list[tuple[bytes, bytes]]
@@ -84,10 +84,10 @@ class Request:
 
     async def json(self, bytes_max: int) -> Any:
         """Returns None if the body is too large or is no JSON. It raises if the body has too many objects."""
-        body = await self.read(bytes_max)
-        check_containers(body or b"", bytes_max)
+        body = await self.read(bytes_max) or b""
+        check_containers(body, bytes_max)
         with suppress(ValueError, RecursionError):
-            return json.loads(body or b"")
+            return parse_large(body)
         return None
 
 
@@ -136,10 +136,14 @@ def text_reply(
     headers: Iterable[tuple[bytes, bytes]] = (),
     content_type: bytes = b"text/plain; charset=utf-8",
 ) -> Reply:
-    body = text.encode()
-    described = [(b"content-type", content_type), (b"content-length", b"%d" % len(body))]
-    return Reply(status, [*headers, *(described if body else ())], body)
+    return _reply_of(status, text.encode(), headers, content_type)
 
 
 def json_reply(value: object) -> Reply:
-    return text_reply(200, encode(value).decode(), content_type=b"application/json")
+    # A WSGI server takes no subclass of bytes.
+    return _reply_of(200, bytes(encode(value)), (), b"application/json")
+
+
+def _reply_of(status: int, body: bytes, headers: Iterable[tuple[bytes, bytes]], content_type: bytes) -> Reply:
+    described = [(b"content-type", content_type), (b"content-length", b"%d" % len(body))]
+    return Reply(status, [*headers, *(described if body else ())], body)

@@ -29,11 +29,11 @@ from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import SAVED
-from ..format.sizes import size_of
-from ..store.large_requests import take_memory
+from ..format.sizes import json_for_size, size_in_turns
+from ..store.large_requests import Claim
 from ..store.logger import logger
 from .memory import CanTake, Memory, Messages, Step
-from .run import Run
+from .run import Run, State
 
 T = TypeVar("T")
 Source = AsyncIterable[object] | Iterable[object] | Awaitable[AsyncIterable[object]]
@@ -169,6 +169,12 @@ class ModelCall:
         self._has_had_loop = False
         # A loop of the application has ended its step during a hand-over.
         self._is_due = False
+        self._release_body: Callable[[], None] = lambda: None
+
+    def keep_claim(self, claim: Claim) -> None:
+        """Lets the body count until the prompt has its memory, or the message waits in the log."""
+        self._release_body = claim.release
+        self.run.task.add_done_callback(lambda _: claim.release())
 
     async def drive(self, model: Model) -> None:
         """Calls the model if the log takes the request. It raises the exception of the model."""
@@ -344,6 +350,9 @@ class ModelCall:
         raise NotImplementedError
 
     async def _begin(self) -> ModelRun | None:
+        await self.run.placed()
+        if self.run.state is State.WAITING:
+            self._release_body()
         await self.run.ready()
         await self._open()
         if self.run.is_active and self.run.turn.chat.options.max_context_bytes:
@@ -355,10 +364,14 @@ class ModelCall:
 
     async def _take_memory(self) -> None:
         run, chat, messages = self.run, self.run.turn.chat, self.run.turn.stored_prompt
-        size = size_of(messages) + await impatiently(chat.files.bytes_for(messages))
+        size = size_in_turns(json_for_size(messages)) + await impatiently(chat.files.bytes_for(messages))
+        claim = Claim(chat.mainstem, chat.prefix, chat.options, "prompt")
+        run.task.add_done_callback(lambda _: claim.release())
         with run.held():
-            release = await take_memory(chat.mainstem, chat.prefix, chat.options, "prompt", size, lambda: run.is_active)
-        run.task.add_done_callback(lambda _: release())
+            # The run can have ended meanwhile, and nothing would release its claim.
+            if run.is_active:
+                await claim.take(size, lambda: run.is_active)
+        self._release_body()
 
     def _finish(self) -> None:
         if self.run.is_active:

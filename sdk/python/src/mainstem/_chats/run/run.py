@@ -24,13 +24,13 @@ from ..._tasks import both, is_set_within, keep
 from ..._writer import InnerWriter
 from ...errors import MainstemError
 from ..format.events import Events
+from ..format.garbage import note_garbage
 from ..format.records import WILL, Outcome
 from ..format.refusals import REFUSAL_TEXTS, Refusal
 from ..log.log import Log
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
-from .garbage import note_garbage
 from .recording import Recording
 from .steering import Steering
 from .tools import Tools

@@ -22,7 +22,7 @@ from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
-from ..format.sizes import page_bytes_of, size_of
+from ..format.sizes import page_bytes_of
 from ..log.log import Log
 from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, find_run, place
@@ -112,9 +112,9 @@ class Turn:
 
     @property
     def size(self) -> int:
-        """An estimate of the bytes that this turn holds: its request, its messages and their files."""
+        """An estimate of the memory that this turn holds: its request, its messages and their files."""
         files = sum(len(url) for _, url in self._files.values() if url)
-        return size_of(self.request.body) + (self._log.seen_bytes if self._log else 0) + files
+        return self.request.memory + (self._log.seen_bytes if self._log else 0) + files
 
     @property
     def running_id(self) -> str | None:

@@ -14,7 +14,6 @@ from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
 from ..format.own_messages import notes_of
-from ..format.sizes import size_of
 from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
@@ -177,7 +176,7 @@ def _stable_part(nodes: list[Node], limit: int, size: int | None) -> list[Node]:
 def _turns_to_reach(nodes: list[Node], size: float) -> int | None:
     turns = 0
     for node in nodes:
-        size -= size_of(node.steps)
+        size -= node.size
         turns += node.role == "user"
         if node.role == "user" and size <= 0:
             return turns

@@ -3,13 +3,13 @@
 import math
 import re
 from collections.abc import Awaitable, Callable
+from contextlib import aclosing
 from dataclasses import dataclass
 
 from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json
 from ..format.messages import build, settle_earlier_tools, settle_tools
 from ..format.results import tools_of
-from ..format.sizes import size_of
 from ..format.views import Branch, History
 from ..log.log import Log
 from ..log.metadata import metadata_rows
@@ -70,7 +70,7 @@ class Room:
         """Reports whether the next message fits."""
         if self._bytes_left is None:
             return True
-        self._bytes_left -= size_of(node.steps)
+        self._bytes_left -= node.size
         fits = self._bytes_left >= 0 or (not self._has_turn and self._count < _MESSAGES_PER_TURN_MAX)
         self._count += 1
         self._has_turn |= node.role == "user"
@@ -119,23 +119,25 @@ async def last_turns(
     deleted, turns, outcome = await deleted_ids(log), 0, None
     shown: list[Shown] = []
     room = Room(size)
-    async for node in nodes_from(log, leaf):
-        if node.id in deleted:
-            continue
-        message, is_valid = build(node.id, node.steps)
-        outcome = (outcome or node.outcome) if is_valid else "failed"
-        if not message:
-            continue
-        one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
-        if is_kept and await is_kept(one):
-            return Turns(shown, kept=one)
-        if not room.takes(node):
-            shown = shown[: whole_turns_in([one.node for one in shown])]
-            return Turns(shown, shown[-1].node.parent)
-        shown.append(one)
-        turns += node.role == "user"
-        if turns >= limit or len(shown) >= limit * _MESSAGES_PER_TURN_MAX:
-            return Turns(shown, node.parent)
+    # An open walk would keep the message that does not fit while the page is encoded.
+    async with aclosing(nodes_from(log, leaf)) as nodes:
+        async for node in nodes:
+            if node.id in deleted:
+                continue
+            message, is_valid = build(node.id, node.steps)
+            outcome = (outcome or node.outcome) if is_valid else "failed"
+            if not message:
+                continue
+            one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
+            if is_kept and await is_kept(one):
+                return Turns(shown, kept=one)
+            if not room.takes(node):
+                shown = shown[: whole_turns_in([one.node for one in shown])]
+                return Turns(shown, shown[-1].node.parent)
+            shown.append(one)
+            turns += node.role == "user"
+            if turns >= limit or len(shown) >= limit * _MESSAGES_PER_TURN_MAX:
+                return Turns(shown, node.parent)
     return Turns(shown)
 
 

@@ -8,7 +8,6 @@ import math
 import time
 import weakref
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Literal
 
 from ... import _times
@@ -22,48 +21,42 @@ Kind = Literal["body", "prompt"]
 _SMALL_PART = 1 / 64
 
 
-@dataclass(eq=False)
-class _Claim:
-    kind: Kind
-    size: int
-    waits: bool = True
-    # A claim expires, because its run can wait for another one.
-    until: float = math.inf
+class Claim:
+    """The memory of one body or prompt. It gets its place among the others when it first is large."""
+
+    def __init__(self, mainstem: Mainstem, prefix: str, options: Options, kind: Kind) -> None:
+        self.kind = kind
+        self.size = 0
+        self.waits = False
+        self.until = math.inf
+        """A claim expires, because its run can wait for another one."""
+        self._prefixes = _of_connections.setdefault(mainstem._connection, {})
+        self._prefix = prefix
+        self._options = options
+
+    async def take(self, size: int, is_wanted: Callable[[], bool] | None = None) -> None:
+        """Waits until this many bytes in all fit, or are no longer wanted. Call `release` also after a cancellation."""
+        if size <= max(self.size, small_bytes_of(self._options)):
+            return
+        claims = self._prefixes.setdefault(self._prefix, [])
+        if not self.size:
+            claims.append(self)
+        self.size, self.waits, self.until = size, True, math.inf
+        # The expiry of a claim sends no signal.
+        while self.size and (not is_wanted or is_wanted()) and not _fits(self, claims, _limit_of(self._options)):  # noqa: ASYNC110
+            await asyncio.sleep(_times.MEMORY_CHECK_SECONDS)
+        self.waits, self.until = False, time.monotonic() + _times.MEMORY_HELD_SECONDS
+
+    def release(self) -> None:
+        if self.size:
+            self.size = 0
+            self._prefixes[self._prefix].remove(self)
+            if not self._prefixes[self._prefix]:
+                del self._prefixes[self._prefix]
 
 
 # The claims of each prefix, oldest first.
-_of_connections: weakref.WeakKeyDictionary[Connection, dict[str, list[_Claim]]] = weakref.WeakKeyDictionary()
-
-
-async def take_memory(
-    mainstem: Mainstem,
-    prefix: str,
-    options: Options,
-    kind: Kind,
-    size: int,
-    is_wanted: Callable[[], bool] | None = None,
-) -> Callable[[], None]:
-    """Waits until the bytes fit, or are no longer wanted. It returns the function that gives them back."""
-    if size <= small_bytes_of(options):
-        return lambda: None
-    prefixes, claim = _of_connections.setdefault(mainstem._connection, {}), _Claim(kind, size)
-    claims = prefixes.setdefault(prefix, [])
-    claims.append(claim)
-
-    def release() -> None:
-        claims.remove(claim)
-        if not claims:
-            del prefixes[prefix]
-
-    try:
-        # The expiry of a claim sends no signal.
-        while (not is_wanted or is_wanted()) and not _fits(claim, claims, _limit_of(options)):  # noqa: ASYNC110
-            await asyncio.sleep(_times.MEMORY_CHECK_SECONDS)
-    except asyncio.CancelledError:
-        release()
-        raise
-    claim.waits, claim.until = False, time.monotonic() + _times.MEMORY_HELD_SECONDS
-    return release
+_of_connections: weakref.WeakKeyDictionary[Connection, dict[str, list[Claim]]] = weakref.WeakKeyDictionary()
 
 
 def small_bytes_of(options: Options) -> float:
@@ -75,7 +68,7 @@ def _limit_of(options: Options) -> float:
     return 2 * (options.max_context_bytes or math.inf)
 
 
-def _fits(claim: _Claim, claims: list[_Claim], limit: float) -> bool:
+def _fits(claim: Claim, claims: list[Claim], limit: float) -> bool:
     now, size = time.monotonic(), claim.size
     for earlier in claims:
         if earlier is claim:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..fields import Json, type_of
 from ..file_parts import FILE_TYPES
+from ..large_json import parse_large
 from .file_urls import is_permitted_url
 from .user_message import TABLE, Flaw, read_part, well_formed
 
@@ -82,7 +83,7 @@ def _output_of(output: object, file_urls: FileUrls) -> object:
     if not isinstance(output, str) or not re.match(r"\s*[\[{]", output):
         return _value_of(output, file_urls, 0)
     try:
-        parsed = json.loads(output)
+        parsed = parse_large(output)
     except ValueError:
         return well_formed(output)
     except RecursionError:
