@@ -1,6 +1,7 @@
 """What the converters for providers share: the texts and files of a message, and the responses of an answer."""
 
 import base64
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -15,6 +16,8 @@ IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
 PDF = "application/pdf"
 # Browsers give the last two types to Markdown and to CSV.
 _TEXT_TYPES = ("text/", "application/json", "application/xml", "application/octet-stream", "application/vnd.ms-excel")
+# Pydantic AI gives these to some models of OpenAI as text.
+_STRUCTURED_TEXT = re.compile(r"application/(x-)?(xml|yaml|toml)|.*\+(json|xml|yaml)")
 # What a provider takes through Pydantic AI, besides images and PDFs.
 _FURTHER_TYPES = {
     "anthropic": ("text/plain",),
@@ -59,7 +62,9 @@ def with_readable_files(message: Json, provider: str) -> Json:
         [part] = content_of([part])
         data = str(inline_data_of(part))
         media_type = part["url"].removeprefix("data:").partition(";")[0]
-        if media_type.startswith(_FURTHER_TYPES[provider]) or media_type in (*IMAGE_TYPES, PDF):
+        if _STRUCTURED_TEXT.fullmatch(media_type):
+            part, media_type = {**part, "filename": part.get("filename") or media_type}, "text/plain"
+        elif media_type.startswith(_FURTHER_TYPES[provider]) or media_type in (*IMAGE_TYPES, PDF):
             with suppress(ValueError):
                 # The framework decodes a text, and knows only UTF-8.
                 if not media_type.startswith(("text/", "application/json")) or base64.b64decode(data).decode():

@@ -270,6 +270,7 @@ async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, 
     from mainstem.frameworks import pydantic_ai
 
     files = [file_of("text/csv", b"a,b"), file_of("application/zip", b"PK"), file_of("text/plain", b"\xe9")]
+    files += file_of("application/x-yaml", b"c: d"), file_of("image/svg+xml", b"<svg/>")
     chats = Chats(client, lease_seconds=3600)
 
     async def is_idle() -> bool:
@@ -282,7 +283,8 @@ async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, 
             await eventually(is_idle)
         await model.client.close()
     assert (len(provider.prompts), provider.refusals) == (2, [])
-    assert all(text in json.dumps(provider.prompts[1]) for text in ("a,b", "zip is omitted", "plain is omitted"))
+    texts = "a,b", "zip is omitted", "plain is omitted", "c: d", "<svg/>"
+    assert all(text in json.dumps(provider.prompts[1]) for text in texts)
 
 
 async def test_upload_with_a_charset_reaches_a_model_in_utf8(client: Mainstem, js: JavaScript, name: str) -> None:
