@@ -416,7 +416,7 @@ class Chats:
             try:
                 chat = name_in(chat, id)
             except InvalidRequestError as error:
-                return reply_to_error(error, chat)
+                return serve.for_method(reply_to_error(error, chat), request)
         return await impatiently(serve.serve(self._chat(chat), request, self._runs))
 
     async def _serve_list(self, prefix: str, request: Request) -> Reply:

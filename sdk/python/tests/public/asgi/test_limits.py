@@ -162,6 +162,17 @@ async def test_large_request_is_refused(connect: Connect, options: Any, question
     assert not (await user.chats.list(user.folder)).chats
 
 
+@pytest.mark.parametrize(("method", "status"), [("serve", 414), ("serve_list", 405)])
+async def test_refusal_of_head_has_no_text(connect: Connect, method: str, status: int) -> None:
+    user = User(connect())
+
+    async def route(request: Request) -> Any:
+        return await getattr(user.chats, method)(user.folder, request)
+
+    call = await Call(Starlette(routes=[Route("/{id}/stream", route)]), f"HEAD /{'x' * 5000}/stream")
+    assert (call.status, call.body) == (status, b"")
+
+
 async def test_large_runs_are_freed_although_they_have_few_objects(connect: Connect) -> None:
     user, runs, thresholds = User(connect()), [], gc.get_threshold()
 

@@ -5,6 +5,7 @@ import hashlib
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
+from dataclasses import replace
 from functools import partial
 
 from ... import _times
@@ -54,8 +55,7 @@ async def serve(
         reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
     except MainstemError as error:
         reply = reply_to_error(error, request.path)
-    if request.method == "HEAD" and isinstance(reply.body, bytes):  # Some servers would send the text of a refusal.
-        reply.body = b""
+    reply = for_method(reply, request)
     is_event_source = request.method == "GET" and header(request.headers, b"accept") == "text/event-stream"
     return _broken_events() if reply.status == 503 and is_event_source else reply
 
@@ -66,7 +66,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
         if request.method == "GET":
             return await resume.poll(_list(mainstem, options, folder, request), request)
         if request.method not in ("PATCH", "DELETE"):
-            return wrong_method("GET, PATCH, DELETE")
+            return for_method(wrong_method("GET, PATCH, DELETE"), request)
         if "id" not in request.query:
             raise InvalidRequestError("The request names no chat. Add the parameter id.")
         chat = Chat(mainstem, name_in(folder, request.query["id"]), options)
@@ -76,6 +76,11 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
         return Reply(204)
     except MainstemError as error:
         return reply_to_error(error, request.path)
+
+
+def for_method(reply: Reply, request: Request) -> Reply:
+    """Some servers would send the text of a refusal also for HEAD."""
+    return replace(reply, body=b"") if request.method == "HEAD" and isinstance(reply.body, bytes) else reply
 
 
 def asks_for_page(chat: Chat, request: Request) -> bool:
