@@ -4,8 +4,8 @@ import json
 
 from ...errors import InvalidRequestError
 from .fields import Json
-from .garbage import LARGE_BYTES
-from .large_json import exceeds_memory
+from .large.garbage import LARGE_BYTES
+from .large.parsing import exceeds_memory
 from .options import Options
 from .request import ChatRequest
 

@@ -15,7 +15,7 @@ from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 from ..format.fields import Json, present, type_of
-from ..format.large_json import parse_large
+from ..format.large.parsing import parse_large
 from ..format.sizes import memory_of_json, size_of, size_of_json
 from . import DamagedError
 from .cache import EntryCache

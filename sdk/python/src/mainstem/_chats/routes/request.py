@@ -8,10 +8,10 @@ from ..._messages import encode
 from ...errors import InvalidRequestError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json
-from ..format.garbage import note_garbage
 from ..format.input.permitted import permitted_message, permitted_result
 from ..format.input.user_message import check_own_message, check_user_message
-from ..format.large_json import parse_large
+from ..format.large.garbage import note_garbage
+from ..format.large.parsing import parse_large
 from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of

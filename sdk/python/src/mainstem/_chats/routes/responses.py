@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ..._messages import encode
-from ..format.large_json import parse_large
+from ..format.large.parsing import parse_large
 from ..format.sizes import check_containers
 
 Headers = list[tuple[bytes, bytes]]

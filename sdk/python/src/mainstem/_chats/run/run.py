@@ -24,7 +24,7 @@ from ..._tasks import both, is_set_within, keep
 from ..._writer import InnerWriter
 from ...errors import MainstemError
 from ..format.events import Events
-from ..format.garbage import note_garbage
+from ..format.large.garbage import note_garbage
 from ..format.records import WILL, Outcome
 from ..format.refusals import REFUSAL_TEXTS, Refusal
 from ..log.log import Log

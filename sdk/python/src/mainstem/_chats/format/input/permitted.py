@@ -10,7 +10,7 @@ from typing import Any
 
 from ..fields import Json, type_of
 from ..file_parts import FILE_TYPES
-from ..large_json import parse_large
+from ..large.parsing import parse_large
 from .file_urls import is_permitted_url
 from .user_message import TABLE, Flaw, read_part, well_formed
 
