@@ -117,6 +117,11 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "262144 objects"])
   })
 
+  it("count escaped brackets, which the output of a tool can have", async () => {
+    const response = await open().post("\\u007b\\u005B".repeat(131_073), undefined, { maxBodyBytes: 2 ** 21 })
+    assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "262144 objects"])
+  })
+
   it("count the memory of short strings", async () => {
     const response = await open().post('"",'.repeat(524_289), undefined, { maxBodyBytes: 2 ** 21 })
     assert.deepEqual(await refusalOf(response), [413, "BODY_TOO_LARGE", "524288 strings"])

@@ -44,7 +44,10 @@ export function checkResultsSize(steps: Step[], results: object[], options: Chat
 /** Throws if a body within its limit would need many times this memory after it is parsed. */
 export function checkContainers(json: string, bytesMax: number): void {
   const countMax = Math.max(fewContainers, Math.floor(bytesMax / containerBytes))
-  if (containersIn(json) > countMax)
+  // The output of a tool can be a text of JSON, which is parsed too.
+  let escaped = 0
+  for (const brackets = /\\u00[57][bB]/g; brackets.test(json);) escaped++
+  if (containersIn(json) + escaped > countMax)
     throw tooLarge(`The request has more than ${countMax} objects and lists. Send less data.`)
   const stringsMax = (countMax * containerBytes) / stringBytes
   if (stringsIn(json) > stringsMax) throw tooLarge(`The request has more than ${stringsMax} strings. Send less data.`)
