@@ -14,7 +14,7 @@ import mainstem.blocking
 LIMIT = 8 * 2**20
 OPTIONS: dict[str, Any] = {"file_urls": [], "max_body_bytes": LIMIT, "max_context_bytes": LIMIT}
 # No timeout may depend on the load of the machine.
-OPTIONS["lease_seconds"] = 3600
+OPTIONS["lease_seconds"] = 500
 CLIENT: dict[str, Any] = {
     "url": os.environ["DS_URL"].split(","),
     "token": os.environ["DS_TOKEN"] or None,
