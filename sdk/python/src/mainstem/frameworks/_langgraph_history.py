@@ -160,7 +160,11 @@ class History:
             self._hidden.update(added)
         elif not (is_summary and all(map(may_change, removed))):
             # A response that this answer has taken back is dropped in any case, with its results.
-            dropped = {key for key in removed if key not in earlier and isinstance(old[key], AIMessage)}
+            own = [key for key in old if key not in earlier and isinstance(old[key], AIMessage)]
+            # A window or a summary takes nothing back. It also removes a user message, and leaves the last steps.
+            if any(isinstance(old[key], HumanMessage) for key in removed):
+                own = own[next((i for i, key in enumerate(own) if key in new), 0) :]
+            dropped = {key for key in own if key not in new}
             dropped |= {f"{key} {call['id']}" for key in dropped for call in getattr(old[key], "tool_calls", ())}
             return [version_of(key, one) for key, one in known if key is None or key not in dropped]
         shown = (key for key in new if key in old or heads[key] in old or heads[key] not in self._hidden)

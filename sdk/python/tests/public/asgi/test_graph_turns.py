@@ -95,6 +95,29 @@ async def test_removed_response_stays_removed_beside_other_messages(stage: Stage
     assert [one["content"] for one in stage.provider.prompts[-1]["messages"]] == [question(0), question(1)]
 
 
+@pytest.mark.parametrize(("role", "has_saver"), [("user", False), ("system", True)])
+async def test_steps_stay_if_their_summary_does_not_last(stage: Stage, role: str, has_saver: bool) -> None:
+    from langchain_core.messages import RemoveMessage
+    from langgraph.checkpoint.memory import InMemorySaver
+    from langgraph.graph import START, MessagesState, StateGraph
+    from langgraph.prebuilt import ToolNode
+
+    subject = Graph(stage, "chat")
+
+    async def agent(state: Json) -> Json:
+        return {"messages": [await subject.llm.ainvoke(state["messages"])]}
+
+    async def summarize(state: Json) -> Json:
+        return {"messages": [RemoveMessage("__remove_all__"), (role, "Summary."), state["messages"][-1]]}
+
+    builder = StateGraph(MessagesState).add_sequence([agent, ToolNode(subject.tools), ("last", agent), summarize])
+    graph = builder.add_edge(START, "agent").compile(InMemorySaver() if has_saver else None)
+    stage.provider.script = [[Step(calls=("search",)), *DONE], DONE]
+    await ask_each(stage, [graph, graph_of(subject.llm, lambda _: [], has_saver=False)])
+    roles = [one["role"] for one in stage.provider.prompts[-1]["messages"]]
+    assert roles == ["user", "assistant", "tool", "assistant", "user"]
+
+
 @pytest.mark.parametrize("apis", ["responses messages", "responses chat", "messages responses"])
 @pytest.mark.parametrize("keep_hidden", [False, True])
 async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str, keep_hidden: bool) -> None:
