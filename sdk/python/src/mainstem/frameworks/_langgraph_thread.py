@@ -24,6 +24,7 @@ from langgraph.pregel import Pregel
 from .. import ModelRun
 from .._chats.format.fields import Json
 from .._chats.store.journal import Journal
+from ._attempts import is_of_answer
 from ._langgraph_nodes import nodes_of
 from ._langgraph_values import Values
 
@@ -85,6 +86,7 @@ class Thread(InMemorySaver):
         self._lock = threading.RLock()
         self._copied: set[str] = set()
         self._is_storable = True
+        self._failure: object = None
 
     @staticmethod
     def fits(graph: Pregel, run: ModelRun) -> bool:
@@ -114,6 +116,8 @@ class Thread(InMemorySaver):
         """Returns when another server would find all that the graph has done."""
         self._is_shared |= shares
         if self._is_shared:
+            if not self._is_storable:
+                self._journal.give_up(self._failure)
             # The graph calls `aput_writes` in a task of its own.
             await asyncio.sleep(0)
             await self._journal.flush()
@@ -184,9 +188,11 @@ class Thread(InMemorySaver):
         if self._is_shared:
             self._soon(self._journal.send)
 
+    # A run that never needs its journal logs no warning.
     def _give_up(self, cause: object) -> None:
-        self._is_storable = False
-        self._soon(partial(self._journal.give_up, cause))
+        self._failure, self._is_storable = cause, False
+        if self._is_shared:
+            self._soon(partial(self._journal.give_up, cause))
 
     # A thread of a node can outlast the loop.
     def _soon(self, function: Callable[[], None]) -> None:
@@ -237,8 +243,8 @@ class Thread(InMemorySaver):
 
 def remove_superseded(run: ModelRun) -> None:
     """Deletes the thread of the previous answer, if a user message has taken the place of a decision."""
-    answers = [one for one in run.messages if one["role"] == "assistant"]
-    if run._call.decisions or run.attempt > 1 or not answers:
+    answers = [one for one in run.messages if one["role"] == "assistant" and not is_of_answer(run, one)]
+    if run._call.decisions or not answers:
         return
     calls: list[Any] = [part for part in answers[-1]["parts"] if "approval" in part]
     details = [call["approval"].get("descriptor") for call in calls[-1:] if isinstance(call["approval"], dict)]

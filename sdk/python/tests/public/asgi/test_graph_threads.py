@@ -173,6 +173,24 @@ builder.add_conditional_edges("fetch", lambda state: "fetch" if len(state["pages
     assert servers.script.effects == [(size * 10, True)]
 
 
+async def test_unstorable_state_logs_nothing_if_no_other_server_needs_it(
+    open_page: Callable[..., Page], caplog: pytest.LogCaptureFixture
+) -> None:
+    code = """
+from pydantic import BaseModel
+class Local(BaseModel):
+    city: str
+class State(MessagesState):
+    plan: object
+builder = StateGraph(State).add_sequence([("plan", lambda _: {"plan": Local(city="Oslo")}), agent])
+graph = builder.add_edge(START, "plan").compile(InMemorySaver())
+"""
+    page = open_page("langgraph", lambda guide: guide + code)
+    await page.ask("hello")
+    assert await page.texts() == ["hello", "It rains."]
+    assert "is not stored" not in caplog.text
+
+
 async def test_thread_has_each_message_once_and_no_earlier_turn(deploy: Deploy) -> None:
     servers = await deploy("langgraph", more=AGENT)
     await servers.ask("secret")
