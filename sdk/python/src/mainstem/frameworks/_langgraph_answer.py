@@ -42,6 +42,8 @@ class Answer:
         """The calls without a result."""
         self.expected: set[str] = set()
         """The calls of an earlier attempt or run for which the graph is to return a result."""
+        self.has_held_denial = False
+        """The next attempt would drop a denial, and give it to the graph again."""
         self._run = run
         self._nodes = nodes
         self._continues = run.continues

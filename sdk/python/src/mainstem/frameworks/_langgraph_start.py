@@ -16,7 +16,7 @@ from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMe
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
-from langgraph.types import Command, StateSnapshot
+from langgraph.types import Command, PregelTask, StateSnapshot
 
 from .. import ModelRun, parts
 from .._chats.attempts.steps import INTERRUPTED_TEXT
@@ -80,6 +80,9 @@ class Starter:
         waiting = [id for id, call in self._calls.items() if result_of(call) == POSTPONED_TEXT]
         self.postponed = [id for id in waiting if is_new or id in run._call.held]
         """The calls that have waited for the approval of another one, and have not started since."""
+        refused = [one.call for one in self._pending if run.continues and not one.is_approved]
+        self.denied = [call.id for call in refused if call.name != INTERRUPT_TOOL]
+        """The calls whose tools are still to get their denial."""
 
     async def start(self, state: Mapping[str, Any], counters: Json) -> Start:
         """`counters` are values of this run that the thread lacks."""
@@ -156,6 +159,7 @@ class Starter:
         before = {one.id for one in [*converted, *self._history.before]}
         messages = [one for _, level in levels for one in messages_in(level.values) if one.id not in before]
         count = self._count_known(messages)
+        self._repeated = [*self._repeated, *self._unasked_ids([task for _, level in levels for task in level.tasks])]
         ends = self._ends(messages)
         places = {path[:-1] for path in tool_nodes_of(self._graph)}
         # Only a node for tools can skip a call. The innermost graph with the call is the one that runs it.
@@ -181,6 +185,12 @@ class Starter:
         if ends:
             start.graph = with_results(self._graph, lambda ids: self._results_of(ids, ends))
         return start
+
+    # Returns the interrupted calls whose tools have stopped at an interrupt that the user has not seen.
+    def _unasked_ids(self, tasks: list[PregelTask]) -> list[str]:
+        values = [one.value for task in tasks for one in task.interrupts]
+        ids = [value.get("tool_call_id") for value in values if isinstance(value, dict)]
+        return [call.id for call in self._run.interrupted if call.id in ids and "approval" not in self._calls[call.id]]
 
     # Then an ID does not tell how far the thread has come. A subgraph also has the messages of its parent.
     def _has_repeated_ids(self, messages: list[BaseMessage]) -> bool:

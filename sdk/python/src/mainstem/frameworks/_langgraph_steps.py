@@ -57,6 +57,8 @@ class Steps(AsyncCallbackHandler):
             await self._gate.wait()
         elif self._last_step is not None and metadata["langgraph_step"] > self._last_step:
             raise GraphRecursionError("The attempts of this answer have reached the recursion limit. Raise it.")
+        if self._answer.has_held_denial and self._can_run_tools(path):
+            await self._run._call.for_model(self._keep_denials())
         if self._answer.open:
             await self._run._call.for_model(self._start_tools(self._call_ids_of(path, input)))
         elif path in self._callers:
@@ -75,9 +77,19 @@ class Steps(AsyncCallbackHandler):
             self._callers.add(path)
             await self._leave_if_due(metadata)
 
+    def _can_run_tools(self, path: Path) -> bool:
+        return not (path in self._graphs or path[-1].endswith(_HOOK) or path[-1] == START)
+
+    # A tool can also act on its denial, so it must get that only once.
+    async def _keep_denials(self) -> None:
+        await self._run._call.save()
+        if not self._run._call.run.is_active:
+            raise asyncio.CancelledError
+        self._answer.has_held_denial = False
+
     # Returns the calls whose tools a node can run.
     def _call_ids_of(self, path: Path, input: Any) -> list[str]:
-        if path in self._graphs or path[-1].endswith(_HOOK) or path[-1] == START:
+        if not self._can_run_tools(path):
             return []
         own = call_ids_of(input) if path in self._tool_nodes else None
         return [id for id in [*self._answer.open] if own is None or id in own]

@@ -119,7 +119,10 @@ class Loop:
         await self._call.for_model(self._call.add_late(result))
 
     def expect_again(self, call_ids: Collection[str]) -> None:
-        """Says that the tools of these calls are still to start, although each has a result that says it waits."""
+        """Says that the tools of these calls are still to start, although each has a result that says it waits.
+
+        It also takes a call whose denial comes next. Until `run.save`, the next attempt can get the decision again.
+        """
         self._call.expect_again(call_ids)
 
     @property

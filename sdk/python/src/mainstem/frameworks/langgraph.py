@@ -106,7 +106,8 @@ class _Attempt:
         try:
             await self._open_thread()
             starter = Starter(self._graph, self._config, run, answer, history, repeated)
-            self._loop.expect_again(starter.postponed)
+            self._loop.expect_again([*starter.postponed, *starter.denied])
+            answer.has_held_denial = bool(starter.denied)
             start: Start | None = await starter.start(state, self._thread.counters if self._thread else {})
             while start:
                 async with aclosing(self._values_of(start)) as batches:
@@ -120,8 +121,11 @@ class _Attempt:
                 start = _with_approvals(start, requests, answer) or await starter.without_repetition(start)
             if answer.interrupts and self._thread:
                 await self._thread.flush(shares=True)
+            # After a crash with only some of the requests, the other calls would get an error.
+            self._loop.hold()
             for request in requests:
                 yield request
+            await self._loop.release()
             is_waiting = bool(answer.interrupts)
         finally:
             if self._thread and run._call.run.outcome:

@@ -111,6 +111,11 @@ class Stage:
         """The ledger of the current run of a script."""
         return self._play.ledger
 
+    @property
+    def unknown(self) -> Collection[str]:
+        """The keys of the calls that `alone` lets end with an unknown outcome."""
+        return self._unknown
+
     async def tool(self, name: str, key: str) -> str:
         """Enters a call into the ledger, and returns its result."""
         if not self.provider.is_deaf:

@@ -1,13 +1,14 @@
 """A graph gets the prompts that it gets alone, with one thread for the whole chat."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
 from typing import Any
 
 import pytest
 from differential import DENIED, PNG, SOAK_SEEDS, UNKNOWN, Stage, Subject, is_approved, seeds, stage
 from providers import FEATURES, FORBIDDEN, Json, Step, seeded_script
 
-from mainstem import ModelRun
+from mainstem import ModelRun, parts
 
 __all__ = ["stage"]
 
@@ -17,19 +18,26 @@ APIS = ["messages", "responses", "chat"]
 class Graph(Subject):
     """Each server compiles its own graph, and has its own `InMemorySaver`."""
 
+    acts_on_denial = False
+
     def __init__(self, stage: Stage, api: str) -> None:
-        from langchain_core.tools import StructuredTool
+        from langchain_core.tools import StructuredTool, ToolException
 
         def tool_of(name: str) -> StructuredTool:
             async def tool(key: str) -> Any:
-                if name == "pay" and not self.may_pay(key):
-                    return DENIED
+                # A crash can also come before the interrupt.
+                if name == "pay" and key not in stage.unknown and not self.may_pay(key):
+                    if self.acts_on_denial:
+                        return await stage.tool("decline", key)
+                    # The model gets the same error if a crash has interrupted the tool after its denial.
+                    raise ToolException(DENIED)
                 result = await stage.tool(name, key)
                 # Chat Completions takes no image from a tool.
                 is_image = name == "screenshot" and api != "chat" and UNKNOWN not in result
                 return [{"type": "image", "base64": PNG, "mime_type": "image/png"}] if is_image else result
 
-            return StructuredTool.from_function(None, tool, name, "A tool.", return_direct=name == "finish")
+            is_last = name == "finish"
+            return StructuredTool.from_function(None, tool, name, "A tool.", is_last, handle_tool_error=True)
 
         self.tools = [*map(tool_of, ["search", "screenshot", "pay", "finish"])]
         self.config: Json = {}
@@ -164,6 +172,51 @@ async def check(stage: Stage, subject: Subject, script: Any, *faults: str) -> No
 async def test_approval_after_a_deploy_keeps_the_other_calls_of_its_step(stage: Stage) -> None:
     script = [[Step(reasons=True, calls=("pay", "pay", "screenshot")), Step(says=FORBIDDEN)], [Step(says="Done.")]]
     await check(stage, Agent(stage, "messages"), script, "hand-over at model 0_0 begins")
+
+
+class Watched(Subject):
+    """Each kind of value is a point, such as "ToolDenied"."""
+
+    def __init__(self, stage: Stage, graph: Graph, *, saves_denial: bool = False) -> None:
+        self._stage, self._graph, self._saves_denial = stage, graph, saves_denial
+
+    def alone(self) -> Callable[[str], Awaitable[None]]:
+        return self._graph.alone()
+
+    def server(self) -> Callable[[ModelRun], AsyncIterator[Any]]:
+        values_of = self._graph.server()
+
+        async def model(run: ModelRun) -> AsyncIterator[Any]:
+            async with aclosing(values_of(run)) as values:
+                async for value in values:
+                    yield value
+                    if self._saves_denial and isinstance(value, parts.ToolDenied):
+                        await run.save()
+                    await self._stage.reach(type(value).__name__)
+
+        return model
+
+
+# The user denies the call "0_0_0".
+DENIAL = [[Step(calls=("pay",)), Step(says="Done.")], [Step(says="Done.")]]
+
+
+async def test_later_turn_gets_the_rejection_after_a_crash_behind_the_denial(stage: Stage) -> None:
+    await stage.check(Watched(stage, Agent(stage, "chat"), saves_denial=True), DENIAL, "crash at ToolDenied")
+
+
+async def test_tool_gets_its_denial_once(stage: Stage) -> None:
+    workflow = Workflow(stage, "chat")
+    workflow.options, workflow.acts_on_denial = {"keep_hidden": True}, True
+    assert (await stage.check(Watched(stage, workflow), DENIAL, "crash at ToolDenied")).ledger == ["decline 0_0_0"]
+    cut = await stage.play(workflow, DENIAL[:1], "crash at tool 0_0_0 runs")
+    assert (cut.ledger, cut.prompts[-1]["messages"][-1]["content"]) == (["decline 0_0_0"], DENIED)
+
+
+async def test_crash_does_not_divide_the_approvals_of_a_step(stage: Stage) -> None:
+    script = [[Step(calls=("pay", "pay")), Step(says="Done.")]]
+    play = await stage.check(Watched(stage, Workflow(stage, "chat")), script, "crash at ApprovalRequest")
+    assert (play.unknown, play.ledger) == (set(), ["pay 0_0_1"])
 
 
 async def test_limit_of_calls_covers_all_attempts(stage: Stage) -> None:

@@ -72,6 +72,10 @@ class Digests:
             self._open.discard(id)
             self._begun.discard(id)
 
+    def add_result(self, call: Json) -> None:
+        """Takes a call whose result the answer has already."""
+        self._results[call["toolCallId"]] = _result_digest(call)
+
     def take(self) -> list[str] | None:
         """Returns the digests of the texts and calls since the last call, or None if these are no whole parts."""
         chunks = [*chunks_of_events(self._events.events(), self._format)]

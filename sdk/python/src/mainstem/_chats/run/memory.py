@@ -105,6 +105,12 @@ class Memory:
         steps = await self._steps_of(sections, can_take)
         current = [step for step in steps if _answer_of(step.message, notes) == turn.message_id]
         self._follows_note = not current or current[-1].own is not None
+        # An attempt can have ended between a denial and the framework's message for it.
+        for step in current[-1:]:
+            for call in tools_of(step.message):
+                is_denied = isinstance(call.get("approval"), dict) and call["approval"].get("approved") is False
+                if is_denied and call.get("state") not in OPEN_STATES and call["toolCallId"] not in step.results:
+                    self._digests.add_result(call)
         return steps
 
     async def record(self, messages: Messages, call_id: str | None) -> Json | None:
