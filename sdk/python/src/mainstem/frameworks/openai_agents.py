@@ -96,19 +96,21 @@ class _Attempt:
         self._has_ended = run.attempt > 1 and "is_last" in last.end and self._loop.is_first
         await self._check_input()
         agent = self._history.agents(self._first)[-2]
-        for decision in parts.decisions_of(run.messages):
+        decisions = parts.decisions_of(run.messages)
+        for decision in decisions:
             details = decision.details if isinstance(decision.details, dict) else {}
             agent = agent_of(agent, details.get("agent", agent.name))
-            if not decision.is_approved:
-                denial = {"state": "output-denied", "approval": {"reason": decision.reason}}
-                last.results[decision.call.id] = result_item_of({"toolCallId": decision.call.id, **denial}) or {}
-                yield parts.ToolDenied(decision.call.id)
         # The SDK asks for an approval after the other tools of a step. A release without `start_tool` shows no more.
         names = [tool.name for tool in agent.tools if getattr(tool, "needs_approval", None) is True]
         unasked = [call.id for call in run.interrupted if call.name in names and not call.is_approved]
         for id in unasked:
             last.results.pop(id, None)
+        # Any earlier value would give these calls their error.
         await stored(run, dict.fromkeys([*repeated, *unasked]))
+        for decision in (one for one in decisions if not one.is_approved):
+            denial = {"state": "output-denied", "approval": {"reason": decision.reason}}
+            last.results[decision.call.id] = result_item_of({"toolCallId": decision.call.id, **denial}) or {}
+            yield parts.ToolDenied(decision.call.id)
         self._has_old_results = any(last.decisions.get(id) is not False for id in last.results)
         if calls := [responses.ResponseFunctionToolCall(**call) for call in last.open_calls]:
             for call in (call for call in calls if last.decisions.get(call.call_id)):
