@@ -45,7 +45,8 @@ def call_item_of(call: Json) -> Json:
 def result_item_of(call: Json) -> Json | None:
     parts = result_parts_of(call)
     output = blocks_of(parts, "input_text", _output_file_of) if parts else result_of(call)
-    return None if output is None else {"type": "function_call_output", "call_id": call["toolCallId"], "output": output}
+    # The Agents SDK has this order, and a model reads it in the transcript of a handoff.
+    return None if output is None else {"call_id": call["toolCallId"], "output": output, "type": "function_call_output"}
 
 
 # A result has only text, so its files follow in a user message. No such message may precede the result of an open call.

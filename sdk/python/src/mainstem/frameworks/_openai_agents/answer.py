@@ -211,8 +211,8 @@ class Answer(RunHooks[Any]):
                 call["call_id"], call["name"], json_or_text(call["arguments"] or "{}"), metadata or None
             )
         await self._keep({"output": response.output, **self._source})
-        # Such a handoff can call a function of the application, and has no hook before it.
-        names = [one.tool_name for one in agent.handoffs if isinstance(one, Handoff)]
+        # The SDK has no hook before the function of a handoff.
+        names = [one.tool_name for one in agent.handoffs if isinstance(one, Handoff) and _can_have_effect(one)]
         for call in response.calls:
             if call["name"] in names:
                 await self._loop.start_tool(call["call_id"])
@@ -327,6 +327,12 @@ class Answer(RunHooks[Any]):
         for index, messages in self._steering:
             items[index:index] = messages
         return items
+
+
+# Only a closure of the SDK shows that a handoff has no `on_handoff`. Any other form counts as having one.
+def _can_have_effect(handoff: Handoff[Any, Any]) -> bool:
+    functions = [*filter(inspect.isfunction, getattr(handoff.on_invoke_handoff, "args", ()))]
+    return not any(inspect.getclosurevars(one).nonlocals.get("on_handoff", True) is None for one in functions)
 
 
 def _items_of(run_items: Iterable[Any]) -> list[Json]:
