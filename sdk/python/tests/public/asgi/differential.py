@@ -40,6 +40,7 @@ from support import Proxy, broken_response, send_to_node
 
 SOAK_SEEDS = int(os.environ.get("SOAK_SEEDS", "0"))
 UNKNOWN = "It is unknown whether the call took effect."
+_INTERRUPTED = f"The server stopped while this tool was running. {UNKNOWN}"
 DENIED = "The user has denied this call."
 PNG = "iVBORw0KGgo" + "A" * 389
 """The Base64 of the image that the tool "screenshot" returns. The mock refuses it within a text."""
@@ -121,7 +122,7 @@ class Stage:
         if not self.provider.is_deaf:
             self._play.ledger.append(f"{name} {key}")
             await self.reach(f"tool {key} runs")
-        return UNKNOWN if key in self._unknown else f"Result of {name} {key}."
+        return _INTERRUPTED if key in self._unknown else f"Result of {name} {key}."
 
     async def compare(self, subject: Subject, script: Script, *, faults: int = 6) -> None:
         """`faults` is the size of the seeded sample that an ordinary run of the tests takes from all faults."""
@@ -187,7 +188,7 @@ class Stage:
                     message = _decided(history.messages[-1])
                 play.failed.append(history.messages[-1]["id"] in history.outcomes)
             play.messages = history.messages
-            play.unknown = {part["input"]["key"] for part in _parts_of(play) if UNKNOWN in _result_of(part)}
+            play.unknown = {part["input"]["key"] for part in _parts_of(play) if _is_unknown(part)}
         assert not self.provider.refusals, f"{fault or 'no fault'}: {self.provider.refusals[0]}"
         return play
 
@@ -352,8 +353,10 @@ def _parts_of(play: Play) -> list[Json]:
     return [part for message in play.messages for part in message["parts"]]
 
 
-def _result_of(part: Json) -> str:
-    return str(part.get("errorText") or part.get("output"))
+# The history has the short text if the next attempt fails before its first value. A model gets `UNKNOWN` with it.
+def _is_unknown(part: Json) -> bool:
+    result = str(part.get("errorText") or part.get("output"))
+    return UNKNOWN in result or result == "The tool call was interrupted."
 
 
 def _shown(play: Play) -> list[str]:

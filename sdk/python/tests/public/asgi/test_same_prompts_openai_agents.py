@@ -92,6 +92,12 @@ async def test_approvals_beside_other_calls(stage: Stage) -> None:
     await stage.compare(Agents(stage), [[step, Step(calls=("finish", "pay")), DONE], [DONE]], faults=2)
 
 
+async def test_approved_call_runs_after_a_crash_between_two_denials(stage: Stage) -> None:
+    # The first eight values are the calls and their requests.
+    play = await stage.check(Agents(stage), [[Step(calls=("pay",) * 4), DONE]], "crash at value 9")
+    assert play.ledger == ["pay 0_0_1", "pay 0_0_2"]
+
+
 async def test_step_with_only_a_hosted_tool(stage: Stage) -> None:
     subject, script, stage.provider.is_lenient = Agents(stage), [[Step(reasons=True, searches_web=True), DONE]], True
     await stage.check(subject, script, "hand-over at value 1", calm=await stage.play(subject, script))
@@ -142,6 +148,7 @@ async def test_forced_tool_and_limit_of_turns_cover_all_attempts(stage: Stage) -
     subject.agent.model_settings.tool_choice, subject.options["max_turns"] = "screenshot", 3
     await stage.compare(subject, script, faults=0)
     assert len((await stage.check(subject, script, "hand-over at tool 0_0_0 runs")).ledger) == 4
+    assert (await stage.check(subject, script, "crash at tool 0_1_0 runs")).unknown == {"0_1_0"}
 
 
 @pytest.mark.parametrize("filter", ["none", "remove", "nest"])
@@ -156,6 +163,29 @@ async def test_handoff_keeps_its_filter(stage: Stage, filter: str) -> None:
     steps = [SEARCH, Step(says="Over.", calls=("transfer_to_booking",)), SEARCH, Step(calls=("pay",)), DONE]
     await stage.compare(subject, [steps, [DONE]], faults=0)
     await stage.check(subject, [steps, [DONE]], "hand-over at model 0_1 begins")
+
+
+@pytest.mark.parametrize("fault", ["crash at tool 0_0_0 runs", "crash at value 4"])
+async def test_transcript_of_a_handoff_outlasts_a_crash(stage: Stage, fault: str) -> None:
+    from agents import handoff
+
+    # The fourth value is the result of the handoff.
+    subject, stage.provider.is_lenient = Agents(stage, "chat"), True
+    subject.agent.handoffs = [handoff(subject.agent.clone(name="booking"), nest_handoff_history=True)]
+    play = await stage.check(subject, [[Step(calls=("search",)), Step(calls=("transfer_to_booking",)), DONE]], fault)
+    assert "0_1_0" not in play.unknown
+
+
+async def test_function_of_a_handoff_does_not_run_again(stage: Stage) -> None:
+    from agents import handoff
+
+    async def book(_: object) -> None:
+        await stage.tool("book", "0_0_0")
+
+    subject, script = Agents(stage, "chat"), [[Step(calls=("transfer_to_booking",)), DONE]]
+    subject.agent.handoffs = [handoff(subject.agent.clone(name="booking"), on_handoff=book)]
+    play = await stage.play(subject, script, "crash at tool 0_0_0 runs")
+    assert (play.unknown, play.ledger) == ({"0_0_0"}, ["book 0_0_0"])
 
 
 @pytest.mark.parametrize("trips", [False, True])
