@@ -202,9 +202,9 @@ soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
 	SOAK_MEMORY=1 sdk/python/run.sh pytest tests/public/asgi/test_small_memory.py
 soak-prompts: build
-	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=10 "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
-	SOAK_SEEDS=10 sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
-	SOAK_SEEDS=100 sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
+	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=$$((($(SEEDS) + 99) / 100)) "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
+	SOAK_SEEDS=$$((($(SEEDS) + 499) / 500)) sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
+	SOAK_SEEDS=$$((($(SEEDS) + 9) / 10)) sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
 soak-transport: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
 soak-e2e: build npm-packages
