@@ -193,6 +193,21 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     }
   }
 
+  it("keeps a message if Python deletes a log with only a pending run just before the append", async () => {
+    const prefix = `${unique()}/`
+    const state = { next: { id: "refused", at: -1 } }
+    await mainstem.append(`${prefix}c/log`, { type: "state", write: "python", state }, { create: true })
+    let deleted: Promise<unknown> | undefined
+    const send: typeof fetch = async (url, init) => {
+      if (init?.body && (url as string).endsWith("/log")) await (deleted ??= mainstem.delete(`${prefix}c/log`))
+      return fetch(url, init)
+    }
+    const { chats, idle } = openServer({ prefix }, { fetch: send })
+    await (await chats.answer({ id: "c", messages: [message("q")] }, answer("a"))).text()
+    await idle()
+    assert.deepEqual(await texts(chats, "c"), ["q", "a"])
+  })
+
   const deletions = {
     "its chat": (prefix: string) => mainstem.deletePrefix(`${prefix}c/`),
     "its folder, with a block": (prefix: string) => mainstem.deletePrefix(prefix, { blockSeconds: 600 }),

@@ -138,6 +138,11 @@ export class Log {
     return numbers.flatMap((number) => (this.#entries.get(number) as Entry | undefined) ?? [])
   }
 
+  /** The stored state has more than pending runs. Python deletes a log without more when they are refused. */
+  get hasChat(): boolean {
+    return Object.keys(JSON.parse(this.#storedState) as State).some((field) => field !== "next")
+  }
+
   get isChanged(): boolean {
     return JSON.stringify(this.state) !== this.#storedState
   }

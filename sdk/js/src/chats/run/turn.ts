@@ -71,6 +71,7 @@ export class Turn {
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
   readonly #attempt: OfAttempt | undefined
+  #hasFoundChat = false
   #hasWaited = false
   // The log can have the start, although the try seems to have failed.
   #hasSentStart = false
@@ -155,6 +156,7 @@ export class Turn {
     const { log, entrance } = await this.chat.change(async (log) => {
       const isDeleted = this.isDeleted(log)
       this.offset = log.offset ?? this.offset
+      this.#hasFoundChat ||= log.hasChat
       await created
       if (isDeleted) return { log, entrance: "deleted" as const }
       const found = this.#taken && (await this.#findTaken(log))
@@ -225,7 +227,7 @@ export class Turn {
 
   /** Reports whether the log has gone since the last try to enter. The request would bring the chat back. */
   isDeleted(log: Log): boolean {
-    return this.offset !== undefined && log.offset === undefined
+    return this.#hasFoundChat && log.offset === undefined
   }
 
   async addStart(log: Log): Promise<void> {

@@ -119,6 +119,10 @@ class RouteTurn(Turn):
             log.state["released"] = True
         _set_pending(log, [id for id in later if await self.chat.runs.is_open(id)])
 
+    # The refusal of another request does not delete a log that has this pending run.
+    def _has_found_chat(self) -> bool:
+        return self._is_announced or super()._has_found_chat()
+
     def _is_replaced(self, log: Log) -> bool:
         return not self.is_parallel and super()._is_replaced(log)
 

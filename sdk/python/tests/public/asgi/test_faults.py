@@ -87,6 +87,34 @@ async def test_slowly_refused_visitor_leaves_no_history(client: Mainstem, count:
     assert not await client.info(f"{app.name}/log")
 
 
+@pytest.mark.parametrize("context", ["page", "store"])
+async def test_slow_refusal_keeps_the_message_of_another_request(
+    connect: Connect, context: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    app, gate, other = Application(connect(), context=context), asyncio.Event(), connect()
+    page = other.page
+
+    async def refuse(*arguments: Any) -> None:
+        await gate.wait()
+        await REFUSAL(*arguments)
+
+    async def is_announced() -> bool:
+        return bool(await app.client.info(f"{app.name}/log"))
+
+    # The log goes between the read and the append of the second request.
+    async def read_before_refusal(*arguments: Any, **options: Any) -> Any:
+        result = await page(*arguments, **options)
+        gate.set()
+        await refused
+        return result
+
+    refused = app.ask(["q1"], refuse)
+    await eventually(is_announced)
+    monkeypatch.setattr(other, "page", read_before_refusal)
+    await app.ask(["q2"], say("a2"), app.worker(mainstem=other))
+    assert await app.texts() == ["q2", "a2"]
+
+
 @pytest.mark.parametrize("fields", [{"id": "x" * 1025}, {"metadata": json.loads("[" * 600 + "]" * 600)}])
 async def test_message_that_would_damage_the_chat_is_refused(client: Mainstem, fields: dict[str, Any]) -> None:
     asked = await Application(client).ask(["q", {**message("a"), **fields}], say("a"))

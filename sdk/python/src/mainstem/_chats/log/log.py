@@ -82,6 +82,11 @@ class Log:
         return not (self._stored_state or self.is_partial)
 
     @property
+    def has_chat(self) -> bool:
+        """The stored state has more than pending runs. A log without more is deleted when they are refused."""
+        return bool(self._stored_state.keys() - {"next"})
+
+    @property
     def added(self) -> list[Json]:
         """The entries that are not yet stored."""
         return [self._entries[number] for number in range(self._stored_length, self.length) if number in self._entries]

@@ -288,7 +288,7 @@ class Turn:
 
         async def guarded(log: Log) -> T | Literal["deleted"]:
             nonlocal is_new
-            if self._log and self._log.offset and not (self._log.is_blank or log.offset):
+            if self._has_found_chat() and not log.offset:
                 return "deleted"
             self._log, is_new = log, not log.offset
             return await edit(log)
@@ -314,6 +314,9 @@ class Turn:
             run["unrecorded"] = True
         log.state["run"] = run
         forget_pending_runs(log)
+
+    def _has_found_chat(self) -> bool:
+        return bool(self._log and self._log.has_chat)
 
     def _is_replaced(self, log: Log) -> bool:
         return log.run.get("id") != self.id
