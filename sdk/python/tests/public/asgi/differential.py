@@ -122,7 +122,11 @@ class Stage:
         if not self.provider.is_deaf:
             self._play.ledger.append(f"{name} {key}")
             await self.reach(f"tool {key} runs")
-        return _INTERRUPTED if key in self._unknown else f"Result of {name} {key}."
+        return self.result_of(key, f"Result of {name} {key}.")
+
+    def result_of(self, key: str, usual: str) -> str:
+        """Returns the result of a call. The framework alone gets an error for one that a fault has interrupted."""
+        return _INTERRUPTED if key in self._unknown else usual
 
     async def compare(self, subject: Subject, script: Script, *, faults: int = 6) -> None:
         """`faults` is the size of the seeded sample that an ordinary run of the tests takes from all faults."""

@@ -1,6 +1,7 @@
 """An agent of the OpenAI Agents SDK gets the prompts that it gets alone with a `Session`."""
 
 import asyncio
+import re
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
@@ -208,8 +209,11 @@ async def test_input_guardrail_gets_each_question_once(stage: Stage, trips: bool
 async def test_agent_within_an_approved_tool_uses_the_model_of_the_configuration(stage: Stage) -> None:
     from agents import Agent, RunConfig
 
-    subject = Agents(stage)
-    inner = Agent(name="inner").as_tool("pay", "Pays.", needs_approval=True, parameters=Key)
+    async def output_of(result: Any) -> str:
+        return stage.result_of(re.findall(r"1_0_\d", str(result.input))[0], result.final_output)
+
+    subject, options = Agents(stage), {"needs_approval": True, "parameters": Key, "custom_output_extractor": output_of}
+    inner = Agent(name="inner").as_tool("pay", "Pays.", **options)
     subject.agent.tools[2], subject.options["run_config"] = inner, RunConfig(model=subject.agent.model)
     await stage.compare(subject, [[DONE], [Step(calls=("pay", "pay")), DONE]], faults=0)
 
