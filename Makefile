@@ -201,6 +201,7 @@ soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
 	SOAK_MEMORY=1 sdk/python/run.sh pytest tests/public/asgi/test_small_memory.py
+# With 1000 seeds, it takes about 20 minutes. Each seed of Python costs about five.
 soak-prompts: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=$$((($(SEEDS) + 99) / 100)) "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
 	SOAK_SEEDS=$$((($(SEEDS) + 499) / 500)) sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
