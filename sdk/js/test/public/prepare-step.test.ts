@@ -9,7 +9,7 @@ import { z } from "zod"
 import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { type Site, withSite } from "./attempts.ts"
 import { readableOf } from "./streams.ts"
-import { aborted, deferred, timeout, until } from "./support.ts"
+import { aborted, deferred, streamOf, timeout, until } from "./support.ts"
 
 type Prepare = PrepareStepFunction<ToolSet>
 
@@ -312,4 +312,35 @@ describe("the steps before a crash", { concurrency: 4, timeout }, () => {
       }),
     )
   }
+})
+
+describe("a model that falls back on another one", { timeout }, () => {
+  it(
+    "has the names of that one in its step and in the store",
+    withSite(async (site) => {
+      const usage = { inputTokens: { total: 7 }, outputTokens: { total: 3 } }
+      const model = {
+        specificationVersion: "v3",
+        provider: "first",
+        modelId: "large",
+        supportedUrls: {},
+        doStream() {
+          Object.assign(this, { provider: "second", modelId: "small" })
+          return Promise.resolve({ stream: streamOf({ type: "finish", usage, finishReason: { unified: "stop" } }) })
+        },
+      }
+      const seen: unknown[] = []
+      const generate: GenerateRun = async (_, __, run) =>
+        streamText({
+          model: model as never,
+          onStepEnd: (step) => void seen.push(step.model),
+          ...(await run.prepare({ stopWhen: stepCountIs(2) })),
+        })
+      const id = await site.ask(site.add(generate))
+      await site.ended()
+      const stored = (await site.records(id)).flatMap((record) => ("model" in record ? [record.model] : []))
+      const names = { provider: "second", modelId: "small" }
+      assert.deepEqual([seen, stored], [[names], [names]])
+    }),
+  )
 })

@@ -14,7 +14,6 @@ type Finish = Extract<Part, { type: "finish" }>
  */
 export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: StepNote) => Promise<void>): LanguageModel {
   const model = own as Model
-  const { specificationVersion, provider, modelId, supportedUrls } = model
   const doStream: Model["doStream"] = async (options) => {
     const { stream, ...rest } = await model.doStream(options)
     let response = {}
@@ -23,13 +22,25 @@ export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: Step
         const fields = Object.entries({ id: part.id, timestamp: part.timestamp, modelId: part.modelId })
         response = { ...response, ...Object.fromEntries(fields.filter(([, value]) => value != null)) }
       }
+      const { provider, modelId } = model
       if (part.type === "finish") await onEnd({ ...noteOfEnd(part, response), model: { provider, modelId } })
       output.enqueue(part)
     }
     return { ...rest, stream: stream.pipeThrough(new TransformStream({ transform })) }
   }
-  const doGenerate: Model["doGenerate"] = (options) => model.doGenerate(options)
-  return { specificationVersion, provider, modelId, supportedUrls, doGenerate, doStream }
+  return {
+    specificationVersion: model.specificationVersion,
+    // A model that falls back on another one changes its names during a call.
+    get provider() {
+      return model.provider
+    },
+    get modelId() {
+      return model.modelId
+    },
+    supportedUrls: model.supportedUrls,
+    doGenerate: (options: Parameters<Model["doGenerate"]>[0]) => model.doGenerate(options),
+    doStream,
+  }
 }
 
 function noteOfEnd({ usage, finishReason, providerMetadata }: Finish, response: object): StepNote {
