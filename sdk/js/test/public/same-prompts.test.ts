@@ -2,15 +2,20 @@
 // lists the exceptions. SOAK_SEEDS adds random scripts, and tries each fault at each point.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
+import { setTimes } from "../times.ts"
 import { type Site, withSite } from "./attempts.ts"
 import type { ProviderName } from "./providers.ts"
 import { type Script, ScriptedAgent, scriptOf } from "./scripts.ts"
-import { range, timeout, until } from "./support.ts"
+import { deferred, range, timeout } from "./support.ts"
 
 type Fault = "hand-over" | "hand-over without grace" | "crash" | "crash before"
 
 const seeds = Number(process.env.SOAK_SEEDS ?? 0)
-const options = { context: "store" } as const
+
+// Each lease, grace and limit of a request outlasts the test, so only the fault can end an attempt.
+const longSeconds = (2 * timeout) / 1000
+const options = { context: "store", leaseSeconds: longSeconds } as const
+const limits = ["contactMs", "silenceMs", "liveSilenceMs", "outageMs", "patienceMs"] as const
 
 const scripts: [ProviderName, Script][] = [
   [
@@ -60,13 +65,15 @@ const usual: [Fault, string][][] = [
 async function disturb(site: Site, agent: ScriptedAgent, fault: Fault, point: string) {
   const first = site.add(agent.generate, options)
   const gate = agent.at(point)
-  if (fault === "crash before") first.freezesAt = (request) => request.includes(point)
+  const frozen = deferred()
+  if (fault === "crash before") first.freezesAt = (request) => request.includes(point) && (frozen.resolve(), true)
   const second = site.add(agent.generate, options)
   const history = agent.converse(site)
-  await (fault === "crash before" ? until("the freeze", () => first.isFrozen) : gate.reached)
+  const missed = history.then(() => assert.fail(`The script has ended without the point ${point}.`))
+  await Promise.race([fault === "crash before" ? frozen.promise : gate.reached, missed])
   if (fault.startsWith("crash")) await site.crash(first)
   else {
-    const left = first.handOver(fault === "hand-over" ? 600 : 0)
+    const left = first.handOver(fault === "hand-over" ? longSeconds : 0)
     if (fault === "hand-over") gate.open()
     await left
   }
@@ -127,6 +134,7 @@ const faults = seeds ? await Promise.all(scripts.map(([name, script]) => allFaul
 
 for (const [index, [name, script]] of scripts.entries()) {
   describe(`the prompts of script ${index} with ${name}`, { concurrency: 4 }, () => {
+    setTimes(Object.fromEntries(limits.map((name) => [name, longSeconds * 1000])))
     for (const [fault, point] of faults[index]!) {
       const test = (site: Site) => compare(site, [name, script], fault, point)
       it(`are those of the AI SDK alone after a ${fault} ${point}`, { timeout }, withSite(test))

@@ -49,6 +49,12 @@ export function scriptOf(seed: number): Script {
   }
 }
 
+// Unlike `site.ended`, it has no deadline of its own, because one wait spans a fault and all attempts of a run.
+async function historyAtRest({ mainstem, folder, chats, id }: Site) {
+  for await (const { streams } of mainstem.follow(folder, { shallow: true })) if (!streams.length) break
+  return chats.history(id)
+}
+
 export class ScriptedAgent {
   readonly provider: Provider
   /** The calls whose tools have started. */
@@ -124,7 +130,7 @@ export class ScriptedAgent {
     for (const text of ["question 1", "question 2"]) {
       await site.ask(server(), text)
       for (;;) {
-        const answer = (await site.ended()).messages.at(-1)!
+        const answer = (await historyAtRest(site)).messages.at(-1)!
         const parts = answer.parts.map((part) =>
           "approval" in part && part.state === "approval-requested"
             ? { ...part, state: "approval-responded", approval: { ...part.approval, approved: !this.#script.denies } }
@@ -134,7 +140,7 @@ export class ScriptedAgent {
         await site.post(server(), { messages: [{ ...answer, parts }], mainstem: { answerId: unique() } })
       }
     }
-    return site.ended()
+    return historyAtRest(site)
   }
 
   #options() {
