@@ -5,7 +5,7 @@ import inspect
 import json
 import time
 from collections.abc import AsyncGenerator, Iterable
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from dataclasses import replace
 from typing import Any
 
@@ -41,6 +41,7 @@ from .history import (
     with_distinct_ids,
     without_contents,
 )
+from .running import RunningTools
 
 Parts = AsyncGenerator[parts.AnswerPart, None]
 
@@ -77,7 +78,7 @@ class Answer(RunHooks[Any]):
         # Each with the number of the items before it, the last one first. The SDK does not keep what a filter adds.
         self._steering: list[tuple[int, list[Json]]] = []
         self._unsent: dict[str, Json] = {}
-        self._in_threads: dict[str, asyncio.Event] = {}
+        self._running = RunningTools()
         for name in dir(own):
             if name.startswith("on_") and name not in vars(Answer):
                 setattr(self, name, getattr(own, name))
@@ -114,17 +115,19 @@ class Answer(RunHooks[Any]):
     async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
         if id := self._open_id(context):
             await self._loop.start_tool(id)
-            if getattr(getattr(tool, "on_invoke_tool", None), "__agents_sync_function_tool__", False):
-                self._in_threads[id] = asyncio.Event()
+        self._running.start(context, tool)
         if self._own:
             await self._own.on_tool_start(context, agent, tool)
 
     # The SDK reports the results of parallel tools after the last one, so a stop or a crash would lose the others.
     async def on_tool_end(self, context: Any, agent: Any, tool: Any, result: object) -> None:
+        # The SDK turns the cancellation of a single tool into an error, but the outcome is unknown.
+        if self._running.is_cancelled(context):
+            return
         if id := self._open_id(context):
             self._unsent[id] = _json_of(ItemHelpers.tool_call_output_item(context.tool_call, result))
             self._queue.put_nowait((self._report(id), None))
-            self._in_threads.pop(id, asyncio.Event()).set()
+        self._running.end(context)
         if self._own:
             await self._own.on_tool_end(context, agent, tool, result)
 
@@ -161,20 +164,17 @@ class Answer(RunHooks[Any]):
                 if event.data.type == "response.completed":
                     self._output = []
 
-    # A tool in a thread cannot be cancelled, and the SDK would drop its result.
     async def _close(self, reading: asyncio.Task[None]) -> None:
         try:
-            if self._in_threads and self._run.is_stopped and not reading.done():
-                ends = asyncio.gather(*(one.wait() for one in self._in_threads.values()))
-                with suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(ends, _times.LATE_RESULT_SECONDS)
+            if self._run.is_stopped and not reading.done():
+                await self._running.stop(reading)
             for id, item in self._unsent.items():
                 await self._loop.add_late(parts.ToolResult(id, item["output"]))
         finally:
             if not reading.done():
                 self.result.cancel()
                 reading.cancel()
-                await asyncio.gather(reading, return_exceptions=True)
+            await asyncio.gather(reading, return_exceptions=True)
 
     async def _say(self, event: Any) -> Parts:
         values: list[parts.AnswerPart] = []
