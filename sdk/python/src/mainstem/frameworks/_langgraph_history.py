@@ -161,9 +161,10 @@ class History:
         elif not (is_summary and all(map(may_change, removed))):
             # A response that this answer has taken back is dropped in any case, with its results.
             own = [key for key in old if key not in earlier and isinstance(old[key], AIMessage)]
-            # A window or a summary takes nothing back. It also removes a user message, and leaves the last steps.
+            # A window or a summary takes no call back. It also removes a user message, and leaves the last steps.
             if any(isinstance(old[key], HumanMessage) for key in removed):
-                own = own[next((i for i, key in enumerate(own) if key in new), 0) :]
+                first = next((i for i, key in enumerate(own) if key in new), 0)
+                own = [key for i, key in enumerate(own) if i >= first or not getattr(old[key], "tool_calls", ())]
             dropped = {key for key in own if key not in new}
             dropped |= {f"{key} {call['id']}" for key in dropped for call in getattr(old[key], "tool_calls", ())}
             return [version_of(key, one) for key, one in known if key is None or key not in dropped]

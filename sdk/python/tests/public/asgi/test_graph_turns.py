@@ -118,6 +118,24 @@ async def test_steps_stay_if_their_summary_does_not_last(stage: Stage, role: str
     assert roles == ["user", "assistant", "tool", "assistant", "user"]
 
 
+async def test_response_stays_removed_if_a_refusal_replaces_its_turn(stage: Stage) -> None:
+    from langchain_core.messages import AIMessage, RemoveMessage
+    from langgraph.graph import START, MessagesState, StateGraph
+
+    subject = Graph(stage, "chat")
+
+    async def agent(state: Json) -> Json:
+        return {"messages": [await subject.llm.ainvoke(state["messages"])]}
+
+    async def guard(state: Json) -> Json:
+        return {"messages": [*(RemoveMessage(one.id) for one in state["messages"]), AIMessage("Refused.")]}
+
+    graph = StateGraph(MessagesState).add_sequence([agent, guard]).add_edge(START, "agent").compile()
+    stage.provider.script = [DONE, DONE]
+    await ask_each(stage, [graph, graph_of(subject.llm, lambda _: [], has_saver=False)])
+    assert [one["content"] for one in stage.provider.prompts[-1]["messages"]] == [question(0), "Refused.", question(1)]
+
+
 @pytest.mark.parametrize("apis", ["responses messages", "responses chat", "messages responses"])
 @pytest.mark.parametrize("keep_hidden", [False, True])
 async def test_only_its_own_model_gets_the_blocks_of_a_response(stage: Stage, apis: str, keep_hidden: bool) -> None:
