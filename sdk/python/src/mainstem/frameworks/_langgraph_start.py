@@ -123,6 +123,10 @@ class Starter:
         needs_interrupt |= bool(ids) and not (self._run.continues and self._last_known)
         steps = await self._last_steps(self._config, ids, is_short=not needs_interrupt)
         has_interrupt = any(interrupt.id in ids for step in steps[:1] for interrupt in step.interrupts)
+        # In an earlier attempt, the node has taken its decision and has reached its next interrupt.
+        is_pseudo = all(one.call.name == INTERRUPT_TOOL for one in self._decisions)
+        if needs_interrupt and not has_interrupt and is_pseudo and self._run.continues and not self._pending:
+            return [step for step in steps[-1:] if step.interrupts]
         return steps if has_interrupt or not needs_interrupt else []
 
     # Each checkpoint has all messages, so those of a long answer would take long to read.
@@ -145,8 +149,10 @@ class Starter:
                 yield step
             before = page[-1].config
 
-    def _resume(self, steps: list[StateSnapshot]) -> Start:
-        input = Command(resume=responses_of(self._decisions)) if self._decisions else None
+    def _resume(self, steps: list[StateSnapshot], open_ids: Collection[str] | None = None) -> Start:
+        # LangGraph would give a response that a node has taken already to the next interrupt of this node.
+        responses = {id: one for id, one in responses_of(self._decisions).items() if open_ids is None or id in open_ids}
+        input = Command(resume=responses) if responses else None
         first_values = [*self._answer.begin(self._pending), *self._answer.repeat(steps, self._decisions)]
         # LangGraph counts from the checkpoint before the input, or from that of the interrupt.
         first = steps[0].metadata["step"] + 2 if self._decisions else 0
@@ -176,7 +182,7 @@ class Starter:
         answer.call_ids |= self._calls.keys()
         first_values = [*self._missing_calls(messages[:count])]
         answer.earlier |= {message.id for message in messages[:count]}
-        start = self._resume(steps)
+        start = self._resume(steps, _interrupt_ids_in(levels[0][1]))
         start.first_values[:0] = first_values
         for path, level in levels[1:]:
             thread = {key: level.config["configurable"][key] for key in ("thread_id", "checkpoint_ns")}
@@ -280,6 +286,15 @@ def _levels_of(state: StateSnapshot, path: Path = ()) -> Iterator[tuple[Path, St
     for task in state.tasks:
         if isinstance(task.state, StateSnapshot) and task.state.metadata and task.result is None:
             yield from _levels_of(task.state, (*path, task.name))
+
+
+# A task still has the earlier interrupts of its subgraph while this is running.
+def _interrupt_ids_in(state: StateSnapshot) -> set[str]:
+    ids: set[str] = set()
+    for task in state.tasks:
+        inner = _interrupt_ids_in(task.state) if isinstance(task.state, StateSnapshot) else set()
+        ids |= inner or {interrupt.id for interrupt in task.interrupts}
+    return ids
 
 
 def _call_ids_in(writes: object) -> list[str]:

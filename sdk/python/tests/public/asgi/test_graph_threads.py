@@ -3,13 +3,16 @@
 import asyncio
 import threading
 from collections.abc import Callable
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from test_agent_attempts import UNKNOWN, Deploy, Servers, deploy, then
+from test_agent_attempts import SUBGRAPH, UNKNOWN, Deploy, Servers, deploy, then
 from test_agents import PAY, RAINS, SEARCH, Page, open_page
 from workers import eventually
+
+from mainstem import parts
 
 __all__ = ["deploy", "open_page"]
 
@@ -121,6 +124,28 @@ async def test_new_message_deletes_the_thread_of_an_approval(deploy: Deploy) -> 
     await servers.page.texts()
     assert await threads_of(servers.page)
     await servers.ask("hello")
+    await eventually(lambda: has_no_thread(servers.page))
+
+
+async def test_later_attempt_deletes_the_thread_of_an_approval(deploy: Deploy) -> None:
+    async def model_without_graph(run: Any) -> Any:
+        yield "Wait."
+        await run.save()
+        saved.set()
+        await run.wait_for_stop()
+
+    servers, saved = await deploy("langgraph", more=AGENT), asyncio.Event()
+    await servers.ask("use pay")
+    await servers.page.texts()
+    await servers.kill()
+    servers.model = model_without_graph
+    await servers.start()
+    servers.ask("hello")
+    await saved.wait()
+    await servers.kill()
+    assert await threads_of(servers.page)
+    del servers.model
+    await servers.start()
     await eventually(lambda: has_no_thread(servers.page))
 
 
@@ -274,3 +299,43 @@ def test_stored_image_of_a_tool_stays_an_image() -> None:
     parts = [{**call, "output": output} for output in (image, [{"type": "hotel"}], [])]
     _, *results = langgraph.messages_of([{"id": "a", "role": "assistant", "parts": parts}])
     assert [result.content for result in results] == [image, '[{"type": "hotel"}]', "[]"]
+
+
+@pytest.mark.parametrize(("nodes", "is_subgraph"), [(1, False), (2, False), (2, True)])
+async def test_decision_does_not_answer_the_next_interrupt(deploy: Deploy, nodes: int, is_subgraph: bool) -> None:
+    code = """
+from langgraph.types import interrupt
+async def book(state):
+    interrupt("Book?")
+    interrupt("Pay?")
+    airline.effects.append("paid")
+builder = StateGraph(MessagesState).add_node(book).add_edge(START, "book")
+if nodes == 2:
+    builder.add_node("other", lambda _: interrupt("Insure?") and {}).add_edge(START, "other")
+"""
+
+    async def model(run: Any) -> Any:
+        async with aclosing(Servers.model(servers, run)) as values:
+            async for value in values:
+                if isinstance(value, parts.ToolCall) and value.input == "Pay?" and run.attempt == 1:
+                    reached.set()
+                    await run.wait_for_stop()
+                yield value
+
+    servers = await deploy("langgraph", more=f"nodes = {nodes}{code}{SUBGRAPH * is_subgraph}")
+    reached = asyncio.Event()
+    await servers.ask("hello")
+    await servers.page.texts()
+    await servers.kill()
+    servers.model = model
+    await servers.start()
+    await servers.decide(*[True] * nodes)
+    await reached.wait()
+    await servers.kill()
+    await servers.start()
+    await servers.page.texts()
+    assert servers.effects == []
+    await servers.decide(True)
+    await servers.requests[-1]
+    await servers.page.texts()
+    assert servers.effects == ["paid"]
