@@ -156,6 +156,9 @@ class Stage:
         assert not (fault.startswith("hand-over") and unknown), f"{fault}: a hand-over has interrupted {unknown}"
         assert not unknown & got.stored, f"{fault}: a finished call has lost its result"
         assert len({key.rpartition("_")[0] for key in unknown}) <= 1, f"{fault}: {unknown} are of several steps"
+        # The framework alone can end an unknown call without its approval, so the comparison would miss this.
+        refused = {f"pay {key}" for key in unknown if not is_approved(key)}
+        assert not refused & {*got.ledger}, f"{fault}: one of {refused} has run without its approval"
         if not want:
             want = await self.alone(subject, script, unknown)
         elif unknown:

@@ -208,7 +208,8 @@ async def test_later_turn_gets_the_rejection_after_a_crash_behind_the_denial(sta
 async def test_tool_gets_its_denial_once(stage: Stage) -> None:
     workflow = Workflow(stage, "chat")
     workflow.options, workflow.acts_on_denial = {"keep_hidden": True}, True
-    assert (await stage.check(Watched(stage, workflow), DENIAL, "crash at ToolDenied")).ledger == ["decline 0_0_0"]
+    for fault in "crash at ToolDenied", "hand-over at ToolDenied":
+        assert (await stage.check(Watched(stage, workflow), DENIAL, fault)).ledger == ["decline 0_0_0"]
     cut = await stage.play(workflow, DENIAL[:1], "crash at tool 0_0_0 runs")
     assert (cut.ledger, cut.prompts[-1]["messages"][-1]["content"]) == (["decline 0_0_0"], DENIED)
 
