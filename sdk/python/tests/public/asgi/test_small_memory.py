@@ -132,7 +132,8 @@ async def test_input_at_each_limit_is_answered_and_past_it_refused(user: User, r
 async def test_largest_messages_are_answered_repeatedly(user: User, kind: str) -> None:
     for _ in range(6):
         assert await user.ask(PARTS[kind]()) == "fine"
-    assert await user.open() == ["user", "assistant"]
+    # Only the message with objects has less than half of the bytes of a page.
+    assert await user.open() == ["user", "assistant"] * (2 if kind == "objects" else 1)
     assert await user.ask(text("Hello")) == "fine"
 
 
