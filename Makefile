@@ -225,7 +225,7 @@ soak-race:
 soak-s3: build
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
-mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md (9 to 19 minutes)
+mutants: build npm-packages ## check that the tests detect deliberate bugs (about 20 minutes)
 	@$(call suite,test/mutants,$(OWN_MOUNTS) -timeout 60m -tags mutants -v -run '^TestMutants$$')
 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image

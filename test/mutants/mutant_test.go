@@ -55,7 +55,7 @@ func inChaos(run, seed string) catcher {
 }
 func (c catcher) seeded(s string) catcher { c.seed = s; return c }
 
-// allMutants returns all mutants in the order of the table.
+// allMutants returns the mutants of all files.
 func allMutants() []mutant {
 	return slices.Concat(storageMutants, machineMutants, ruleMutants, clusterMutants, httpMutants, tierMutants)
 }

@@ -20,7 +20,7 @@ import (
 const timeout = "12m"
 
 // TestMutants runs the tests of each mutant without and with it. They must pass without the mutant
-// and fail with it. The table is not written if the flag -run selects only some mutants.
+// and fail with it.
 func TestMutants(t *testing.T) {
 	r := &runner{top: root(t), dir: t.TempDir()}
 	mutants := allMutants()
@@ -34,15 +34,29 @@ func TestMutants(t *testing.T) {
 		})
 	}
 	all.Wait()
-	results = slices.DeleteFunc(results, func(r result) bool { return len(r.took) == 0 })
+	results = slices.DeleteFunc(results, func(r result) bool { return !r.isDetected })
 	fmt.Println(summary(results))
-	if t.Failed() || len(results) < len(mutants) {
-		t.Log("the table was not written, because not all mutants were run and caught")
-		return
+}
+
+// result is what the tests have found out about a mutant.
+type result struct {
+	mutant
+	isDetected bool
+	byMakeTest bool // One of its tests detects it in the form in which make test runs it.
+}
+
+func summary(results []result) string {
+	var others []string
+	for _, r := range results {
+		if !r.byMakeTest {
+			others = append(others, r.name)
+		}
 	}
-	if err := publish(filepath.Join(r.top, "docs", "design", "testing.md"), results); err != nil {
-		t.Fatal(err)
+	text := fmt.Sprintf("`make test` alone detects at least %d of these %d mutants.", len(results)-len(others), len(results))
+	if len(others) > 0 {
+		text += "\nIts listed tests do not detect: " + strings.Join(others, "; ") + "."
 	}
+	return text
 }
 
 // overlay writes the changed files to dir. It returns the path of the file for the flag -overlay.
@@ -84,7 +98,6 @@ func (r *runner) check(t *testing.T, m mutant) result {
 		t.Fatal(err)
 	}
 	with, res := &mutated{r, t, dir, overlay, map[string]string{}}, result{mutant: m}
-	detected := false
 	for _, c := range m.caught {
 		unchanged := r.runUnchanged(c)
 		switch {
@@ -92,7 +105,6 @@ func (r *runner) check(t *testing.T, m mutant) result {
 			t.Fatalf("%s fails without the mutant:\n%s", c, unchanged.output)
 		case unchanged.skipped:
 			t.Logf("SKIPPED: this machine cannot run %s", c)
-			res.took = append(res.took, "not run")
 			continue
 		}
 		// make test runs all tests with -short and without a seed. If such a run detects the mutant, it suffices.
@@ -106,12 +118,12 @@ func (r *runner) check(t *testing.T, m mutant) result {
 		}
 		message, ok := failureMessage(o.output)
 		if o.passed || !ok {
-			t.Fatalf("%s does not detect the mutant:\n%s", c, o.output)
+			t.Fatalf("%s does not detect the mutant, with which %s:\n%s", c, m.breaks, o.output)
 		}
 		t.Logf("caught by %s in %v: %s", c, o.took.Round(100*time.Millisecond), message)
-		res.took, detected = append(res.took, fmt.Sprintf("%.1f s", o.took.Seconds())), true
+		res.isDetected = true
 	}
-	if !detected {
+	if !res.isDetected {
 		t.Error("this machine can run no test that detects the mutant")
 	}
 	return res

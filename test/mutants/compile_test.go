@@ -51,7 +51,7 @@ func TestMutantsCompile(t *testing.T) {
 	}
 }
 
-// TestCatchersExist checks that the tests in the table exist.
+// TestCatchersExist checks that the tests of each mutant exist.
 func TestCatchersExist(t *testing.T) {
 	top := root(t)
 	for _, m := range allMutants() {
