@@ -76,7 +76,9 @@ func TestExpiredRunsLeaveNothing(t *testing.T) {
 	ttl, afterClose := "2s", "1s"
 	// The sessions of the nodes have keys. Pebble keeps two tables in memory, which have grown to their full size.
 	allowed := footprint{keys: 64, disk: 4 << 20, heap: 8 << 20, resident: 32 << 20}
+	pause := 200 * time.Millisecond // between two measurements
 	if harness.Soak() {
+		pause = 5 * time.Second // A measurement allocates 2 MB, and only a quiet node releases the memory of its load.
 		runs, writers, answerBytes, args, ttl, afterClose = 1_000_000, 256, 1<<10, nil, "60s", "10s"
 		allowed = footprint{keys: 64, disk: 8 << 20, heap: 48 << 20, resident: 96 << 20}
 	}
@@ -115,7 +117,7 @@ func TestExpiredRunsLeaveNothing(t *testing.T) {
 	for _, n := range c.Nodes {
 		var end footprint
 		harness.Eventually(t, 3*time.Minute, n.ID+" returns to its start", func() (err error) {
-			time.Sleep(200 * time.Millisecond) // A measurement allocates memory.
+			time.Sleep(pause)
 			if streams, err := metric(n, "mainstem_stored_streams"); err != nil || streams > 0 {
 				return fmt.Errorf("%v streams remain (%v)", streams, err)
 			}
