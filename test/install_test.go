@@ -293,7 +293,7 @@ func (in *snapshotTest) installWithFault(name string, strike func(leader *harnes
 	case name == "sender frozen":
 		leader.Resume()
 	}
-	leader.WaitReady()
+	leader.WaitReadyWithin(in.timeout()) // It can need a snapshot too.
 }
 
 // waitForPartialSnapshot waits until the member has received a part of the snapshot.
