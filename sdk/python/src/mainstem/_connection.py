@@ -24,7 +24,16 @@ from . import _times
 from ._credentials import Credentials, Token, checked
 from ._messages import decode
 from ._names import escape_name
-from .errors import URL_REMEDY, InvalidRequestError, MainstemError, UnavailableError, WrongUrlError, error_of
+from .errors import (
+    URL_REMEDY,
+    AuthenticationError,
+    InvalidRequestError,
+    MainstemError,
+    UnavailableError,
+    WrongUrlError,
+    error_of,
+)
+from .errors import PermissionError as DeniedError
 
 T = TypeVar("T")
 
@@ -310,7 +319,9 @@ class Connection:
         finally:
             del self._tries[one_try]
         if one_try.cancelled():
-            raise closed_client() if self.is_closed else self._unreachable("timeout")
+            if self.is_closed:
+                raise closed_client()
+            raise self._unreachable("timeout") from TimeoutError()
         try:
             return one_try.result()
         except asyncio.TimeoutError as cause:
@@ -440,6 +451,16 @@ def checked_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
 def is_temporary(status: int) -> bool:
     # A full disk (507) needs an operator, so the caller learns of it at once.
     return status in (408, 429) or (status >= 500 and status not in (501, 507))
+
+
+def is_wrong_setting(error: BaseException) -> bool:
+    """Reports whether an error remains until somebody changes the options or the rights of the client."""
+    if isinstance(error, WrongUrlError):
+        # An address at which nothing responds can also be that of a node that is away.
+        return error.__cause__ is None or isinstance(error.__cause__, SSLError)
+    if isinstance(error, InvalidRequestError):
+        return error.reason != "QUOTA_EXCEEDED"
+    return isinstance(error, AuthenticationError | DeniedError)
 
 
 def _pause(outcome: Response | MainstemError, failures: int) -> float:

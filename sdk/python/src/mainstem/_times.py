@@ -140,6 +140,8 @@ PREVIEW_SECONDS = 0.064
 TOOL_CALL_SECONDS = 60.0
 # An attempt that ends early waits this long for its last messages, and as long for the end of its lease stream.
 FLUSH_SECONDS = 5.0
+# `Runs.start` waits this long for the check of its rights. At SIGHUP, uvicorn gives a new worker 5 s.
+START_SECONDS = 3.0
 # All servers learn of a run together. After a random part of this time, most of them find it taken.
 SPREAD_SECONDS = 0.2
 # The pause after a failure to take a run doubles from the first of these times to the second.

@@ -749,6 +749,48 @@ async def test_missing_right_is_an_error_at_the_start(site: Site, cluster: Clust
         await site.server(client=client).start()
 
 
+@pytest.mark.parametrize("fault", ["hang", "drop", "quota"])
+async def test_start_during_an_outage(site: Site, errors: list[Any], caplog: Any, fault: str) -> None:
+    site.agent.pause_at("before b")
+    site.ask(old := site.server())
+    await site.agent.reaches("before b")
+    await old.hand_over(grace_seconds=0)
+    gate = site.proxy.hold()
+    if fault == "hang":
+        times.change(start=0.05)
+    elif fault == "drop":
+        site.proxy.handle = site.proxy.drop
+    else:
+        site.proxy.respond(413, '{"reason": "QUOTA_EXCEEDED"}')
+    await site.server(client=site.connect(site.proxy.url, retry_seconds=0)).start()
+    assert f"Runs starts without the folder {site.folder}" in caplog.text
+    gate.set()
+    site.proxy.handle = site.proxy.forward
+    assert (await site.settled(), site.agent.effects) == (WHOLE, ["a", "b"])
+    errors.clear()
+
+
+async def test_wrong_setting_is_an_error_at_the_start(site: Site) -> None:
+    with pytest.raises(mainstem.AuthenticationError):
+        await site.server(client=site.connect(token="wrong")).start()
+    site.proxy.respond(200, "Another program")
+    with pytest.raises(mainstem.WrongUrlError, match="not from Mainstem"):
+        await site.fragile_server().start()
+    with pytest.raises(mainstem.WrongUrlError, match="uses TLS"):
+        await site.server(client=site.connect(site.proxy.url.replace("http", "https"), retry_seconds=0)).start()
+
+
+async def test_missing_right_after_an_outage_is_logged(site: Site, cluster: Cluster, errors: list[Any]) -> None:
+    times.change(start=0.05)
+    gate, token = site.proxy.hold(), create_token(private_key=cluster.private_key, streams="**", scopes=["read"])
+    await (runs := site.server(client=site.connect(site.proxy.url, token=token))).start()
+    gate.set()
+    await eventually(lambda: errors)
+    await runs.hand_over()
+    assert "Runs cannot create in its folder" in errors[0].getMessage()
+    errors.clear()
+
+
 @pytest.mark.parametrize("scopes", [["append", "create", "delete"], ["read", "create", "delete"]])
 async def test_server_without_a_right_for_the_chat_reports_it(
     site: Site, errors: list[logging.LogRecord], scopes: list[str]

@@ -1,5 +1,6 @@
 """Each attempt of `Runs` holds a stream with a short lease. A closed one is a run that needs a server."""
 
+import asyncio
 import re
 import secrets
 from contextlib import aclosing, suppress
@@ -7,7 +8,7 @@ from dataclasses import dataclass, replace
 
 from ... import _times
 from ..._client import Mainstem
-from ..._connection import JSON, NO_RULES, Request
+from ..._connection import JSON, NO_RULES, Request, is_wrong_setting
 from ..._messages import array_of, encode
 from ..._reader import batches
 from ..._writer import InnerWriter, Lease
@@ -15,6 +16,7 @@ from ...errors import MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
 from ..format.progress import Cause
 from ..format.records import is_run_id
+from ..store.logger import logger
 
 
 @dataclass(frozen=True)
@@ -83,6 +85,18 @@ class LeaseFolder:
 
     async def delete(self, ticket: Ticket) -> None:
         await self._mainstem.delete(self._name_of(ticket))
+
+    async def try_rights(self) -> bool:
+        """Like `check_rights`, but returns False after a short time if the store cannot tell."""
+        try:
+            await asyncio.wait_for(self.check_rights(), _times.START_SECONDS)
+        except (asyncio.TimeoutError, MainstemError) as error:
+            if is_wrong_setting(error):
+                raise
+            cause = str(error) or "The store is slow or away."
+            logger.warning("Runs starts without the folder %s, and tries it in the background. %s", self.prefix, cause)
+            return False
+        return True
 
     async def check_rights(self) -> None:
         """Does once what a server does with a lease stream. A listing would only omit what it may not read."""

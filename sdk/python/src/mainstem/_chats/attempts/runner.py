@@ -139,12 +139,15 @@ class Runs:
         await self.hand_over()
 
     async def start(self) -> None:
-        """Checks the rights for the folder, and then continues each run there that needs a server."""
+        """Checks the rights for the folder, and then continues each run there that needs a server.
+
+        If the store is slow or away, it returns after a few seconds, and does both in the background.
+        """
         if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
-        await self._settings.leases.check_rights()
+        is_checked = await self._settings.leases.try_rights()
         shutdown.end_readers_too()
-        self._runner.follow()
+        self._runner.follow(is_checked)
 
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
         """Leaves all runs to other servers, and takes no more. It first lets their steps finish, within the grace.
@@ -238,9 +241,9 @@ class _Runner:
         self._following: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
 
-    def follow(self) -> None:
+    def follow(self, is_checked: bool) -> None:
         if not (self.leaving.is_set() or (self._following and not self._following.done())):
-            self._following = self._start(self._follow())
+            self._following = self._start(self._follow(is_checked))
             self._watch()
 
     def add(self, call: StepwiseCall) -> None:
@@ -301,7 +304,7 @@ class _Runner:
             shutdown.watch()
             self._watching = self._start(watch())
 
-    async def _follow(self) -> None:
+    async def _follow(self, is_checked: bool) -> None:
         mainstem, prefix = self._settings.mainstem, self._settings.leases.prefix
         seen: set[str] = set()
 
@@ -314,6 +317,8 @@ class _Runner:
                         self._track(self._start(self._take_soon(name)))
                     seen = closed
 
+        if not is_checked:
+            await self._persist(self._settings.leases.check_rights, f"check its rights for {prefix}")
         await self._persist(follow, f"follow the folder {prefix}")
 
     async def _take_soon(self, name: str) -> None:
