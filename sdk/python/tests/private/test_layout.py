@@ -119,7 +119,7 @@ def test_limits_are_as_long_as_in_the_releases() -> None:
         0.1: "closing",
         1: "unlogged settle local_run end release stop",
         2: "first_contact rescue precedence",
-        3: "explain stall keep_alive shutdown",
+        3: "explain stall keep_alive shutdown start",
         5: "impatient will cleanup known_run flush",
         10: "blocked",
         15: "request_silence token_call middleware_keep_alive",
