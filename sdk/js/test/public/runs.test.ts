@@ -431,6 +431,47 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     }),
   )
 
+  it(
+    "labels each lease stream with the time in which a server must take it",
+    withSite(async (site) => {
+      const { worker, first } = await inTool(site)
+      const labels = async () => (await site.leases()).map(({ labels }) => labels?.take_within)
+      assert.deepEqual(await labels(), ["120"])
+      const last = worker.at("text 3")
+      await site.crash(first)
+      await site.start(worker.generate, {}, { deadlineSeconds: 201 })
+      await last.reached
+      assert.deepEqual(await labels(), ["51"])
+    }),
+  )
+
+  it(
+    "deletes its own lease stream if a blocked chat has gone with its stop",
+    withSite(async (site) => {
+      const { first } = await inTool(site)
+      first.freezesAt = (request) => /^GET \S+\/answers\/\S+offset=now $/.test(request)
+      await site.chats.stop(site.id)
+      await frozen(first)
+      await site.chats.delete(site.id, { blockSeconds: 600 })
+      await first.thaw()
+      assert.deepEqual([await site.leases(), first.errors], [[], []])
+    }),
+  )
+
+  it(
+    "ends as lost if the folder of the leases is blocked during the election",
+    withSite(async (site) => {
+      const { worker, first, runId } = await inTool(site)
+      const second = await site.start(worker.generate)
+      second.freezesAt = (request) => request.startsWith("PUT")
+      await site.crash(first)
+      await frozen(second)
+      await site.mainstem.deletePrefix(site.folder, { blockSeconds: 600 })
+      await second.thaw()
+      assert.deepEqual([(await site.ended()).outcomes, second.errors], [{ [runId]: "lost" }, []])
+    }),
+  )
+
   const endings: Record<string, (site: Site) => Promise<unknown>> = {
     stop: (site: Site) => site.chats.stop(site.id),
     delete: (site: Site) => site.chats.delete(site.id),

@@ -61,6 +61,7 @@ export class LeasedAttempt implements Attempt {
   readonly #deadline: number
   readonly #onEnd: () => void
   #chat!: Chat
+  #runId!: string
   #delivery!: Delivery<UIMessageChunk>
   #lease: Promise<Writer | undefined> | undefined
   // "entering": the log lacks the request, so no other server could continue it.
@@ -96,6 +97,7 @@ export class LeasedAttempt implements Attempt {
   }
 
   async open(chat: Chat, turn: Turn, overlap: Overlap, create: CreateWriter): Promise<Writer> {
+    this.#runId = turn.id
     if (this.taken) {
       this.#hold(Promise.resolve(this.taken.lease))
       return this.taken.writer
@@ -152,7 +154,7 @@ export class LeasedAttempt implements Attempt {
     clearTimeout(this.#handOver?.timer)
     const lease = await this.#lease?.catch(noop)
     try {
-      if (this.left.aborted) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
+      if (this.left.aborted && !(await this.#isDeleted())) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
       else if (lease)
         await lease
           .leave()
@@ -163,6 +165,12 @@ export class LeasedAttempt implements Attempt {
     } finally {
       this.#onEnd()
     }
+  }
+
+  // The deletion of a chat can look like a fence. It leaves nothing to do for another server.
+  async #isDeleted(): Promise<boolean> {
+    if (!isFenced(this.left.reason)) return false
+    return (await this.#chat.runs.findStop(this.#runId).catch(noop)) === "deleted"
   }
 
   // Aborts the model, and leaves the stream open. `error` is the cause, unless it is a hand-over.

@@ -18,14 +18,19 @@ export interface LeaseId {
   number: number
 }
 
+const takeWithinSecondsMax = 120
+
 export class Leases {
   readonly mainstem: Mainstem
   readonly folder: string
+  /** The nodes report a closed stream that no server has deleted within this time. */
+  readonly takeWithinSeconds: number
   readonly #ttlSeconds: number
 
   constructor(mainstem: Mainstem, folder: string, deadlineSeconds: number) {
     this.mainstem = mainstem
     this.folder = folder
+    this.takeWithinSeconds = Math.min(Math.ceil(deadlineSeconds / 4), takeWithinSecondsMax)
     // A server that starts after the deadline can still store the end of the run.
     this.#ttlSeconds = deadlineSeconds + 86_400
   }
@@ -48,11 +53,12 @@ export class Leases {
     const name = this.#nameOf(id)
     const options = { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true }
     const request = crypto.randomUUID()
-    const condition = isElection && { "If-None-Match": "*", ...labelHeaders({ request }) }
+    const labels = labelHeaders({ take_within: `${this.takeWithinSeconds}`, ...(isElection && { request }) })
+    const condition = isElection && { "If-None-Match": "*" }
     const settings = { "Stream-TTL": `${this.#ttlSeconds}`, ...leaseHeaders(options), ...noRules, ...condition }
     const init = {
       method: "PUT",
-      headers: { "Content-Type": "application/json", ...settings },
+      headers: { "Content-Type": "application/json", ...settings, ...labels },
       body: JSON.stringify([run]),
     }
     const response = await this.mainstem.fetch(this.mainstem.url(name), init)

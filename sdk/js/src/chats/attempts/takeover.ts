@@ -1,7 +1,7 @@
 // How a server takes a run whose lease stream is closed. docs/chat-format.md has the sequence.
 import type { UIMessageChunk } from "ai"
 import { lacksRoom, report, unlessRefused } from "../../adapters/shared.ts"
-import { ClosedError, ConflictError, GoneError, ignore, NotFoundError } from "../../errors.ts"
+import { ClosedError, ConflictError, GoneError, ignore, isBlocked, NotFoundError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
 import { noop } from "../../streams.ts"
 import type { Writer } from "../../writer.ts"
@@ -42,7 +42,12 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
   const state = chat ? await stateOf(chat, run.answerId, closed) : "missing"
   if (state === "foreign") return undefined
   const id = { key: closed.key, number: closed.number + 1 }
-  const lease = state === "open" ? await leases.create(id, run, options.leaseSeconds, true) : undefined
+  const elect = () =>
+    leases.create(id, run, options.leaseSeconds, true).catch(async (error: unknown) => {
+      if (!isBlocked(error)) throw error
+      return void (await chat!.runs.close(run.answerId, "lost")) // No server can hold a lease in this folder.
+    })
+  const lease = state === "open" ? await elect() : undefined
   let taken
   try {
     taken = lease && (await begin({ chat: chat!, id, cause: found.cause, runId: run.answerId }, settings.maxAttempts))
@@ -107,7 +112,13 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
     // Only a copy, such as an import, has the same key in another stream. Its original may have ended long ago.
     if (isReplaced) return void (await chat.runs.close(runId, "lost"))
     const { job, progress, offset, length } = stream
-    const continued = job.continues === undefined ? undefined : await chat.read((log) => continuedBy(chat, log, runId))
+    let continued
+    try {
+      if (job.continues !== undefined) continued = await chat.read((log) => continuedBy(chat, log, runId))
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      return fail(candidate, error)
+    }
     const kept = progress.kept(approvedCalls(continued))
     const { lost, fruitless } = progress.countsAfter(cause)
     const isExhausted = progress.number < id.number && Math.max(lost, fruitless) >= maxAttempts
@@ -132,8 +143,7 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
       isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
       if (error instanceof ConflictError || error instanceof ClosedError || error instanceof NotFoundError) continue
       if (!lacksRoom(error)) throw error
-      report(error, chat.options)
-      return void (await chat.runs.close(runId, "failed"))
+      return fail(candidate, error)
     }
   }
 }
@@ -168,6 +178,12 @@ async function append(writer: Writer, records: unknown[], headers: Record<string
     length += size
   }
   await writer.writeAll(batch, headers)
+}
+
+// Ends a run after an error that each further election would meet too.
+async function fail({ chat, runId }: Candidate, error: unknown): Promise<undefined> {
+  report(error, chat.options)
+  await chat.runs.close(runId, "failed")
 }
 
 async function giveUp({ chat, runId }: Candidate, maxAttempts: number): Promise<undefined> {
