@@ -21,6 +21,7 @@ import type { Attempt, CreateWriter } from "../run/attempt-interface.ts"
 import type { Prepared, PrepareOptions } from "../run/prepare.ts"
 import type { Taken, Turn } from "../run/turn.ts"
 import type { Chat } from "../store/chat.ts"
+import { statedOutcome } from "../store/run-streams.ts"
 import type { LeaseId, Leases } from "./leases.ts"
 import { prepare } from "./prepare.ts"
 import { Steps } from "./steps.ts"
@@ -43,7 +44,8 @@ export function writerOptions(chat: Chat, runId: string, number: number, epoch: 
   const explain = async (error: Error) => {
     if (!(error instanceof ClosedError)) return error
     const info = await chat.mainstem.info(chat.runs.nameOf(runId)).catch(noop)
-    if (info?.labels.outcome === "stopped" && Number(info.labels.attempt ?? 1) === number) return error
+    const isStopped = info && (statedOutcome(info) ?? "stopped") === "stopped"
+    if (isStopped && Number(info.labels.attempt ?? 1) === number) return error
     return new ConflictError("The run has ended without this attempt.", { reason: "PRODUCER_FENCED", cause: error })
   }
   return { ...ttlOf(chat.options), leaseSeconds: deadline, will, attempt: { epoch, explain } }

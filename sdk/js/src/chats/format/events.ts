@@ -14,8 +14,8 @@ export class Events {
   /** What the writer knows of its tools after a stop. */
   late: Late | undefined
   readonly #starts = new Starts()
-  // A run in another format has begun, and is not complete.
-  #lacksEnd = false
+  // For a run in another format: it is not complete.
+  #lacksEnd: boolean | undefined
   readonly #kept = new KeptEvents()
 
   get list(): RunEvent[] {
@@ -47,11 +47,15 @@ export class Events {
     return typeof id === "string" ? id : undefined
   }
 
-  /** The outcome of a closed stream of 0.2.0 or earlier, which has no label. A tab ignores what follows an error. */
-  get outcome(): Outcome {
+  /**
+   * The outcome of a closed stream without a label. `expectsLabel`: its writer would have set one, so somebody else has
+   * closed the stream. A tab ignores what follows an error.
+   */
+  outcomeOf(expectsLabel: boolean): Outcome {
     const [error] = this.ofType("error", "RUN_ERROR")
     if (error) return error.errorText === incompleteText ? "lost" : "failed"
-    return this.#lacksEnd || this.ofType("abort").length ? "stopped" : "finished"
+    const lacksEnd = this.#lacksEnd ?? (expectsLabel && !this.ofType("finish").length)
+    return lacksEnd || this.ofType("abort").length ? "stopped" : "finished"
   }
 }
 

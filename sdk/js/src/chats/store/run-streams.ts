@@ -146,10 +146,10 @@ export class RunStreams {
     return !!(await closed.catch(ignore(ClosedError)).catch(ignore(NotFoundError)))
   }
 
-  /** Returns what a run has written so far. It has no outcome while its stream is open. */
+  /** Returns what a run of this version has written so far. It has no outcome while its stream is open. */
   async read(id: string): Promise<{ events: Events; outcome: Outcome | undefined }> {
     // Unlike the read, info does not wait for a missing stream if a rule has wait_for_creation.
-    return this.#read(id, await this.#mainstem.info(this.nameOf(id)))
+    return this.#read(id, await this.#mainstem.info(this.nameOf(id)), true)
   }
 
   /**
@@ -161,7 +161,9 @@ export class RunStreams {
     if (run?.entry === undefined) return true
     const info = await this.#mainstem.info(this.nameOf(run.id))
     if (info?.closed === false && !assumesStop) return false
-    const { events, outcome } = await this.#read(run.id, info)
+    // The time of a run and the label of its outcome have come with the same release.
+    const start = await log.expect(run.entry, "run").catch(ignore(GoneError))
+    const { events, outcome } = await this.#read(run.id, info, !!start?.time)
     await addEnd(log, events, outcome ?? "stopped")
     return !!outcome
   }
@@ -172,7 +174,11 @@ export class RunStreams {
     await this.end(log, true)
   }
 
-  async #read(id: string, info: StreamMetadata | undefined): Promise<{ events: Events; outcome: Outcome | undefined }> {
+  async #read(
+    id: string,
+    info: StreamMetadata | undefined,
+    expectsLabel: boolean,
+  ): Promise<{ events: Events; outcome: Outcome | undefined }> {
     const events = new Events()
     // A retention or a deletion can take a part of the stream.
     const readsAll = async () => {
@@ -188,7 +194,7 @@ export class RunStreams {
     if (!info) return { events, outcome: "lost" }
     const isWhole = await readsAll().catch(ignore(NotFoundError))
     if (!info.closed) return { events, outcome: undefined }
-    return { events, outcome: isWhole ? outcomeOf(info, events) : "lost" }
+    return { events, outcome: isWhole ? (statedOutcome(info) ?? events.outcomeOf(expectsLabel)) : "lost" }
   }
 }
 
@@ -208,7 +214,8 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
   if (log.state.run?.id === start.id) log.state.run.entry = undefined
 }
 
-function outcomeOf({ labels: { outcome }, closeReason }: StreamMetadata, events: Events): Outcome {
+/** Returns the outcome of a closed stream, unless the request that has closed it has stated none. */
+export function statedOutcome({ labels: { outcome }, closeReason }: StreamMetadata): Outcome | undefined {
   if (outcome === "finished" || outcome === "stopped" || outcome === "failed") return outcome
-  return closeReason === "lease_expired" ? "lost" : events.outcome
+  return closeReason === "lease_expired" ? "lost" : undefined
 }

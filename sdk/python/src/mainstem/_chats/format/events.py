@@ -22,7 +22,8 @@ class Events:
         self.notes = Notes()
         self._copies = Copies()
         self._kept = KeptEvents()
-        self._lacks_end = False
+        # For a run in another format: it is not complete.
+        self._lacks_end: bool | None = None
         self._starts = Starts()
         # The calls that have neither a result nor a request for approval, and those of them whose tools have started.
         self._open: set[str] = set()
@@ -83,14 +84,17 @@ class Events:
         id = starts[0].get("messageId") if starts else None
         return id if isinstance(id, str) else None
 
-    @property
-    def outcome(self) -> str:
-        """The outcome of a closed stream whose writer states none, as those of version 0.2.0."""
+    def outcome_of(self, *, expects_label: bool) -> str:
+        """Returns the outcome of a closed stream without a label.
+
+        With `expects_label`, its writer would have set one, so somebody else has closed the stream.
+        """
         if errors := self.of_type("error", "RUN_ERROR"):
             return "lost" if errors[0] == WILL else "failed"
         if self.lacks_beginning:
             return "lost"
-        return "stopped" if self._lacks_end or self.of_type("abort") else "finished"
+        lacks_end = expects_label and not self.of_type("finish") if self._lacks_end is None else self._lacks_end
+        return "stopped" if lacks_end or self.of_type("abort") else "finished"
 
     def _follow_calls(self, record: Json) -> None:
         kind, id = control_of(record) or type_of(record), str(record.get("toolCallId"))

@@ -155,7 +155,10 @@ class RunStreams:
     async def _add_end(self, log: Log, id: str, info: StreamInfo | None) -> None:
         events = await self.read(id) if info else Events()
         is_lost = not info or events.lacks_beginning
-        await add_end(log, events, "lost" if is_lost else stated_outcome(info) or events.outcome)
+        # The time of a run and the label of its outcome have come with the same release.
+        expects_label = "time" in await log.find(log.run["entry"], "run")
+        outcome = stated_outcome(info) or events.outcome_of(expects_label=expects_label)
+        await add_end(log, events, "lost" if is_lost else outcome)
 
 
 async def add_end(log: Log, events: Events, outcome: str) -> None:
@@ -208,7 +211,7 @@ async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Out
 
 
 def stated_outcome(info: StreamInfo | None) -> str | None:
-    """Returns the outcome of a closed stream, or None if a writer of version 0.2.0 has closed it."""
+    """Returns the outcome of a closed stream, or None if the request that has closed it has stated none."""
     if info and info.labels.get("outcome") in get_args(Outcome):
         return info.labels["outcome"]
     return "lost" if not info or info.close_reason == "lease_expired" else None
