@@ -1,27 +1,26 @@
 """The chats for the code of an application."""
 
 import asyncio
-import inspect
 import weakref
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
-from functools import partial
 from typing import Any, Literal, overload
 
 from . import _times
+from ._chats.attempts.reservation import Reservation, reserve
 from ._chats.attempts.runner import Runs
 from ._chats.attempts.start import Plan, checked_data
-from ._chats.format.declared import DeclaredFormat, check_format
+from ._chats.format.declared import DeclaredFormat, check_format, encoder_of
 from ._chats.format.large.garbage import return_large_blocks
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
-from ._chats.jobs import event_source
+from ._chats.jobs import sending
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
-from ._chats.jobs.reservation import Reservation, reserve
+from ._chats.jobs.sending import SendJob
 from ._chats.log import metadata, summary
-from ._chats.routes import frameworks, serve
+from ._chats.routes import event_source, frameworks, serve
 from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
@@ -30,7 +29,7 @@ from ._chats.routes.request import chat_and_question, chat_for, claimed_body, is
 from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
-from ._chats.run.model_call import Model, check_model
+from ._chats.run.model_call import Model, ModelCall, check_model
 from ._chats.run.run import Run
 from ._chats.run.turn import Turn
 from ._chats.store import history
@@ -44,9 +43,6 @@ from ._messages import listed
 from ._names import escape_name
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
-
-# It gets the name of the chat and the ID of the answer, and sends them to a task that calls `write`.
-SendJob = Callable[[str, str], object]
 
 
 class Chats:
@@ -146,13 +142,13 @@ class Chats:
         call = await self._ask(chat, frameworks.question_of(question), model, job, format, overlap, data)
         if isinstance(call, Answering):
             assert model
-            driving = call.drive_alone(model._model if isinstance(model, Runs) else model)
+            driving = call.call.drive_alone(model._model if isinstance(model, Runs) else model)
             work = keep(frameworks.start_model(framework, driving))
             return frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
-            assert job
-            # A server can cancel a route whose client has left. The answer must still get its job.
-            await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, call.name_for(chat)))))
+            if job and call.needs_attempt:
+                # A server can cancel a route whose client has left. The answer must still get its job.
+                await asyncio.shield(keep(asyncio.create_task(sending.send(job, call.run.turn, chat))))
             call = await impatiently(call.reply())
         return frameworks.response_for(framework, response_of(call))
 
@@ -278,11 +274,11 @@ class Chats:
             one.options = replace(one.options, history=question is not None, context="page")
         await impatiently(one.files.check(last for last in request.messages[-1:] if last["role"] == "user"))
         reservation = await impatiently(reserve(chat_for(request, one) if request.body else one, request, plan))
-        if reservation.refusal in ("blocked", "unavailable"):
-            raise reservation.error
-        if request.body and (failure := failure_of_refusal(reservation)):
+        if reservation.run.refusal in ("blocked", "unavailable"):
+            raise reservation.attempt.error
+        if request.body and (failure := failure_of_refusal(reservation.run)):
             raise ConflictError(failure.text)
-        return reservation.turn.id
+        return reservation.run.turn.id
 
     @overload
     async def write(
@@ -307,8 +303,8 @@ class Chats:
         """
         job = Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
-            if attempt := await job.begin():
-                await attempt.drive(job.model)
+            if call := await job.begin():
+                await call.drive(job.model)
         finally:
             await job.end()
         return await job.result()
@@ -348,7 +344,7 @@ class Chats:
             return call
         finally:
             if isinstance(call, Answering):
-                call.keep_claim(claim)
+                call.call.keep_claim(claim)
             else:
                 claim.release()
 
@@ -392,9 +388,10 @@ class Chats:
         if runs:
             return runs._answer(chat, request, format, data)
         turn = Turn(chat, request, stored_format(format))
-        call = Answering(turn, format, partial(Run if turn.needs_log else UnloggedRun, turn, self._runs))
+        run = (Run if turn.needs_log else UnloggedRun)(turn, self._runs)
+        call = ModelCall(run, encoder_of(format, turn.message_id), request.body, extracts_files=bool(request.answer_id))
         call.data = data
-        return call
+        return Answering(call)
 
     async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = frameworks.framework_of(request)
@@ -429,15 +426,3 @@ class Chats:
         return await impatiently(
             event_source.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id"))
         )
-
-
-async def _send_job(reservation: Reservation, job: SendJob, chat: str) -> None:
-    if not reservation.needs_job:
-        return
-    try:
-        # The clients of most queues block.
-        if inspect.isawaitable(sending := await asyncio.to_thread(job, chat, reservation.turn.id)):
-            await sending
-    except Exception:
-        await impatiently(reservation.give_up())
-        raise

@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol
 
 from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runner
+from ._chats.attempts.reservation import Reservation
 from ._chats.format.declared import DeclaredFormat
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Overlap
 from ._chats.format.views import ChatList
-from ._chats.jobs import event_source
+from ._chats.jobs import sending
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
-from ._chats.jobs.reservation import Reservation
-from ._chats.routes import applications, frameworks, shutdown
+from ._chats.routes import applications, event_source, frameworks, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.responses import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
@@ -404,7 +404,7 @@ class Chats:
         question: object,
         model: "Model | Runs | None" = None,
         *,
-        job: _chat_client.SendJob | None = None,
+        job: sending.SendJob | None = None,
         format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
         data: object = None,
@@ -418,13 +418,12 @@ class Chats:
         call = thread.run(self._chats._ask(chat, frameworks.question_of(question), source, job, format, overlap, data))
         if isinstance(call, Answering):
             function = source._model if isinstance(source, runner.Runs) else source
-            self._start(call, function, thread, frameworks.model_context(framework))
-        elif isinstance(call, Reservation) and call.needs_job:
-            assert job
+            self._start(call.call, function, thread, frameworks.model_context(framework))
+        elif isinstance(call, Reservation) and job and call.needs_attempt:
             try:
-                job(call.name_for(chat), call.turn.id)
+                job(*sending.arguments_of(call.run.turn, chat))
             except Exception:
-                thread.run(impatiently(call.give_up()))
+                thread.run(impatiently(sending.give_up(call.run.turn)))
                 raise
         reply = call if isinstance(call, Reply) else thread.run(impatiently(call.reply()))
         return frameworks.response_for(framework, self._response_of(reply))
@@ -463,8 +462,8 @@ class Chats:
         thread = self._mainstem._thread
         job = Job(self._chats._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
-            if attempt := thread.run(job.begin()):
-                attempt.drive_blocking(job.model, thread)
+            if call := thread.run(job.begin()):
+                call.drive_blocking(job.model, thread)
         finally:
             with suppress(MainstemError):
                 thread.run(job.end())

@@ -7,7 +7,7 @@ import pytest
 from test_agent_attempts import Deploy, deploy
 from test_agents import FRAMEWORKS, open_page
 
-from mainstem._chats.attempts.attempt import ContinuingRun
+from mainstem._chats.run.run import Run
 
 __all__ = ["deploy", "open_page"]
 
@@ -15,14 +15,14 @@ __all__ = ["deploy", "open_page"]
 @pytest.fixture
 def slow_store(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Returns a list that gets "stored" for each call or result. An agent that does not wait has time to go ahead."""
-    flush, steps = ContinuingRun.flush, []
+    flush, steps = Run.flush, []
 
-    async def slow_flush(run: ContinuingRun) -> None:
+    async def slow_flush(run: Run) -> None:
         await asyncio.sleep(0.1)
         await flush(run)
         steps.append("stored")
 
-    monkeypatch.setattr(ContinuingRun, "flush", slow_flush)
+    monkeypatch.setattr(Run, "flush", slow_flush)
     return steps
 
 

@@ -27,7 +27,8 @@ class RouteRun(Run):
     turn: RouteTurn
 
     def __init__(self, turn: RouteTurn, local: Register, on_stop: Callable[[], object]) -> None:
-        super().__init__(turn, local, on_stop)
+        super().__init__(turn, local)
+        self.on_stop.append(on_stop)
         self.is_accepted = False
         """The checks of the route have passed."""
         self._is_overtaken = False
@@ -96,7 +97,7 @@ class RouteRun(Run):
     def _give_way(self) -> None:
         self._is_overtaken = True
         if self._move(State.REFUSED):
-            self.outcome = self._recording.end("stopped")
+            self.outcome = self.recording.end("stopped")
             self._on_stop()
         self.stop()
 
@@ -109,14 +110,14 @@ class RouteRun(Run):
 
     async def _finish(self) -> None:
         # A reader that finds the stream closed looks into the log again.
-        if not self.outcome and self._recording.writer:
+        if not self.outcome and self.recording.writer:
             with suppress(MainstemError):
                 await self.turn.withdraw()
         await super()._finish()
 
-    async def _free_id(self) -> None:
+    async def free_id(self) -> None:
         if not self._is_overtaken:
-            await super()._free_id()
+            await super().free_id()
 
     async def _store_end(self, events: Events, outcome: Outcome) -> None:
         if self.is_accepted:

@@ -19,9 +19,9 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command, PregelTask, StateSnapshot
 
 from .. import ModelRun, parts
-from .._chats.attempts.steps import INTERRUPTED_TEXT
 from .._chats.format.fields import Json
 from .._chats.format.prompts import result_of
+from .._chats.run.taken import INTERRUPTED_TEXT
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, is_of_answer, stored, without
 from ._langgraph_answer import (

@@ -18,8 +18,8 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from .. import ModelRun, parts
-from .._chats.attempts.steps import INTERRUPTED_TEXT
 from .._chats.format.prompts import result_of
+from .._chats.run.taken import INTERRUPTED_TEXT
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, repeated_ids
 from ._langgraph_answer import POSTPONED_TEXT, Answer, Value, call_of, details_of, responses_of, waiting_ids

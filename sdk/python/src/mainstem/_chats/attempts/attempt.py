@@ -1,136 +1,171 @@
-"""One attempt at a run: its hand-over, how it leaves the run, and the end of its lease stream."""
+"""The attempt of this process at a run: how it begins, how it leaves the run, and the end of its lease stream."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
 
 from ... import _times
 from ..._connection import impatiently
 from ..._writer import InnerWriter
 from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
+from ..format.declared import DeclaredFormat
+from ..format.fields import Json
 from ..format.records import FAILURE
+from ..format.request import ChatRequest
+from ..routes.answering import stored_format
+from ..run.attempt_interface import AttemptState
 from ..run.local_runs import LocalRuns
 from ..run.recording import Recording
 from ..run.run import Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
-from ..store.run_streams import is_blocked, is_removed, lacks_room, stated_outcome
+from ..store.run_streams import is_removed, stated_outcome
+from .leases import Ticket
+from .start import Plan, create_stream, job_of
+from .stored_run import StoredRun, record_end
 
 
-class ContinuingTurn(Turn):
-    outlives_process = True
-    lease: InnerWriter | None = None
-    """The lease stream of an attempt of `Runs`."""
+@dataclass(frozen=True)
+class Terms:
+    """What the caller has decided for an attempt."""
+
+    number: int
+    """It counts from 1. A reservation has 0, and calls no model."""
+    kept: list[Json] = field(default_factory=list)
+    """The events that follow its first message."""
+    continues: bool = True
+    is_last: bool = True
+    """An exception of the model fails the run."""
+    has_model: bool = True
+    format: DeclaredFormat | None = None
+    """What the model yields, if it is not the model of the first request."""
+    on_wait: Callable[["Attempt"], Awaitable[None]] | None = None
+    """Is called again and again while another run goes first. It can leave the run."""
 
 
-class ContinuingRun(Run):
-    """Another attempt can have taken over at any time. So no model goes on without the stream, a stop takes its way
-    through the store, and the log gets no end that the stream lacks."""
+class Attempt:
+    """Implements ../run/attempt_interface.py. steps.py calls its model."""
 
-    turn: ContinuingTurn
-
-    def __init__(self, turn: ContinuingTurn, on_stop: Callable[[], object], *, serves_sender: bool = False) -> None:
-        """With `serves_sender`, the sender gets the events directly, and the stream has no others."""
-        super().__init__(turn, LocalRuns(), on_stop)
-        self.failure = FAILURE
+    def __init__(self, turn: Turn, job: Json, terms: Terms, source: Plan | InnerWriter) -> None:
+        """`source` is the writer of the run, or the plan for a run that does not exist yet."""
+        self.state: AttemptState = "entering"
+        self.job = job
+        """The description in the first message of the run."""
+        self.terms = terms
+        self.lease: InnerWriter | None = None
+        """Its lease stream. A job has none."""
         self.clean_ups: list[Callable[[], Awaitable[object]]] = []
         """They are called if this attempt finishes the answer."""
         self.is_leaving = False
         """A hand-over has begun. steps.py leaves the run at the end of its step."""
         self.notice_shutdown: Callable[[], object] = lambda: None
         """Begins the hand-over if the server has got its signal, so that no step begins before the next look."""
-        self._recording = Recording(has_history=serves_sender, collects=serves_sender)
+        self._source = source
+        turn.outlives_process = True
+        self.run = Run(turn, LocalRuns(), attempt=self)
+        self.run.failure = FAILURE
+        # Only then does the sender get the events directly, and the stream has no others.
+        serves_sender = terms.number == 1 and not turn.taken
+        self.run.recording = Recording(has_history=serves_sender, collects=serves_sender)
+
+    @classmethod
+    def of_request(cls, chat: Chat, request: ChatRequest, plan: Plan) -> "Attempt":
+        turn = Turn(chat, request, stored_format(plan.format) if plan.format else "sse")
+        return cls(turn, job_of(turn, plan), Terms(0 if plan.is_reserved else 1), plan)
+
+    @classmethod
+    def of_store(cls, stored: StoredRun, terms: Terms, lease: InnerWriter | None = None) -> "Attempt":
+        """Call it after `StoredRun.append_attempt`. The run takes over the writer, also if no model is ever called."""
+        assert stored.writer
+        turn = stored.turn(terms.kept, has_model=terms.has_model, has_lease=bool(lease))
+        attempt = cls(turn, stored.job, terms, stored.writer)
+        attempt.lease = lease
+        attempt.run.steering.taken.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
+        attempt.run.begin()
+        return attempt
 
     @property
     def error(self) -> BaseException:
-        """`cause` for the caller, who gets it as an exception."""
-        return self.cause if isinstance(self.cause, BaseException) else UnavailableError(f"{self.cause} Try again.")
+        """The cause of the run for a caller, who gets it as an exception."""
+        cause = self.run.cause
+        return cause if isinstance(cause, BaseException) else UnavailableError(f"{cause} Try again.")
 
-    @property
-    def writer(self) -> InnerWriter | None:
-        return self._recording.writer
+    async def open(self) -> InnerWriter | None:
+        if isinstance(plan := self._source, Plan):
+            writer = await create_stream(self.run.turn, self.job, partial(self._hold_lease, plan))
+        else:
+            writer = plan
+        if lease := self.lease:
+            lease.on_abort(lambda: self.leave(lease.error))
+            if lease.error:
+                self.leave(lease.error)
+        return writer
 
-    def hand_over(self) -> None:
-        """Ends this attempt before its next step."""
-        self.is_leaving = True
-
-    async def end_within(self, seconds: float) -> None:
-        """Limits `hand_over` to the grace. A request first enters the log, or it would be lost."""
-        await self.until(lambda: self.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
-        if self.state is State.RUNNING:
-            await self.until(lambda: not self.is_active, seconds)
-        self.leave()
-
-    def leave(self) -> None:
-        """Ends the part of this process, and leaves the stream open for the next attempt."""
-        if self._move(State.ENDING):
-            self._on_stop()
-
-    async def flush(self) -> None:
-        """Returns when the stream has all events, or when the run is no longer active."""
-        await self._recording.drain(None)
-
-    async def room(self) -> None:
-        if self.is_full:
-            await self.flush()
-
-    def _fail(self, cause: object) -> None:
-        self.cause = self.cause or cause
-        self.notify()
+    def on_entered(self) -> None:
+        self.state = "entered"
 
     # A stopped job must not keep its worker. The next reader of the log gives its user message an empty answer.
-    async def _wait_for_turn(self) -> bool:
-        return self.is_active and await super()._wait_for_turn() and self.is_active
+    async def may_wait(self) -> bool:
+        if self.terms.on_wait:
+            await self.terms.on_wait(self)
+        return self.run.is_active and self.terms.number > 0
 
-    async def _create_stream(self) -> None:
-        await super()._create_stream()
-        if lease := self.turn.lease:
-            lease.on_abort(self._on_lease_end)
-            if lease.error:
-                self._on_lease_end()
-
-    def _on_lease_end(self) -> None:
-        if self.is_active and self.turn.lease:
-            self._fail(self.turn.lease.error)
-            self.leave()
-
-    def _on_abort(self, writer: InnerWriter) -> None:
-        super()._on_abort(writer)
+    async def end_within(self, seconds: float) -> None:
+        """Limits a hand-over to the grace. A request first enters the log, or it would be lost."""
+        run = self.run
+        await run.until(lambda: self.state != "entering" or not run.is_active, max(seconds, _times.IMPATIENT_SECONDS))
+        if run.state is State.RUNNING:
+            await run.until(lambda: not run.is_active, seconds)
         self.leave()
 
-    async def _finish(self) -> None:
-        is_over = False
+    def leave(self, cause: object = None) -> None:
+        if self.run.is_active:
+            self.state, self.run.cause = "left", self.run.cause or cause
+            self.run.leave()
+
+    async def end(self) -> None:
+        run, writer = self.run, self.run.recording.writer
         try:
             has_closed = await self._end_stream()
-            if self.refusal == "unavailable":
-                await self._free_id()
-            if self.is_deleted:
-                await self.turn.undo()
-            error = self.writer.error if self.writer else None
-            is_over = has_closed or not self.writer or _has_ended(error)
-            if self.outcome == "stopped" and is_over and not self.refusal:
+            if run.refusal == "unavailable":
+                await run.free_id()
+            if run.is_deleted:
+                await run.turn.undo()
+            if not has_closed and writer and not _has_ended(writer.error):
+                return
+            self.state = "ended"
+            if run.outcome == "stopped" and not run.refusal:
                 await self._add_late_results()
-            if self.turn.lease and is_over:
+            if self.lease:
                 await self._add_end(has_closed)
         finally:
-            if self.turn.lease:
-                await self._end_lease(self.turn.lease, is_over)
-        for clean_up in self.clean_ups if has_closed and self.outcome else ():
+            self.state = "ended" if self.state == "ended" else "left"
+            if self.lease:
+                await self._end_lease(self.lease)
+        for clean_up in self.clean_ups if has_closed and run.outcome else ():
             try:
                 await asyncio.wait_for(clean_up(), _times.FLUSH_SECONDS)
             except Exception:
-                logger.exception("The answer %s cannot delete the state of its agent.", self.turn.chat.name)
+                logger.exception("The answer %s cannot delete the state of its agent.", run.turn.chat.name)
+
+    async def _hold_lease(self, plan: Plan) -> None:
+        if plan.leases:
+            ticket = Ticket(self.job["key"], self.terms.number, self.run.turn.chat.name, self.run.turn.id)
+            self.lease = await plan.leases.hold(ticket, plan.deadline_seconds)
 
     # Reports whether this attempt has closed the stream.
     async def _end_stream(self) -> bool:
-        if not (writer := self.writer):
+        recording, outcome = self.run.recording, self.run.outcome
+        if not (writer := recording.writer):
             return False
         # An exception of the application, such as Ctrl-C, must not wait long for a store that is away.
-        seconds = None if self.outcome == "finished" else _times.FLUSH_SECONDS
+        seconds = None if outcome == "finished" else _times.FLUSH_SECONDS
         try:
             with suppress(MainstemError, asyncio.TimeoutError):
-                await asyncio.wait_for(self._recording.close(self.outcome) if self.outcome else writer.flush(), seconds)
+                await asyncio.wait_for(recording.close(outcome) if outcome else writer.flush(), seconds)
             # After a rejected message, the writer closes the stream itself.
             if writer.error and writer.closing:
                 await asyncio.wait([writer.closing], timeout=_times.FLUSH_SECONDS)
@@ -139,54 +174,35 @@ class ContinuingRun(Run):
         return bool(writer.closing and writer.closing.done() and not writer.error)
 
     async def _add_late_results(self) -> None:
-        turn = self.turn
+        run, turn = self.run, self.run.turn
         with suppress(MainstemError):
-            if turn.is_logged and turn.chat.options.history and await self._wait_for_tools():
+            if turn.is_logged and turn.chat.options.history and await run.wait_for_tools():
                 # Another attempt can have ended the run in another way.
                 info = await impatiently(turn.chat.mainstem.info(turn.chat.runs.name_of(turn.id)))
                 if stated_outcome(info) == "stopped":
                     events = await impatiently(turn.chat.runs.read(turn.id))
-                    events.end_tools(self.tools.results.values())
+                    events.end_tools(run.tools.results.values())
                     await impatiently(turn.end(events, "stopped", reads_log=True))
 
     async def _add_end(self, has_closed: bool) -> None:
-        turn, events = self.turn, self._recording.events
-        if has_closed and turn.is_logged and events and self.outcome:
-            await turn.end(events, self.outcome)
-        elif self.writer and self.refusal in (None, "late"):
+        run, turn, events = self.run, self.run.turn, self.run.recording.events
+        if has_closed and turn.is_logged and events and run.outcome:
+            await turn.end(events, run.outcome)
+        elif run.recording.writer and run.refusal in (None, "late"):
             await impatiently(record_end(turn.chat, turn.id))
 
-    async def _end_lease(self, lease: InnerWriter, is_over: bool) -> None:
-        name = self.turn.chat.name
-        if self.cause and not self.refusal:
-            if isinstance(self.cause, InvalidRequestError):
-                logger.error("The answer %s has failed. %s", name, self.cause)
+    async def _end_lease(self, lease: InnerWriter) -> None:
+        run, name = self.run, self.run.turn.chat.name
+        if run.cause and not run.refusal:
+            if isinstance(run.cause, InvalidRequestError):
+                logger.error("The answer %s has failed. %s", name, run.cause)
             else:
-                logger.warning("This server leaves the answer %s. %s", name, self.cause)
+                logger.warning("This server leaves the answer %s. %s", name, run.cause)
         lease.end_heartbeats()
         # After a failure, the lease runs out.
         with suppress(MainstemError, asyncio.TimeoutError):
-            is_lost = bool(self.cause or self.outcome)
-            await asyncio.wait_for(lease.delete() if is_over else lease.close(failed=is_lost), _times.FLUSH_SECONDS)
-
-
-async def record_end(chat: Chat, id: str) -> None:
-    """Adds an answer that has ended to the history. After a failure, the next reader does so."""
-    try:
-        await chat.change(chat.runs.end)
-    except MainstemError as error:
-        if lacks_room(error):
-            with suppress(MainstemError):
-                await chat.runs.keep(id, chat.log_name)
-        if not is_blocked(error):
-            logger.warning("The log %s lacks the end of an answer. %s", chat.log_name, error)
-
-
-def is_superfluous(error: BaseException) -> bool:
-    """Reports whether the error of a writer means that the answer no longer needs its attempt."""
-    if not isinstance(error, MainstemError):
-        return False
-    return isinstance(error, ClosedError) or is_removed(error) or error.reason == "PRODUCER_FENCED"
+            ending = lease.delete() if self.state == "ended" else lease.close(failed=bool(run.cause or run.outcome))
+            await asyncio.wait_for(ending, _times.FLUSH_SECONDS)
 
 
 def _has_ended(error: Exception | None) -> bool:

@@ -28,17 +28,16 @@ from ..format.options import Options
 from ..format.progress import Cause
 from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
-from ..routes.answering import stored_format
+from ..routes.answering import Answering, stored_format
 from ..routes.responses import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger
-from .first import FirstAttempt
-from .from_store import Attempt, Terms
+from .attempt import Attempt, Terms
 from .leases import LeaseFolder
 from .start import Plan
 from .steps import StepwiseCall
-from .takeover import Taken, Takeover
+from .takeover import Takeover, Won
 
 # A wake lists at most 1,000 streams.
 _WAKE_BYTES_MAX = 4 * 1024 * 1024
@@ -117,7 +116,7 @@ class Runs:
         self._deadline_seconds = deadline_seconds
         self._on_attempt = on_attempt
         # The blocking class replaces it.
-        self._start_model: Callable[[Attempt], None] = self._start_task
+        self._start_model: Callable[[StepwiseCall], None] = self._start_task
         self._settings = _Settings(
             chats._mainstem,
             chats._chat,
@@ -125,7 +124,7 @@ class Runs:
             format,
             max_attempts,
             grace_seconds,
-            lambda attempt: self._start_model(attempt),
+            lambda call: self._start_model(call),
             self._report,
         )
         # A forked process has another event loop.
@@ -175,10 +174,11 @@ class Runs:
         loop = asyncio.get_running_loop()
         return self._runners.get(loop) or self._runners.setdefault(loop, _Runner(self._settings))
 
-    def _answer(self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object) -> FirstAttempt:
-        call = FirstAttempt(chat, request, Plan(format, self._deadline_seconds, data, self._settings.leases))
-        self._runner.add(call)
-        return call
+    def _answer(self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object) -> Answering:
+        plan = Plan(format, self._deadline_seconds, data, self._settings.leases, is_reserved=False)
+        attempt = Attempt.of_request(chat, request, plan)
+        self._runner.add(attempt)
+        return Answering(StepwiseCall(attempt))
 
     async def _wake(self, request: Request) -> Reply:
         signature = header(request.headers, b"webhook-signature")
@@ -196,13 +196,13 @@ class Runs:
             return text_reply(503, "This server has handed over its runs. Try again.")
         return json_reply({"done": True})
 
-    def _start_task(self, attempt: Attempt) -> None:
-        keep(frameworks.start_model(frameworks.framework_of_process(), attempt.drive_alone(self._model)))
+    def _start_task(self, call: StepwiseCall) -> None:
+        keep(frameworks.start_model(frameworks.framework_of_process(), call.drive_alone(self._model)))
 
-    async def _report(self, attempt: Attempt, cause: Cause) -> None:
-        turn = attempt.run.turn
-        unknown = [call for call in attempt.interrupted if call.id not in attempt.unstarted]
-        start = AttemptStart(turn.chat.name, turn.id, attempt.number, cause, unknown)
+    async def _report(self, cause: Cause, call: StepwiseCall) -> None:
+        turn = call.run.turn
+        unknown = [one for one in call.interrupted if one.id not in call.unstarted]
+        start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):
                 await result
@@ -220,8 +220,8 @@ class _Settings:
     format: DeclaredFormat | None
     max_attempts: int
     grace_seconds: float
-    start_model: Callable[[Attempt], None]
-    on_start: Callable[[Attempt, Cause], Awaitable[None]]
+    start_model: Callable[[StepwiseCall], None]
+    on_start: Callable[[Cause, StepwiseCall], Awaitable[None]]
 
 
 class _Runner:
@@ -232,7 +232,7 @@ class _Runner:
         """Is set from the hand-over on."""
         self._settings = settings
         self._grace_seconds = settings.grace_seconds
-        self._calls: set[StepwiseCall] = set()
+        self._attempts: set[Attempt] = set()
         # What `idle` waits for: the runs, and the tries to take one.
         self._work: set[asyncio.Task[None]] = set()
         self._takeover = Takeover(
@@ -246,14 +246,14 @@ class _Runner:
             self._following = self._start(self._follow(is_checked))
             self._watch()
 
-    def add(self, call: StepwiseCall) -> None:
+    def add(self, attempt: Attempt) -> None:
         """Includes an attempt in the hand-over, also if this has begun."""
-        self._calls.add(call)
-        call.run.notice_shutdown = self._notice_shutdown
-        call.run.task.add_done_callback(lambda _: self._calls.discard(call))
-        self._track(call.run.task)
+        self._attempts.add(attempt)
+        attempt.notice_shutdown = self._notice_shutdown
+        attempt.run.task.add_done_callback(lambda _: self._attempts.discard(attempt))
+        self._track(attempt.run.task)
         if self.leaving.is_set():
-            self._hand_over(call)
+            self._hand_over(attempt)
         self._watch()
 
     def hand_over(self, grace_seconds: float | None) -> None:
@@ -263,8 +263,8 @@ class _Runner:
         for task in self._following, self._watching:
             if task and task.cancel():
                 self._track(task)
-        for call in self._calls:
-            self._hand_over(call)
+        for attempt in self._attempts:
+            self._hand_over(attempt)
 
     async def idle(self) -> None:
         while self._work:
@@ -277,9 +277,9 @@ class _Runner:
             if isinstance(result, BaseException):
                 raise result
 
-    def _hand_over(self, call: StepwiseCall) -> None:
-        call.run.hand_over()
-        self._track(self._start(call.run.end_within(self._grace_seconds)))
+    def _hand_over(self, attempt: Attempt) -> None:
+        attempt.is_leaving = True
+        self._track(self._start(attempt.end_within(self._grace_seconds)))
 
     def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         return self._settings.mainstem._connection.start(work)
@@ -297,7 +297,7 @@ class _Runner:
 
     def _watch(self) -> None:
         async def watch() -> None:
-            while (self._calls or self._following) and not self._notice_shutdown():  # noqa: ASYNC110
+            while (self._attempts or self._following) and not self._notice_shutdown():  # noqa: ASYNC110
                 await asyncio.sleep(_times.RUNS_SIGNAL_SECONDS)
 
         if not self.leaving.is_set() and (not self._watching or self._watching.done()):
@@ -336,19 +336,12 @@ class _Runner:
             seconds = min(2 * seconds, _times.TAKE_RETRY_SECONDS_MAX)
         return None
 
-    def _continue(self, taken: Taken) -> None:
+    def _continue(self, won: Won) -> None:
         own = self._settings.format
-        format = own if own and stored_format(own) == stored_format(taken.stored.job["format"]) else None
-
-        async def on_start(attempt: Attempt) -> None:
-            await self._settings.on_start(attempt, taken.cause)
-
-        terms = Terms(
-            taken.number, taken.kept, continues=True, is_last=True, format=format, lease=taken.lease, on_start=on_start
-        )
-        attempt = Attempt(taken.stored, terms)
+        format = own if own and stored_format(own) == stored_format(won.stored.job["format"]) else None
+        attempt = Attempt.of_store(won.stored, Terms(won.number, won.kept, format=format), won.lease)
         self.add(attempt)
-        self._settings.start_model(attempt)
+        self._settings.start_model(StepwiseCall(attempt, partial(self._settings.on_start, won.cause)))
 
 
 def _check_grace(seconds: object) -> None:

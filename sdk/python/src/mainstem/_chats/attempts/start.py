@@ -1,6 +1,7 @@
 """The request that begins a run with attempts. It stores what the later ones need."""
 
 import secrets
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -12,12 +13,10 @@ from ...errors import InvalidRequestError, MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json, present
 from ..format.records import response_record
-from ..format.request import ChatRequest
-from ..routes.answering import EVENT_HEADERS, stored_format
+from ..routes.answering import EVENT_HEADERS
 from ..run.turn import Turn
-from ..store.chat import Chat
-from .attempt import ContinuingTurn, is_superfluous
-from .leases import LeaseFolder, Ticket
+from .leases import LeaseFolder
+from .stored_run import is_superfluous
 
 _DATA_BYTES_MAX = 16 * 1024
 
@@ -30,61 +29,59 @@ class Plan:
     deadline_seconds: int
     data: object = None
     leases: LeaseFolder | None = None
-    """Without them, a queue starts the attempts."""
+    """Without them, the tasks of a job start the attempts."""
+    is_reserved: bool = True
+    """This process only stores the request, and another one makes the first attempt."""
 
 
-class StartingTurn(ContinuingTurn):
-    def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
-        super().__init__(chat, request, stored_format(plan.format) if plan.format else "sse")
-        options = self.chat.options
-        self._plan = plan
-        self._job: Json = {"deadline": plan.deadline_seconds, "history": options.history}
-        body = {field: value for field, value in request.body.items() if field not in ("messages", "message")}
-        key = secrets.token_hex(16) if plan.leases else None
-        self._job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
-        self._job |= present({"key": key, "data": plan.data})
-        if plan.format and request.answer_id:
-            self._job["files"] = True
-        if self.overlap != "replace" or request.has_approval:
-            self._job["waits"] = {"request": request.stored(), "overlap": self.overlap, "context": options.context}
+def job_of(turn: Turn, plan: Plan) -> Json:
+    """Returns the description for the first message of the run."""
+    request, options = turn.request, turn.chat.options
+    job: Json = {"deadline": plan.deadline_seconds, "history": options.history}
+    body = {field: value for field, value in request.body.items() if field not in ("messages", "message")}
+    job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
+    job |= present({"key": secrets.token_hex(16) if plan.leases else None, "data": plan.data})
+    if plan.format and request.answer_id:
+        job["files"] = True
+    if turn.overlap != "replace" or request.has_approval:
+        job["waits"] = {"request": request.stored(), "overlap": turn.overlap, "context": options.context}
+    return job
 
-    async def create_stream(self) -> InnerWriter | None:
-        writer = None
 
-        async def create() -> None:
-            nonlocal writer
-            writer = await Turn.create_stream(self)
+async def create_stream(turn: Turn, job: Json, hold_lease: Callable[[], Awaitable[None]]) -> InnerWriter | None:
+    """Like `Turn.create_stream`, but the stream begins with the description."""
+    writer = None
 
-        try:
-            await both(create(), self._hold_lease())
-            if writer:
-                await self._describe(writer)
-        except BaseException as error:
-            if writer:
-                writer.end_heartbeats()
-                # A tab repeats a request that has failed, with the same ID.
-                if isinstance(error, Exception):
-                    with suppress(MainstemError):
-                        await impatiently(self.chat.runs.free(self.id))
+    async def create() -> None:
+        nonlocal writer
+        writer = await turn.create_stream()
+
+    try:
+        await both(create(), hold_lease())
+        if writer:
+            await _describe(writer, turn, job)
+    except BaseException as error:
+        if writer:
+            writer.end_heartbeats()
+            # A tab repeats a request that has failed, with the same ID.
+            if isinstance(error, Exception):
+                with suppress(MainstemError):
+                    await impatiently(turn.chat.runs.free(turn.id))
+        raise
+    return writer
+
+
+# No attempt can follow before this message, so the deadline begins with it.
+async def _describe(writer: InnerWriter, turn: Turn, job: Json) -> None:
+    head = {"mainstem": "job"} if turn.format == "ai-sdk" else response_record(turn.format, EVENT_HEADERS)
+    message = encode({**head, "job": {"incarnation": writer.incarnation, **job}})
+    writer.share_producer("attempt", 0)
+    try:
+        await writer.add_with_lease(message, job["deadline"])
+    except MainstemError as error:
+        # The run learns of a stop or a deletion from its writer.
+        if not is_superfluous(error):
             raise
-        return writer
-
-    async def _hold_lease(self) -> None:
-        if leases := self._plan.leases:
-            ticket = Ticket(self._job["key"], 1, self.chat.name, self.id)
-            self.lease = await leases.hold(ticket, self._plan.deadline_seconds)
-
-    # No attempt can follow before this message, so the deadline begins with it.
-    async def _describe(self, writer: InnerWriter) -> None:
-        head = {"mainstem": "job"} if self.format == "ai-sdk" else response_record(self.format, EVENT_HEADERS)
-        job = {"incarnation": writer.incarnation, **self._job}
-        writer.share_producer("attempt", 0)
-        try:
-            await writer.add_with_lease(encode({**head, "job": job}), self._plan.deadline_seconds)
-        except MainstemError as error:
-            # The run learns of a stop or a deletion from its writer.
-            if not is_superfluous(error):
-                raise
 
 
 def checked_data(data: object) -> object:

@@ -1,4 +1,5 @@
-"""The order of storage in an attempt: a call before its tool, and a result before the next step.
+"""The call of the model in an attempt, with the order of storage: a call before its tool, and a result before the
+next step.
 
 An attempt that has been replaced cannot store its next call, so it starts no further tool.
 """
@@ -10,29 +11,36 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ... import _times
+from ..._messages import encode
 from ...errors import ClosedError, InvalidRequestError
+from ..format.declared import Encoder, encoder_of
 from ..format.fields import Json, type_of
 from ..format.formats import has_effect
-from ..format.progress import CALLS, ENDS, STARTS, Calls, is_result
-from ..format.records import SAVED
-from ..format.results import UNSTARTED_TEXT
+from ..format.progress import CALLS, ENDS, STARTS, Calls, has_end, is_complete, is_result
+from ..format.records import SAVED, Format, outcome_of_event
 from ..run.model_call import ModelCall
-from .attempt import ContinuingRun
-
-INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
+from .attempt import Attempt
 
 _LAST_EVENTS = (*ENDS, "finish-step", "message-metadata")
 _TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
 
 
 class StepwiseCall(ModelCall):
-    """The call of a model in any attempt. A job that starts again needs this order only for approved tools."""
+    """A job that starts again needs this order only for approved tools."""
 
-    run: ContinuingRun
-
-    def _init_steps(self, kept: list[Json]) -> None:
-        self._has_start = any(event["type"] in STARTS for event in kept)
-        self._has_events = bool(kept)
+    def __init__(self, attempt: Attempt, on_start: Callable[["StepwiseCall"], Awaitable[None]] | None = None) -> None:
+        job, terms, turn = attempt.job, attempt.terms, attempt.run.turn
+        format = terms.format or job.get("format")
+        encoder = encoder_of(format, turn.message_id) if format else _Values(turn.message_id)
+        body = job.get("body", {}) if turn.taken else turn.request.body
+        super().__init__(attempt.run, encoder, body, extracts_files=bool(job.get("files")))
+        self.attempt = attempt
+        self.number, self.data, self.continues = terms.number, job.get("data"), terms.continues
+        if turn.taken:
+            self.unstarted, self.held = turn.taken.unstarted, turn.taken.held
+        self._on_start = on_start
+        self._has_start = any(event["type"] in STARTS for event in terms.kept)
+        self._has_events = bool(terms.kept)
         self._has_end = False
         self._generator: Any = None
         # The next attempt would discard the last text.
@@ -44,7 +52,7 @@ class StepwiseCall(ModelCall):
         self._unknown: list[str] = []
 
     async def when_ended(self, clean_up: Callable[[], Awaitable[object]]) -> None:
-        self.run.clean_ups.append(clean_up)
+        self.attempt.clean_ups.append(clean_up)
 
     async def save(self) -> None:
         if self.continues and self.run.is_active:
@@ -56,7 +64,7 @@ class StepwiseCall(ModelCall):
 
     @property
     def is_leaving(self) -> bool:
-        return self.run.is_leaving
+        return self.attempt.is_leaving
 
     async def next_step(self, keeps_text: bool) -> None:
         if keeps_text and self._has_open_step and self._is_between_tools():
@@ -84,6 +92,9 @@ class StepwiseCall(ModelCall):
     async def _open(self) -> None:
         if not self.run.is_active:
             return
+        turn, kept = self.run.turn, self.attempt.terms.kept
+        if turn.taken and turn.taken.has_started and self.continues:
+            self.interrupted = turn.taken.interrupt(turn.continued)
         self._calls = Calls(self._approved_ids())
         self._is_ordered = self.continues or bool(self._calls.running)
         self._unknown = [call.id for call in self.interrupted]
@@ -92,6 +103,18 @@ class StepwiseCall(ModelCall):
         # Without this message, the next attempt takes the approved tools for not started.
         if self._calls.running:
             await self.save()
+        if self.run.is_active and self._on_start:
+            await self._on_start(self)
+        if not (self.run.is_active and is_complete(kept)):
+            return
+        if outcome := next(filter(None, map(outcome_of_event, kept)), None):
+            self.run.end(outcome)
+        else:
+            self._add_all([] if has_end(kept) else [{"type": "finish"}])
+            self._complete()
+
+    def _abandon(self) -> None:
+        super()._abandon() if self.attempt.terms.is_last else self.attempt.leave()
 
     def _needs_store(self, records: list[Json]) -> bool:
         # A held call waits for the store only together with the start of its tool.
@@ -110,8 +133,8 @@ class StepwiseCall(ModelCall):
             super()._add_all(self._admit(record) if self._is_ordered else [record])
         # A loop that does not say when it asks for another step continues from the results of its last one.
         if not self._memory and any(is_result(one) and not one.get("providerExecuted") for one in records):
-            self.run.notice_shutdown()
-            self._is_due = self.run.is_leaving and self._is_between_tools()
+            self.attempt.notice_shutdown()
+            self._is_due = self.attempt.is_leaving and self._is_between_tools()
             if not self._generator:
                 self._leave_if_due()
 
@@ -122,9 +145,9 @@ class StepwiseCall(ModelCall):
             self._loop.call_soon(lambda: self._leave_if_due() if generator.ag_frame else None)
 
     def _leave_if_due(self) -> None:
-        self.run.notice_shutdown()
-        if self.run.is_leaving and self._is_between_tools():
-            self.run.leave()
+        self.attempt.notice_shutdown()
+        if self.attempt.is_leaving and self._is_between_tools():
+            self.attempt.leave()
 
     # Returns what the stream gets for an event of the model.
     def _admit(self, event: Json) -> list[Json]:
@@ -148,18 +171,21 @@ class StepwiseCall(ModelCall):
 
     def _on_repeated(self, result: Json) -> None:
         """An interrupted call has got a result."""
+        assert self.run.turn.taken
+        self.run.turn.taken.events.append(result)
+        if self._argument:
+            self._argument._reload()
 
     def _is_between_tools(self) -> bool:
         return bool(self._calls and not (self._calls.running or self._has_end))
 
-    def _error_text(self, id: str) -> str:
-        return UNSTARTED_TEXT if id in self.unstarted else INTERRUPTED_TEXT
-
     def _error_of(self, id: str) -> Json:
+        assert self.run.turn.taken
+        text = self.run.turn.taken.error_of(id)
         if self._encoder.format != "ag-ui":
-            return {"type": "tool-output-error", "toolCallId": id, "errorText": self._error_text(id)}
+            return {"type": "tool-output-error", "toolCallId": id, "errorText": text}
         ids = {"messageId": secrets.token_hex(8), "toolCallId": id}
-        return {"type": "TOOL_CALL_RESULT", **ids, "content": self._error_text(id), "role": "tool"}
+        return {"type": "TOOL_CALL_RESULT", **ids, "content": text, "role": "tool"}
 
     async def _pull(self, source: Any) -> None:
         self._generator = source if inspect.isasyncgen(source) else None
@@ -167,6 +193,18 @@ class StepwiseCall(ModelCall):
             await super()._pull(source)
         except asyncio.CancelledError:
             # The event loop ends, which is no fault of the model.
-            if self.run.turn.lease:
-                self.run.leave()
+            if self.attempt.lease:
+                self.attempt.leave()
             raise
+
+
+class _Values(Encoder):
+    """Without a declared format, each JSON value becomes a server-sent event."""
+
+    format: Format = "sse"
+
+    def begin(self) -> list[Json]:
+        return []
+
+    def encode(self, value: object) -> list[Any]:
+        return [f"data: {encode(value).decode()}\n\n"]

@@ -1,133 +1,33 @@
 """From a closed lease stream to the next attempt of its run.
 
 `Takeover.take` reads the run, wins the next lease stream, and fences the earlier attempts with an append.
-`StoredRun` does the read and the append, also for a job.
 """
 
 import asyncio
-import secrets
 from collections.abc import Callable, Iterator
-from contextlib import aclosing, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from ..._connection import NO_RULES, Response, impatiently
-from ..._labels import label_headers
-from ..._messages import encode
-from ..._reader import batches
-from ..._writer import InnerWriter, Lease
+from ..._connection import impatiently
+from ..._writer import InnerWriter
 from ...errors import GoneError, InvalidRequestError, MainstemError
 from ...errors import PermissionError as DeniedError
-from ...parts import decisions_of
 from ..format.fields import Json
-from ..format.own_messages import Notes
-from ..format.progress import Cause, Progress, interrupted_ids, is_complete
-from ..format.records import ATTEMPT_LABEL, WILL, outcome_label
+from ..format.progress import Cause, is_complete
 from ..log.placement import RECENT_MESSAGES
 from ..log.tree import last_nodes
 from ..store.chat import Chat
 from ..store.logger import logger
-from ..store.run_streams import close_stream, is_removed
-from .attempt import is_superfluous, record_end
+from ..store.run_streams import close_stream
 from .leases import LeaseFolder, Ticket
+from .stored_run import StoredRun, is_superfluous, record_end
 
-# The stream has this label from the failure of a job's model until the next attempt.
-RETRY_LABEL = "retry"
-# The epoch of an attempt is the length of the stream, followed by random bits for attempts that begin together.
-_RANDOM_BITS = 24
-# A larger copy takes several appends.
-_APPEND_BYTES_MAX = 1024 * 1024
 _TAKINGS_MAX = 8
 
 
-class StoredRun:
-    """The stream of a run as its next attempt finds it."""
-
-    def __init__(self, chat: Chat, id: str) -> None:
-        self.chat = chat
-        self.id = id
-        self.name = chat.runs.name_of(id)
-        self.job: Json = {}
-        """The description in the first message. It is empty if the stream has none."""
-        self.progress = Progress()
-        self.notes = Notes()
-        self.writer: InnerWriter | None = None
-        """The writer of the last call of `append_attempt`."""
-        self._offset = "-1"
-        self._length = 0
-
-    async def read(self) -> bool:
-        """Reads what the stream has gained, and reports whether it is open."""
-        source = batches(self.chat.mainstem._connection, self.name, {"offset": self._offset}, False, NO_RULES)
-        try:
-            async with aclosing(source):
-                async for batch in source:
-                    if (batch.index or 0) > self._length:
-                        remedy = "Give answers no retention."
-                        raise GoneError(f"A retention has removed the beginning of {self.name}. {remedy}")
-                    for head in batch.messages[: 0 if self._length else 1]:
-                        self.job = head["job"] if isinstance(head, dict) and isinstance(head.get("job"), dict) else {}
-                    for record in batch.messages:
-                        self.progress.add(record)
-                        self.notes.add(record)
-                    self._offset, self._length = batch.offset, self._length + len(batch.messages)
-        except MainstemError as error:
-            if is_removed(error):
-                return False
-            raise
-        return not batch.closed
-
-    def held_in(self, kept: list[Json]) -> list[str]:
-        """Returns the calls that have never started, if an attempt keeps these events."""
-        request = self.job.get("waits", {}).get("request", {})
-        approved = [one.call.id for one in decisions_of(request.get("messages") or []) if one.is_approved]
-        return [id for id in interrupted_ids(kept, approved) if id in self.progress.held] if kept else []
-
-    async def append_attempt(self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool) -> bool:
-        """Fences the earlier attempts, and replaces their events with `kept`.
-
-        With `is_exact`, it changes nothing and returns False if the stream has grown since the last read.
-        """
-        writer = self.writer = self._next_writer()
-        # A first attempt of a job has no cause.
-        record: Json = {
-            "mainstem": "attempt",
-            "number": number,
-            **({"cause": cause} if number > 1 else {}),
-            "kept": len(kept),
-        }
-        if held := self.held_in(kept):
-            record["held"] = held
-        headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
-        if is_exact:
-            headers["If-Match"] = f'"{self._offset}"'
-        try:
-            for messages in _appends_of([record, *kept]):
-                await writer.add(messages, headers)
-                headers = {}
-        except BaseException as error:
-            writer.end_heartbeats()
-            # After a rejected message, the writer closes the stream.
-            if isinstance(error, InvalidRequestError) and writer.closing:
-                await asyncio.wait([writer.closing])
-            if isinstance(error, MainstemError) and error.reason == "TAIL_MOVED":
-                self.writer = None
-                return False
-            raise
-        return True
-
-    # It continues with the lease and the binding that the first request has got.
-    def _next_writer(self) -> InnerWriter:
-        binding = {"Stream-Incarnation": self.job.get("incarnation", ""), "Stream-Next-Offset": self._offset}
-        lease = Lease(self.job["deadline"], [encode(WILL)], self.chat.options.ttl_seconds)
-        writer = InnerWriter(self.chat.mainstem._local.sharing, self.name, lease, Response(self.name, 201, binding))
-        writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
-        writer.label_rejection(outcome_label("failed"))
-        return writer
-
-
 @dataclass(frozen=True)
-class Taken:
+class Won:
     """A run whose stream has the beginning of the attempt of this server."""
 
     stored: StoredRun
@@ -144,7 +44,7 @@ class Takeover:
         chat_of: Callable[[str], Chat],
         max_attempts: int,
         leaving: asyncio.Event,
-        start: Callable[[Taken], None],
+        start: Callable[[Won], None],
     ) -> None:
         """`start` calls the model. Once `leaving` is set, this server takes no further run."""
         self._leases = leases
@@ -195,7 +95,7 @@ class Takeover:
         if kept is None:
             lease.end_heartbeats()
             return await impatiently(self._leases.delete(ticket))
-        return self._start(Taken(stored, ticket.number, cause, kept, lease))
+        return self._start(Won(stored, ticket.number, cause, kept, lease))
 
     # Returns the events that the attempt keeps, or None if the run has ended.
     async def _begin(self, stored: StoredRun, ticket: Ticket, cause: Cause) -> list[Any] | None:
@@ -258,15 +158,3 @@ async def _is_in_log(stored: StoredRun) -> bool:
     # A running answer can have taken the user message. The attempt then ends without events.
     id, recent = waits["request"]["messages"][-1]["id"], await last_nodes(log, RECENT_MESSAGES)
     return any(one["id"] == id for one in log.waiting) or any(id in (node.id, *node.steered) for node in recent)
-
-
-def _appends_of(records: list[Json]) -> list[list[bytes]]:
-    appends: list[list[bytes]] = [[]]
-    size = 0
-    for message in map(encode, records):
-        size += len(message) + 1
-        if size > _APPEND_BYTES_MAX and appends[-1]:
-            appends.append([])
-            size = len(message)
-        appends[-1].append(message)
-    return appends

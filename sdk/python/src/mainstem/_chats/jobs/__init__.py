@@ -1,1 +1,1 @@
-"""A queue of the application starts the attempts of a run."""
+"""`Chats.answer(job=)`, `reserve` and `write`: attempts without a lease stream, which the retries of a queue start."""

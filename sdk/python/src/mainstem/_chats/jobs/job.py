@@ -8,9 +8,9 @@ from typing import Any, Literal
 from ..._connection import impatiently
 from ...errors import InvalidRequestError, MainstemError
 from ...parts import decisions_of
-from ..attempts.attempt import is_superfluous, record_end
-from ..attempts.from_store import Attempt, Terms
-from ..attempts.takeover import RETRY_LABEL, StoredRun
+from ..attempts.attempt import Attempt, Terms
+from ..attempts.steps import StepwiseCall
+from ..attempts.stored_run import RETRY_LABEL, StoredRun, is_superfluous, record_end
 from ..format.records import COMPLETE, FAILURE, WILL
 from ..log.log import last_page
 from ..run.model_call import Given, Model
@@ -45,7 +45,7 @@ class Job:
         self._stored = StoredRun(chat, id)
         self._attempt: Attempt | None = None
 
-    async def begin(self) -> Attempt | None:
+    async def begin(self) -> StepwiseCall | None:
         """Replaces the earlier attempts. Returns None if the answer has ended."""
         stored, info = self._stored, await self._chat.mainstem.info(self._name)
         while info and not info.closed and await stored.read():
@@ -59,18 +59,18 @@ class Job:
                     return None
                 raise
             if has_begun:
-                self._attempt = Attempt(stored, terms)
-                break
-        return self._attempt
+                self._attempt = Attempt.of_store(stored, terms)
+                return StepwiseCall(self._attempt)
+        return None
 
     async def end(self) -> None:
         """Waits until the store has all of this attempt."""
-        if self._attempt:
-            self._attempt.run.leave()
-            await asyncio.wait([self._attempt.run.task])
+        if attempt := self._attempt:
+            attempt.leave()
+            await asyncio.wait([attempt.run.task])
         if writer := self._stored.writer:
             writer.end_heartbeats()
-            if self._has_model and self._attempt and self._attempt.awaits_retry and not writer.error:
+            if self._has_model and attempt and not (attempt.run.outcome or attempt.run.refusal or writer.error):
                 with suppress(MainstemError):
                     await impatiently(self._chat.mainstem.set_labels(self._name, {RETRY_LABEL: "due"}))
         await impatiently(self.record_end())
@@ -86,18 +86,18 @@ class Job:
         return outcome if self._has_model else _RELEASED_WORDS[outcome]
 
     async def _outcome(self) -> AttemptOutcome:
-        run = self._attempt.run if self._attempt else None
         error = self._stored.writer.error if self._stored.writer else None
         if error and not is_superfluous(error):
             raise error
         if getattr(error, "reason", None) == "PRODUCER_FENCED":
             return "replaced"
-        if run and not error:
+        if self._attempt and not error:
+            run = self._attempt.run
             if run.refusal == "late":
                 return "replaced"
             if run.outcome:
                 return run.outcome
-            raise run.error
+            raise self._attempt.error
         info = await self._chat.mainstem.info(self._name)
         if info and (stated := stated_outcome(info)):
             words: dict[str, AttemptOutcome] = {"finished": "replaced", "stopped": "stopped", "failed": "failed"}
@@ -118,4 +118,13 @@ class Job:
         if self._has_model and not self._continues:
             decisions = decisions_of(job["waits"]["request"].get("messages") or [] if "waits" in job else [])
             kept = progress.earlier_results([decision.call.id for decision in decisions if decision.is_approved])
-        return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model)
+        on_wait = None if self._is_last else _give_way_to_retry
+        return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model, on_wait=on_wait)
+
+
+# A job that waits for a retry must not keep its worker, because the retry can need it.
+async def _give_way_to_retry(attempt: Attempt) -> None:
+    chat, id = attempt.run.turn.chat, attempt.run.turn.running_id
+    info = await chat.mainstem.info(chat.runs.name_of(id)) if id else None
+    if info and not info.closed and RETRY_LABEL in info.labels:
+        attempt.leave("The user message waits for the retry of an earlier answer, which needs a worker.")

@@ -1,24 +1,25 @@
 """`Chats.answer`: the run of a request whose route has made its checks, and the response with its events."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable
-from contextlib import aclosing
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Any
 
 from ... import _times
 from ..._connection import impatiently
 from ...errors import MainstemError
-from ..format.declared import DeclaredFormat, encoder_of
+from ..format.declared import DeclaredFormat
 from ..format.fields import type_of
 from ..format.file_parts import files_of
-from ..format.records import PLACEHOLDER, Format, control_of, is_attempt
+from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, Format, control_of, is_attempt
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
 from ..format.request import ChatRequest
 from ..run.model_call import ModelCall
 from ..run.run import Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
+from ..store.logger import logger
 from . import ag_ui, resume, sse
 from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
@@ -27,6 +28,7 @@ from .responses import BrokenResponseError, Headers, KeepAlive, Reply, text_repl
 from .sse import EventId, Interruption
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
+_MOVED = {"type": "error", "errorText": "The answer continues on another server. Reload the page.", "mainstem": "moved"}
 _REFUSED_RESUME = sse.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
 
 
@@ -41,18 +43,17 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
     return None
 
 
-class Answering(ModelCall):
+class Answering:
     """The run does not depend on its request, so it goes on when the tab leaves."""
 
-    _delivery_type = Delivery
-
-    def __init__(self, turn: Turn, format: DeclaredFormat, run_of: Callable[[Callable[[], object]], Run]) -> None:
-        """`run_of` gets the argument `on_stop` of the run."""
-        request = turn.request
-        super().__init__(encoder_of(format, turn.message_id), request.body, extracts_files=bool(request.answer_id))
-        self.run = run_of(self._on_stop)
+    def __init__(self, call: ModelCall) -> None:
+        self.call, self.run, turn = call, call.run, call.run.turn
         start = EventId(id_in_events(turn.chat), turn.id, 0)
-        self._delivery = self._delivery_type(self.run, start, turn.format, EVENT_HEADERS)
+        call.sender = self._delivery = Delivery(self.run, start, turn.format, EVENT_HEADERS)
+        # The stream of a run with attempts begins with their description.
+        if self.run.attempt:
+            self._delivery.add_placeholder()
+        self.run.on_stop.append(self._on_stop)
         self.run.begin()
 
     async def reply(self) -> Reply:
@@ -64,27 +65,10 @@ class Answering(ModelCall):
             return refusal
         return Reply(200, headers_of(self.run.turn), self._chunks(), KeepAlive(None))
 
-    @property
-    def _is_full(self) -> bool:
-        return self.run.is_full or self._delivery.outbox.is_full
-
-    def _add(self, record: Any) -> None:
-        self._delivery.add_event(record)
-
-    async def _room(self) -> None:
-        await self._delivery.room()
-
-    def _complete(self) -> None:
-        self._delivery.end(None)
-        self.run.end("finished")
-
-    def _abandon(self) -> None:
-        self._delivery.end("incomplete")
-        self.run.end("failed")
-
     def _on_stop(self) -> None:
-        self.ended.set()
         run, delivery = self.run, self._delivery
+        if run.attempt and run.refusal == "unavailable":
+            logger.error("The answer %s cannot begin. %s", run.turn.chat.name, run.cause)
         interruption: Interruption | None = interruption_of(run)
         # The request has waited, so the status has left.
         if run.state is State.REFUSED and (failure := failure_of_refusal(run)):
@@ -96,6 +80,15 @@ class Answering(ModelCall):
     async def _chunks(self) -> AsyncGenerator[bytes, None]:
         delivery, last = self._delivery, b""
         try:
+            while self.run.attempt and (chunk := await delivery.outbox.take()):
+                yield (last := chunk)
+            if self.run.attempt and (delivery.outbox.has_overflowed or await self._has_moved()):
+                # The hook resumes a response that lacks [DONE]. `useChat` would take it for whole.
+                if delivery.format != "ai-sdk":
+                    raise BrokenResponseError
+                if not delivery.can_resume:
+                    yield sse.text_of("ai-sdk", _MOVED) + b"\n\n"
+                return
             async with aclosing(delivery.chunks()) as chunks:
                 async for last in chunks:
                     yield last
@@ -104,6 +97,21 @@ class Answering(ModelCall):
         finally:
             self.run.has_lost_sender |= self.run.is_active
             delivery.outbox.close()
+
+    # Reports whether the end of the answer is that of another attempt.
+    async def _has_moved(self) -> bool:
+        run = self.run
+        if run.refusal:
+            return False
+        # A server without a lifespan ends with its last response, so this also waits for a hand-over.
+        await asyncio.wait([run.task], timeout=_times.END_SECONDS)
+        if not (run.outcome and (writer := run.recording.writer) and writer.error):
+            return not run.outcome
+        # A server that was frozen can also find its stream closed by a later attempt.
+        with suppress(MainstemError):
+            info = await impatiently(run.turn.chat.mainstem.info(writer.name))
+            return bool(info and (info.labels.get("outcome") != run.outcome or ATTEMPT_LABEL in info.labels))
+        return True
 
 
 def stored_format(format: DeclaredFormat) -> Format:

@@ -94,6 +94,10 @@ class Delivery:
         if format != "ai-sdk":
             self._set_format(format)
 
+    @property
+    def is_full(self) -> bool:
+        return self._run.is_full or self.outbox.is_full
+
     def add_event(self, record: Json) -> None:
         self._run.add(record)
         if control_of(record):

@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Literal, Protocol, TypeVar, cast
 
 from ... import _times
 from ..._connection import impatiently
@@ -28,7 +28,7 @@ from ..format.declared import Encoder
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
-from ..format.records import SAVED
+from ..format.records import COMPLETE, SAVED
 from ..format.sizes import json_for_size, size_in_turns
 from ..store.large_requests import Claim
 from ..store.logger import logger
@@ -50,6 +50,19 @@ class Bridge(Protocol):
     def defer(self, function: Callable[[], object]) -> None: ...
 
     def run(self, work: Coroutine[Any, Any, T]) -> T: ...
+
+
+class Sender(Protocol):
+    """The response to the request of a run. It passes each event on to the run."""
+
+    @property
+    def is_full(self) -> bool: ...
+
+    def add_event(self, record: Json) -> None: ...
+
+    async def room(self) -> None: ...
+
+    def end(self, interruption: Literal["incomplete"] | None) -> None: ...
 
 
 @dataclass(frozen=True)
@@ -136,10 +149,9 @@ class ModelRun:
 
 
 class ModelCall:
-    """The steps from the entry into the log to the last value. A subclass decides where the events go."""
+    """The steps from the entry into the log to the last value."""
 
-    run: Run
-    # These are for `ModelRun`. ../attempts gives them other values, and gives the methods for attempts their effect.
+    # These are for `ModelRun`. ../attempts/steps.py gives them other values, and the methods for attempts their effect.
     data: object = None
     number = 1
     continues = False
@@ -149,12 +161,16 @@ class ModelCall:
     held: Collection[str] = ()
     """The same for all calls, also those of `expect_again`."""
 
-    def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
+    def __init__(self, run: Run, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a tab that names its run knows references. Other programs expect the data URLs of their model."""
+        self.run = run
+        self.sender: Sender | None = None
+        """Without it, all clients read the stream of the run."""
         self.body = body
         self._extracts_files = extracts_files
         self.ended = asyncio.Event()
         """Is set when the run has ended before its model."""
+        run.on_stop.append(self.ended.set)
         self._encoder = encoder
         self._loop = asyncio.get_running_loop()
         self._bridge: Bridge = _LoopBridge(self._loop)
@@ -333,21 +349,27 @@ class ModelCall:
 
     @property
     def _is_full(self) -> bool:
-        return self.run.is_full
+        return (self.sender or self.run).is_full
 
     def _add(self, record: Any) -> None:
-        self.run.add(record)
+        self.sender.add_event(record) if self.sender else self.run.add(record)
 
     async def _room(self) -> None:
-        await self.run.room()
+        await (self.sender or self.run).room()
 
     def _complete(self) -> None:
         """Ends a run whose model has returned its last value."""
-        raise NotImplementedError
+        if self.sender:
+            self.sender.end(None)
+        elif self.run.turn.format != "ai-sdk":
+            self.run.add(COMPLETE)
+        self.run.end("finished")
 
     def _abandon(self) -> None:
         """Ends a run whose model has raised an exception or was cancelled."""
-        raise NotImplementedError
+        if self.sender:
+            self.sender.end("incomplete")
+        self.run.end("failed")
 
     async def _begin(self) -> ModelRun | None:
         await self.run.placed()

@@ -9,6 +9,8 @@
 
 A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
 with which the caller ends its model. ../routes/answering.py is the caller for `Chats.answer`.
+
+A run that can outlive its process has an `Attempt`, which opens its stream and stores its end.
 """
 
 import asyncio
@@ -31,6 +33,7 @@ from ..log.log import Log
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked, is_removed, lacks_room
+from .attempt_interface import Attempt
 from .recording import Recording
 from .steering import Steering
 from .tools import Tools
@@ -78,8 +81,11 @@ class Register(Protocol):
 class Run:
     """A failure of the store never reaches the caller as an exception. It goes to the logger and to `cause`."""
 
-    def __init__(self, turn: Turn, local: Register, on_stop: Callable[[], object]) -> None:
+    def __init__(self, turn: Turn, local: Register, *, attempt: Attempt | None = None) -> None:
         self.turn = turn
+        self.attempt = attempt
+        self.on_stop: list[Callable[[], object]] = []
+        """They are called when the run ends before its model."""
         self.state = State.ENTERING
         self.refusal: Refusal | None = None
         """Why the log has refused the request. A run that learns of it after its start ends as stopped."""
@@ -95,11 +101,10 @@ class Run:
         """The run has failed, because its model has sent nothing for `silence_seconds`."""
         self.steering = Steering(turn.chat, turn.id)
         self.tools = Tools()
+        self.recording = Recording(turn.chat.options.history)
         self._heard_at = 0.0
         self._is_held = False
         self._local = local
-        self._on_stop = on_stop
-        self._recording = Recording(turn.chat.options.history)
         self._changed = asyncio.Event()
         self._entering: asyncio.Task[None] | None = None
         self.task = keep(asyncio.create_task(self._live()))
@@ -114,7 +119,7 @@ class Run:
     @property
     def is_stored(self) -> bool:
         """The stream gets all events, so a client can continue from there."""
-        return self.is_active and not self._recording.is_given_up and bool(self._recording.writer or not self.cause)
+        return self.is_active and not self.recording.is_given_up and bool(self.recording.writer or not self.cause)
 
     @property
     def is_deleted(self) -> bool:
@@ -124,7 +129,7 @@ class Run:
     @property
     def is_full(self) -> bool:
         """The model has to wait for `room`."""
-        return self._recording.is_full
+        return self.recording.is_full
 
     def begin(self) -> None:
         """Begins to enter the log. From now on, the run can call `on_stop`."""
@@ -160,7 +165,7 @@ class Run:
     def add(self, record: object) -> None:
         if self.is_active:
             self.hear()
-            self._recording.add(record)
+            self.recording.add(record)
 
     def hear(self) -> None:
         """Takes note that the model is not silent."""
@@ -177,8 +182,10 @@ class Run:
             self.hear()
 
     async def room(self) -> None:
-        """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
-        recording = self._recording
+        """Waits while the buffer is full. If the store stalls, a run without attempts continues without it."""
+        recording = self.recording
+        if self.attempt:
+            return await self.flush() if recording.is_full else None
         while recording.is_full and self.is_active:
             seconds = _times.STALL_SECONDS if self.is_stored else 0
             if not await self.until(lambda: recording.writer or not self.is_active, seconds):
@@ -187,11 +194,16 @@ class Run:
                 continue
             self._fail("The store is slower than the answer.")
             recording.give_up()
+        return None
+
+    async def flush(self) -> None:
+        """Returns when the stream has all events, or when its writer has failed."""
+        await self.recording.drain(None)
 
     def end(self, outcome: Outcome) -> None:
         """Ends the run. An `error` or `abort` among the events of a finished one takes the place of this outcome."""
         if self._move(State.ENDING):
-            self.outcome = self._recording.end(outcome, self.failure)
+            self.outcome = self.recording.end(outcome, self.failure)
 
     def stop(self) -> bool:
         """Ends the run and its model, and reports whether it was active."""
@@ -201,24 +213,47 @@ class Run:
         self._on_stop()
         return True
 
+    def leave(self) -> None:
+        """Ends the model, and gives the run no outcome. Only its attempt calls this."""
+        if self._move(State.ENDING):
+            self._on_stop()
+
     def refuse(self, refusal: Refusal) -> None:
         """Ends a request that the log does not take."""
+        # Another attempt can follow a failure of the store.
+        if refusal == "unavailable" and self.attempt and self.turn.taken:
+            self.attempt.leave()
+            return
         # A change of the log that was on its way can report another refusal after the deletion.
         if refusal == "blocked" or not self.is_deleted:
             self.refusal = refusal
         if self.is_deleted and self.state not in (State.ENTERING, State.WAITING, State.REFUSED):
-            self._recording.discard()
+            self.recording.discard()
         if self._move(State.REFUSED):
             if self.turn.request.answer_id and refusal in ("late", "repeated", *REFUSAL_TEXTS):
                 # A repetition of the request gets only the stream.
                 text = REFUSAL_TEXTS.get(refusal)
                 for record in [{"type": "error", "errorText": text}] if text else self.turn.earlier_answer:
-                    self._recording.add(record)
-                self.outcome = self._recording.end("finished")
+                    self.recording.add(record)
+                self.outcome = self.recording.end("finished")
             else:
-                self.outcome = self._recording.end("failed" if refusal == "unavailable" else "stopped")
+                self.outcome = self.recording.end("failed" if refusal == "unavailable" else "stopped")
             self._on_stop()
         self.stop()
+
+    async def wait_for_tools(self) -> bool:
+        """A tool can outlast the stop of its model, as in a thread. Reports whether the last step has started any."""
+        tools = self.tools
+        await self.until(lambda: tools.is_over or not tools.running, _times.LATE_RESULT_SECONDS)
+        return bool(tools.running or tools.results)
+
+    async def free_id(self) -> None:
+        """Deletes the stream of a request that has failed before its model. A tab repeats it with the same ID."""
+        turn = self.turn
+        has_failed = self.outcome in (None, "failed") and self.refusal in (None, "unavailable")
+        if self.recording.writer and turn.request.answer_id and has_failed and not (turn.is_logged or turn.is_queued):
+            with suppress(MainstemError):
+                await _connection.impatiently(turn.chat.runs.free(turn.id))
 
     def notify(self) -> None:
         """Lets `until` check its conditions again."""
@@ -239,8 +274,14 @@ class Run:
         if state not in _TRANSITIONS.get(self.state, ()):
             return False
         self.state = state
+        if self.attempt and state in (State.WAITING, State.RUNNING):
+            self.attempt.on_entered()
         self.notify()
         return True
+
+    def _on_stop(self) -> None:
+        for function in self.on_stop:
+            function()
 
     async def _live(self) -> None:
         watching = keep(asyncio.create_task(self._watch()))
@@ -249,7 +290,7 @@ class Run:
             if self._entering:
                 await asyncio.wait([self._entering])
             watching.cancel()
-            await self._finish()
+            await (self.attempt.end() if self.attempt else self._finish())
         except Exception as error:
             if self.turn.is_logged and isinstance(error, MainstemError) and lacks_room(error):
                 with suppress(MainstemError):
@@ -281,8 +322,9 @@ class Run:
             self.end("failed")
             self._on_stop()
 
+    # No request waits for an attempt that has found its run in the store.
     def _patience(self) -> float | None:
-        return patience_of(self.turn.chat)
+        return None if self.turn.taken else patience_of(self.turn.chat)
 
     async def _enter(self) -> None:
         if not await self._try_to_enter():
@@ -292,7 +334,7 @@ class Run:
     async def _try_to_enter(self) -> bool:
         try:
             _, log = await both(self._create_stream(), self.turn.read())
-            if self._recording.writer:
+            if self.recording.writer:
                 await self._enter_log(log)
             elif self.turn.preceded_by:
                 await self._yield_to_first()
@@ -327,16 +369,19 @@ class Run:
     # Reports whether the request tries the log again.
     async def _wait_for_turn(self) -> bool:
         turn = self.turn
+        if self.attempt and not await self.attempt.may_wait():
+            return False
         await turn.chat.wait_for_change(turn.offset, _times.WATCH_SECONDS)
         # A stopped user message that waits in the log keeps its turn, and gets an empty answer.
-        return self.is_active or (turn.is_queued and self.outcome == "stopped" and not self.refusal)
+        keeps_turn = turn.is_queued and self.outcome == "stopped" and not (self.refusal or self.attempt)
+        return self.is_active or keeps_turn
 
     async def _create_stream(self) -> None:
-        if self._recording.writer:
+        if self.recording.writer:
             return
-        if writer := await self.turn.create_stream():
+        if writer := await (self.attempt.open() if self.attempt else self.turn.create_stream()):
             writer.on_abort(lambda: self._on_abort(writer))
-            self._recording.attach(writer)
+            self.recording.attach(writer)
             self.notify()
             if writer.error:
                 self._on_abort(writer)
@@ -373,22 +418,24 @@ class Run:
 
     def _on_abort(self, writer: InnerWriter) -> None:
         error = writer.error
-        self._recording.give_up()
+        self.recording.give_up()
         if error and writer.is_stop(error):
             self.stop()
         elif isinstance(error, MainstemError) and is_removed(error):
             self.refuse("deleted")
         else:
             self._fail(error)
+        if self.attempt:
+            self.attempt.leave()
 
     async def _finish(self) -> None:
-        turn, writer, events, outcome = self.turn, self._recording.writer, self._recording.events, self.outcome
+        turn, writer, events, outcome = self.turn, self.recording.writer, self.recording.events, self.outcome
         if writer and writer.error and self.cause:
             # The stream lacks events. If it remained open, the next request would call the run stopped.
             with suppress(MainstemError):
                 await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
-        await self._recording.close(outcome)
-        await self._free_id()
+        await self.recording.close(outcome)
+        await self.free_id()
         if self.is_deleted:
             await turn.undo()
             # Only the stream of the run may be gone. A deleted log gets no end.
@@ -401,7 +448,7 @@ class Run:
         turn = self.turn
         if not turn.is_logged:
             return
-        has_tools = outcome == "stopped" and await self._wait_for_tools()
+        has_tools = outcome == "stopped" and await self.wait_for_tools()
         if outcome == "stopped" and self.has_lost_sender and not self.cause:
             if not has_tools:
                 await turn.chat.change(turn.chat.runs.end)
@@ -410,20 +457,6 @@ class Run:
         events.end_tools(self.tools.results.values())
         # A writer that has failed notices no deletion, so only the log can show one.
         await turn.end(events, outcome, reads_log=bool(self.cause) or has_tools)
-
-    # A tool can outlast the stop of its model, as in a thread. Reports whether the last step has started any.
-    async def _wait_for_tools(self) -> bool:
-        tools = self.tools
-        await self.until(lambda: tools.is_over or not tools.running, _times.LATE_RESULT_SECONDS)
-        return bool(tools.running or tools.results)
-
-    # A tab repeats a request that has failed before its model, with the same ID.
-    async def _free_id(self) -> None:
-        turn = self.turn
-        has_failed = self.outcome in (None, "failed") and self.refusal in (None, "unavailable")
-        if self._recording.writer and turn.request.answer_id and has_failed and not (turn.is_logged or turn.is_queued):
-            with suppress(MainstemError):
-                await _connection.impatiently(turn.chat.runs.free(turn.id))
 
     # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
     async def _watch(self) -> None:
@@ -434,7 +467,7 @@ class Run:
             await asyncio.sleep(min(_times.WATCH_SECONDS, renew_seconds))
             # The writer reports a failure of the store.
             with suppress(Exception):
-                if self._recording.is_given_up and self.is_active and await self.turn.is_stopped():
+                if self.recording.is_given_up and self.is_active and await self.turn.is_stopped():
                     self.stop()
                 if time.monotonic() - renewed_at >= renew_seconds:
                     renewed_at = time.monotonic()
@@ -443,7 +476,9 @@ class Run:
     def _fail(self, cause: object) -> None:
         if not self.cause:
             effect = "cannot begin" if self._awaits_log() else "continues, but cannot be resumed"
-            logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
+            # An attempt knows only at its end what the failure means.
+            if not self.attempt:
+                logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
             self.cause = cause
             self.notify()
 

@@ -32,6 +32,7 @@ from ..store.context import Context, opening_of, with_stored_parts
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, behind_approval, page_of
 from ..store.run_streams import add_end
+from .taken import Taken
 
 T = TypeVar("T")
 
@@ -58,9 +59,6 @@ class _ToolsRunningError(Exception):
 
 
 class Turn:
-    outlives_process = False
-    """Nothing but its stream shows that the run has ended, also while its user message waits."""
-
     def __init__(self, chat: Chat, request: ChatRequest, format: Format) -> None:
         if request.context:
             chat = copy.copy(chat)
@@ -82,8 +80,10 @@ class Turn:
         """What has created the stream before this request, whose tab has chosen the ID."""
         self.earlier_answer: list[Json] = []
         """The answer that the log has for a repeated request, if its stream had expired."""
-        self.notes: list[Json] = []
-        """The own messages of a framework that the earlier attempts have stored."""
+        self.outlives_process = False
+        """Nothing but its stream shows that the run has ended, also while its user message waits."""
+        self.taken: Taken | None = None
+        """What another process has stored of this turn."""
         self.tools_deadline: float | None = None
         """Until then, the request waits for the results of the tools of a stopped run."""
         self._window: Context | None = None
@@ -124,7 +124,12 @@ class Turn:
     @property
     def message_id(self) -> str:
         """The ID of the message that the run writes or continues, unless its model chooses one."""
-        return self.request.continues or self.id
+        return (self.taken or self.request).continues or self.id
+
+    @property
+    def notes(self) -> list[Json]:
+        """The own messages of a framework that the earlier attempts have stored."""
+        return self.taken.notes if self.taken else []
 
     @property
     def has_older(self) -> bool:
@@ -150,6 +155,8 @@ class Turn:
     @property
     def stored_prompt(self) -> list[Json]:
         """`prompt` with the references to its files."""
+        if self.taken and self.context and (answer := self.taken.answer(continued := self.continued)):
+            return prompt_of([*(self.context[:-1] if continued else self.context), answer])
         return prompt_of(self.context or settle_earlier_tools(self.request.messages))
 
     async def load_files(self) -> None:
@@ -179,17 +186,28 @@ class Turn:
 
     async def read(self) -> Log:
         """Returns the log for `enter`."""
+        if self.taken and not (self.taken.waits or self.taken.reads_context):
+            return Log(self.chat.mainstem, self.chat.log_name, None)
         return await self.chat.tail()
 
-    def take_over(self, id: str) -> None:
+    def take_over(self, taken: Taken) -> None:
         """Continues the turn of another process, with which the log has the run or the waiting user message."""
-        self.id = id
+        self.id, self.taken = taken.id, taken
         if self.overlap != "replace":
             self._step = _Step.QUEUED
 
     async def enter(self, log: Log | None = None) -> Entrance:
         """Tries to enter the log. The stream of the run must exist, because readers take a missing one for lost."""
+        taken = self.taken
+        entrance = "running" if taken and not taken.waits else await self._enter(log)
+        if taken and taken.reads_context and entrance == "running":
+            await self._read_context(self._log or log or await self.chat.tail())
+            # A request of AG-UI does not name the answer that it continues.
+            if self.context and (continued := self.continued):
+                taken.continues = continued["id"]
+        return entrance
 
+    async def _enter(self, log: Log | None) -> Entrance:
         async def edit(log: Log) -> Entrance:
             can_repeat = self.request.answer_id and not (self.is_queued or self._has_sent_start)
             if can_repeat and (earlier := await find_run(log, self.request, self.id)) is not None:

@@ -11,9 +11,9 @@ from typing import Any
 
 from pydantic_ai import ModelMessage, ModelRequest, ModelResponse, ToolCallPart, ToolReturnPart
 
-from ..._chats.attempts.steps import INTERRUPTED_TEXT
 from ..._chats.format.fields import Json
 from ..._chats.format.results import OPEN_STATES, tools_of
+from ..._chats.run.taken import INTERRUPTED_TEXT
 from .._loop import Step
 from .edits import edited
 from .stored import load, load_parts

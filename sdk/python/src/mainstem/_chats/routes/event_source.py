@@ -7,13 +7,13 @@ from contextlib import aclosing
 from ... import _times
 from ...errors import InvalidRequestError, MainstemError, UnavailableError, WrongUrlError
 from ..format.records import is_run_id
-from ..routes import shutdown
-from ..routes.errors import UNAVAILABLE, refuse
-from ..routes.replay import Replay
-from ..routes.responses import KeepAlive, Reply, text_reply
-from ..routes.sse import EventId, closing_event, with_id
 from ..store.chat import Chat
 from ..store.logger import logger
+from . import shutdown
+from .errors import UNAVAILABLE, refuse
+from .replay import Replay
+from .responses import KeepAlive, Reply, text_reply
+from .sse import EventId, closing_event, with_id
 
 # The URL selects the chat, so the events need no ID for it.
 _ANSWER_ID = "job"

@@ -1,0 +1,175 @@
+"""A run as its next attempt finds it in the store, and the append that fences the earlier attempts."""
+
+import asyncio
+import secrets
+from contextlib import aclosing, suppress
+from dataclasses import replace
+
+from ..._connection import NO_RULES, Response
+from ..._labels import label_headers
+from ..._messages import encode
+from ..._reader import batches
+from ..._writer import InnerWriter, Lease
+from ...errors import ClosedError, GoneError, InvalidRequestError, MainstemError
+from ...parts import decisions_of
+from ..format.fields import Json
+from ..format.own_messages import Notes
+from ..format.progress import Cause, Progress, interrupted_ids
+from ..format.records import ATTEMPT_LABEL, WILL, Format, outcome_label
+from ..format.request import ChatRequest
+from ..routes.answering import stored_format
+from ..run.taken import Taken
+from ..run.turn import Turn
+from ..store.chat import Chat
+from ..store.logger import logger
+from ..store.run_streams import is_blocked, is_removed, lacks_room
+
+# The stream has this label from the failure of a job's model until the next attempt.
+RETRY_LABEL = "retry"
+# The epoch of an attempt is the length of the stream, followed by random bits for attempts that begin together.
+_RANDOM_BITS = 24
+# A larger copy takes several appends.
+_APPEND_BYTES_MAX = 1024 * 1024
+
+
+class StoredRun:
+    def __init__(self, chat: Chat, id: str) -> None:
+        self.chat = chat
+        self.id = id
+        self.name = chat.runs.name_of(id)
+        self.job: Json = {}
+        """The description in the first message. It is empty if the stream has none."""
+        self.progress = Progress()
+        self.notes = Notes()
+        self.writer: InnerWriter | None = None
+        """The writer of the last call of `append_attempt`."""
+        self._offset = "-1"
+        self._length = 0
+
+    async def read(self) -> bool:
+        """Reads what the stream has gained, and reports whether it is open."""
+        source = batches(self.chat.mainstem._connection, self.name, {"offset": self._offset}, False, NO_RULES)
+        try:
+            async with aclosing(source):
+                async for batch in source:
+                    if (batch.index or 0) > self._length:
+                        remedy = "Give answers no retention."
+                        raise GoneError(f"A retention has removed the beginning of {self.name}. {remedy}")
+                    for head in batch.messages[: 0 if self._length else 1]:
+                        self.job = head["job"] if isinstance(head, dict) and isinstance(head.get("job"), dict) else {}
+                    for record in batch.messages:
+                        self.progress.add(record)
+                        self.notes.add(record)
+                    self._offset, self._length = batch.offset, self._length + len(batch.messages)
+        except MainstemError as error:
+            if is_removed(error):
+                return False
+            raise
+        return not batch.closed
+
+    def held_in(self, kept: list[Json]) -> list[str]:
+        """Returns the calls that have never started, if an attempt keeps these events."""
+        request = self.job.get("waits", {}).get("request", {})
+        approved = [one.call.id for one in decisions_of(request.get("messages") or []) if one.is_approved]
+        return [id for id in interrupted_ids(kept, approved) if id in self.progress.held] if kept else []
+
+    async def append_attempt(self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool) -> bool:
+        """Fences the earlier attempts, and replaces their events with `kept`.
+
+        With `is_exact`, it changes nothing and returns False if the stream has grown since the last read.
+        """
+        writer = self.writer = self._next_writer()
+        # A first attempt of a job has no cause.
+        record: Json = {
+            "mainstem": "attempt",
+            "number": number,
+            **({"cause": cause} if number > 1 else {}),
+            "kept": len(kept),
+        }
+        if held := self.held_in(kept):
+            record["held"] = held
+        headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
+        if is_exact:
+            headers["If-Match"] = f'"{self._offset}"'
+        try:
+            for messages in _appends_of([record, *kept]):
+                await writer.add(messages, headers)
+                headers = {}
+        except BaseException as error:
+            writer.end_heartbeats()
+            # After a rejected message, the writer closes the stream.
+            if isinstance(error, InvalidRequestError) and writer.closing:
+                await asyncio.wait([writer.closing])
+            if isinstance(error, MainstemError) and error.reason == "TAIL_MOVED":
+                self.writer = None
+                return False
+            raise
+        return True
+
+    def turn(self, kept: list[Json], *, has_model: bool, has_lease: bool) -> Turn:
+        """Returns the turn of the first request, which the log has as a run or as a waiting request."""
+        chat, job, request = self.chat, self.job, ChatRequest()
+        options = replace(chat.options, history=job["history"], context=chat.options.context if has_lease else "page")
+        if waits := job.get("waits"):
+            request = ChatRequest.of_stored(waits["request"])
+            options = replace(options, overlap=waits["overlap"], context=waits["context"])
+        if not has_model:
+            options = replace(options, silence_seconds=0)
+        format: Format = stored_format(job["format"]) if "format" in job else "sse"
+        turn = Turn(Chat(chat.mainstem, chat.name, options), request, format)
+        turn.trusts_browser = options.trusts_browser if waits else chat.options.trusts_browser
+        started = (event.get("messageId") for event in kept if event["type"] == "start")
+        taken = Taken(
+            self.id,
+            format,
+            events=[*kept],
+            notes=self.notes.list if kept else [],
+            continues=job.get("continues") or next(started, None),
+            waits=bool(waits),
+            reads_context=has_model and options.history,
+            has_started=self.progress.has_started,
+            held=set(self.progress.held),
+            unstarted=set(self.held_in(kept)),
+        )
+        turn.take_over(taken)
+        return turn
+
+    # It continues with the lease and the binding that the first request has got.
+    def _next_writer(self) -> InnerWriter:
+        binding = {"Stream-Incarnation": self.job.get("incarnation", ""), "Stream-Next-Offset": self._offset}
+        lease = Lease(self.job["deadline"], [encode(WILL)], self.chat.options.ttl_seconds)
+        writer = InnerWriter(self.chat.mainstem._local.sharing, self.name, lease, Response(self.name, 201, binding))
+        writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
+        writer.label_rejection(outcome_label("failed"))
+        return writer
+
+
+async def record_end(chat: Chat, id: str) -> None:
+    """Adds an answer that has ended to the history. After a failure, the next reader does so."""
+    try:
+        await chat.change(chat.runs.end)
+    except MainstemError as error:
+        if lacks_room(error):
+            with suppress(MainstemError):
+                await chat.runs.keep(id, chat.log_name)
+        if not is_blocked(error):
+            logger.warning("The log %s lacks the end of an answer. %s", chat.log_name, error)
+
+
+def is_superfluous(error: BaseException) -> bool:
+    """Reports whether the error of a writer means that the answer no longer needs its attempt."""
+    if not isinstance(error, MainstemError):
+        return False
+    return isinstance(error, ClosedError) or is_removed(error) or error.reason == "PRODUCER_FENCED"
+
+
+def _appends_of(records: list[Json]) -> list[list[bytes]]:
+    appends: list[list[bytes]] = [[]]
+    size = 0
+    for message in map(encode, records):
+        size += len(message) + 1
+        if size > _APPEND_BYTES_MAX and appends[-1]:
+            appends.append([])
+            size = len(message)
+        appends[-1].append(message)
+    return appends
