@@ -83,6 +83,38 @@ export class InvalidRequestError extends MainstemError {
   override name = "InvalidRequestError"
 }
 
+/**
+ * Makes `instanceof` accept the instances that another copy of the package has of these classes. A bundler can put
+ * several copies into one process, and a client that they share throws the errors of its own.
+ */
+export function shareWithCopies(types: Record<string, { prototype: object }>): void {
+  for (const [name, Type] of Object.entries(types)) {
+    const mark = Symbol.for(`mainstem.${name}`)
+    Object.defineProperty(Type.prototype, mark, { value: true })
+    Object.defineProperty(Type, Symbol.hasInstance, {
+      value(this: object, value: unknown) {
+        // A subclass of the application inherits this method.
+        return this === Type ? mark in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value)
+      },
+    })
+  }
+}
+
+shareWithCopies({
+  MainstemError,
+  WrongUrlError,
+  UnavailableError,
+  AuthenticationError,
+  TokenExpiredError,
+  PermissionError,
+  NotFoundError,
+  GoneError,
+  ClosedError,
+  LeaseExpiredError,
+  ConflictError,
+  InvalidRequestError,
+})
+
 export const urlRemedy = "Set url to the address of a node."
 
 /** Returns the error for a failed response. `request` names the method and the URL, without the query. */

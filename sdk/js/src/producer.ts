@@ -1,6 +1,6 @@
 // Appends messages to one stream in their order, each exactly once.
 import type { Connection } from "./connection.ts"
-import { InvalidRequestError, NotFoundError } from "./errors.ts"
+import { InvalidRequestError, NotFoundError, shareWithCopies } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
@@ -38,6 +38,7 @@ export class Json {
     this.text = text
   }
 }
+shareWithCopies({ Json })
 
 export interface AddOptions {
   headers: Record<string, string>

@@ -1,7 +1,7 @@
 // Verifies the webhook of a subscription.
 import { fromBase64 } from "./base64.ts"
 import type { Connection } from "./connection.ts"
-import { InvalidRequestError, MainstemError } from "./errors.ts"
+import { InvalidRequestError, MainstemError, shareWithCopies } from "./errors.ts"
 import { sleep } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"
 
@@ -9,6 +9,7 @@ import { backoffMs, times } from "./times.ts"
 export class WebhookError extends MainstemError {
   override name = "WebhookError"
 }
+shareWithCopies({ WebhookError })
 
 /** A request, or its header `Webhook-Signature` and its unparsed body. */
 export type WebhookRequest = Request | { signature: string | null | undefined; body: string | Uint8Array }

@@ -5,7 +5,8 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { after, before, describe, it } from "node:test"
-import { type Package, today, withSite } from "./public/attempts.ts"
+import { type Package, today, withSite, Worker } from "./public/attempts.ts"
+import { message } from "./public/pages.ts"
 import { type Script, ScriptedAgent } from "./public/scripts.ts"
 import { timeout } from "./public/support.ts"
 
@@ -33,6 +34,16 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
     old = (await import(join(directory, "src/adapters/ai-sdk.ts"))) as Package
   })
   after(() => rmSync(directory, { recursive: true, force: true }))
+
+  it(
+    "report an answer whose runs and chats are of different releases",
+    withSite(async (site) => {
+      const [former, current] = [old, today].map((sdk) => site.add(new Worker().generate, {}, {}, sdk))
+      await (await former!.chats.answer({ id: "a", messages: [message("q")] }, current!.runs)).text()
+      await (await current!.chats.answer({ id: "b", messages: [message("q")] }, former!.runs)).text()
+      assert.match(current!.errors.join("\n"), /^Error: A wrapper has called .*\nError: .* Install only one version.*$/)
+    }),
+  )
 
   for (const isUpgrade of [true, false]) {
     for (const [fault, point] of cases) {

@@ -1,7 +1,8 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, UIMessage } from "ai"
-import { runnerOf, type RunsControls, type RunsOptions, withRunner } from "../chats/attempts/runner.ts"
+import { Runner, type RunsControls, type RunsOptions } from "../chats/attempts/runner.ts"
+import { checkPrefix, markProtected, reportingOldRuns, reportingWrapper } from "../chats/attempts/protection.ts"
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
 import { partOf, referToFiles } from "../chats/format/file-parts.ts"
@@ -90,8 +91,21 @@ export type GenerateRun<M extends UIMessage = UIMessage, D = unknown> = (
   run: ModelRun<M, D>,
 ) => Answer | Promise<Answer>
 
-/** The result of `createRuns`. Pass it to `handle`, `answer` or `start` in place of the function. */
-export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, D> & RunsControls
+/**
+ * The result of `createRuns`. Call its `handle`, or pass it to `handle`, `answer` or `start` of chats in place of the
+ * function. An answer from a function around it cannot continue on another server.
+ */
+export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, D> & RunsControls & RunsRoutes<M, D>
+
+interface RunsRoutes<M extends UIMessage, D> {
+  /** Like `handle` of the chats, with their client and their options, but for the chats below `prefix`. */
+  handle(this: void, request: Request, options: RunsHandleOptions<M, D>): Promise<Response>
+}
+
+interface RunsHandleOptions<M extends UIMessage, D> extends HandleOptions<M, D> {
+  /** The folder of the chats that this request can use, such as path`users/${user}/chats/`. It has no default. */
+  prefix: string
+}
 
 export interface RequestOptions<D = unknown> {
   /** Replaces the option `overlap` for this request. */
@@ -181,8 +195,18 @@ export interface Chats {
   delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
 }
 
-// What `createRuns` needs of the result of `createChats`.
-const settingsOfChats = new WeakMap<Chats, [Mainstem, ChatsOptions]>()
+// A bundler can put several copies of the package into one process. Their objects know each other by these keys, and
+// exchange only public values, so that one copy has all the code of a run.
+const settingsKey = /* @__PURE__ */ Symbol.for("mainstem.settingsOfChats")
+const answersKey = /* @__PURE__ */ Symbol.for("mainstem.answersOfRuns")
+
+type Settings = [Mainstem, ChatsOptions]
+type Answers = ReturnType<typeof answersOf>
+interface Linked {
+  [settingsKey]?: Settings
+  /** Returns nothing if `given` only stands for the runs, as a proxy does. */
+  [answersKey]?: (given: unknown, settings: Settings, chats: Chats) => Answers | undefined
+}
 
 /**
  * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each attempt. The
@@ -193,11 +217,27 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   generate: GenerateRun<M, D>,
   options: RunsOptions,
 ): Runs<M, D> {
-  const settings = settingsOfChats.get(chats)
-  if (!settings || typeof generate !== "function")
-    throw new InvalidRequestError("Pass the result of createChats, and a function.")
-  needHistory(settings[1])
-  return withRunner(...settings, generate as unknown as GenerateRun, options)
+  const settings = (chats as Linked | undefined)?.[settingsKey]
+  if (!settings || typeof generate !== "function") {
+    throw new InvalidRequestError("Pass the result of createChats from this version of the package, and a function.")
+  }
+  const [mainstem, common] = settings
+  needHistory(common)
+  const agent = markProtected(generate as unknown as GenerateRun)
+  const runner = new Runner(mainstem, common, agent, options)
+  const methods: RunsControls & RunsRoutes<M, D> = {
+    handle: async (request, more) =>
+      createChats(mainstem, { ...common, prefix: checkPrefix(more?.prefix) }).handle(request, runs, more),
+    start: () => runner.start(),
+    handOver: (more) => runner.handOver(more),
+    handleWake: (request) => runner.handleWake(request),
+    idle: () => runner.idle(),
+  }
+  const called = reportingWrapper(generate as unknown as GenerateRun, common) as unknown as GenerateRun<M, D>
+  const runs: Runs<M, D> = Object.assign(called, methods)
+  const answersFor: Linked[typeof answersKey] = (given, settings, chats) =>
+    given === runs ? answersOf(new ChatScope(...settings), chats, agent, runner) : undefined
+  return Object.defineProperty(runs, answersKey, { value: answersFor })
 }
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
@@ -247,28 +287,39 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       return new Response(null, { status: 204 })
     }),
   }
-  settingsOfChats.set(chats, [mainstem, options])
-  return chats
+  return Object.defineProperty(chats, settingsKey, { value: [mainstem, options] })
 }
 
 function answerMethods(scope: ChatScope, chats: () => Chats) {
-  const answererOf = (generate: object) => ({ generate: generate as GenerateRun, attempts: runnerOf(generate) })
+  const { mainstem, options } = scope
+  const answersFor = (generate: object) =>
+    (generate as Linked | undefined)?.[answersKey]?.(generate, [mainstem, options], chats()) ??
+    answersOf(scope, chats(), reportingOldRuns(generate as GenerateRun, options))
   return {
-    async handle(request, generate, more = {}) {
+    handle: async (request, generate, more) => answersFor(generate).handle(request, more),
+    answer: async (chat, generate, more) => answersFor(generate).answer(chat, more),
+    start: async (chat, generate, more) => answersFor(generate).start(chat, more),
+  } satisfies Partial<Chats>
+}
+
+function answersOf(scope: ChatScope, methods: Chats, generate: GenerateRun, attempts?: Runner) {
+  const answerer = { generate, attempts }
+  return {
+    handle<M extends UIMessage>(request: Request, more: HandleOptions<M> = {}) {
       needHistory(scope.options)
-      const respond = (request: Request) => handle({ scope, methods: chats() }, request, answererOf(generate), more)
-      return runnerOf(generate)?.serve(request, respond) ?? respond(request)
+      const respond = (request: Request) => handle({ scope, methods }, request, answerer, more)
+      return attempts?.serve(request, respond) ?? respond(request)
     },
-    async answer(chat, generate, { overlap, data } = {}) {
-      return answer(scope, chat, answererOf(generate), { overlap, data })
+    answer(chat: string | ChatRequest, { overlap, data }: RequestOptions = {}) {
+      return answer(scope, chat, answerer, { overlap, data })
     },
-    async start(chat, generate, { overlap, data } = {}) {
-      const run = await startRun(scope, chat, answererOf(generate), { overlap, data, storedOnly: true, isOwn: true })
+    async start(chat: string | ChatRequest, { overlap, data }: RequestOptions = {}) {
+      const run = await startRun(scope, chat, answerer, { overlap, data, storedOnly: true, isOwn: true })
       const conflict = conflictOf(run)
       if (conflict) throw new ConflictError(conflict)
       return run.name
     },
-  } satisfies Partial<Chats>
+  }
 }
 
 function fileMethods(scope: ChatScope) {

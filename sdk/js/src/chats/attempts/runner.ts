@@ -64,32 +64,7 @@ const dataBytesMax = 16 * 1024
 const concurrentTakeovers = 4
 const deadlineSecondsMax = 86_400
 
-const runners = new WeakMap<object, Runner>()
-
-/** Returns a function like `generate`. The chats recognise it, so they need no second kind of argument. */
-export function withRunner(
-  mainstem: Mainstem,
-  options: ChatsOptions,
-  generate: Generate,
-  own: RunsOptions,
-): Generate & RunsControls {
-  const runner = new Runner(mainstem, options, generate, own)
-  const controls: RunsControls = {
-    start: () => runner.start(),
-    handOver: (more) => runner.handOver(more),
-    handleWake: (request) => runner.handleWake(request),
-    idle: () => runner.idle(),
-  }
-  const runs = Object.assign((...args: Parameters<Generate>) => generate(...args), controls)
-  runners.set(runs, runner)
-  return runs
-}
-
-export function runnerOf(generate: object): Runner | undefined {
-  return runners.get(generate)
-}
-
-class Runner implements RunsControls, FirstAttempts {
+export class Runner implements RunsControls, FirstAttempts {
   readonly #generate: Generate
   readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<
     RunsOptions,
