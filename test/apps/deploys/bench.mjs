@@ -43,10 +43,11 @@ const env = { DS_URL: `http://127.0.0.1:${await listen(counter)}` }
 // The same servers, with the function in place of the runs.
 const withoutRuns = (code) =>
   code
+    .replace("const chats", "export $&")
     .replace("async function agent", "export $&")
-    .replace("{ chatsOf, newRuns }", "{ agent, chatsOf, newRuns }")
-    .replace("req.raw, runs, { data: { user } }", "req.raw, agent")
-    .replace('body, runs, data={"user": user}', "body, model")
+    .replace("import type { Runs }", "import { agent, chats }")
+    .replace(/runs\.handle\(.*/, "chats.handle(request, agent)")
+    .replace('request, runs, data={"user": user}', "request, model")
     .replace(/run\.data(\.user|\["user"\])/, '"ada"')
 
 const world = await new World().listen()

@@ -7,8 +7,10 @@ import { Mainstem } from "@mainstem/sdk"
 import { createChats } from "@mainstem/sdk/ai-sdk"
 import { openPage } from "../chromium.mjs"
 import { sleep, until } from "../expect.mjs"
+import { checkAnswer, wholeText } from "./checks.mjs"
 import { buildGuide, Fleet, tabScript } from "./fleet.mjs"
-import { steps, textOf, toolOf, World } from "./world.mjs"
+import { hosts } from "./hosts.mjs"
+import { steps, World } from "./world.mjs"
 
 const [kinds, [runs], [deploys], [kills], [seed], ports] = process.argv.slice(2).map((argument) => argument.split(","))
 const { DS_URL, DS_TOKEN } = process.env
@@ -19,7 +21,7 @@ const pick = (list) => list[Math.floor(random() * list.length)]
 const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
 const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
 const world = await new World().listen()
-const fleet = await new Fleet(await buildGuide(), world, { DS_URL, DS_TOKEN }, ports).listen()
+const fleet = await new Fleet(await buildGuide(undefined, kinds), world, { DS_URL, DS_TOKEN }, ports).listen()
 await Promise.all(kinds.map((kind) => fleet.start(kind)))
 console.log("the servers have started")
 
@@ -68,7 +70,11 @@ for (let i = 0; i < Number(deploys); i++) {
   await until("the tools", () => held.length === inTool.length)
   world.off("tool", hold)
   const exits = old.map((server) => fleet.signal(server, "SIGTERM"))
-  for (const { name, port } of old) await until(`the closed port of ${name}`, () => isClosed(Number(port)))
+  for (const { name, kind, port } of old) {
+    // Node.js handles a signal before a later request.
+    if (hosts[kind].keepsPort) await fetch(`http://127.0.0.1:${port}/`).then((response) => response.text(), () => {})
+    else await until(`the closed port of ${name}`, () => isClosed(Number(port)))
+  }
   for (const call of held) call.isHeld = false
   ids.filter((id) => !inTool.includes(id)).forEach(advance)
   for (const [index, [code, signal]] of (await Promise.all(exits)).entries()) {
@@ -124,34 +130,19 @@ for (let i = 0; i < Number(kills); i++) {
 world.limits.clear()
 await until("the end of all runs", async () => (await chats.list({ limit: 100 })).chats.every(({ state }) => state !== "running"))
 
-const wholeText = Array.from({ length: steps + 1 }, (_, step) => textOf(step)).join("")
 const counts = { unknown: 0, repeated: 0, attempts: 0 }
 const histories = new Map()
 for (const id of ids) {
-  const { messages, outcomes = {}, attempts = {} } = await chats.history(id)
+  const history = await chats.history(id)
+  const { messages, attempts = {} } = history
   histories.set(id, { messages, attempts })
-  assert.deepEqual([messages.map(({ role }) => role), outcomes], [["user", "assistant"], {}], id)
-  const { parts, id: messageId } = messages[1]
-  assert.equal(parts.map((part) => part.text ?? "").join(""), wholeText, id)
-  assert.ok(attempts[messageId] > Number(deploys), `${id} has ${attempts[messageId]} attempts`)
-  assert.ok(fleet.attempts.some((line) => line.startsWith(`users/ada/chats/${id} ${attempts[messageId]} `)), `onAttempt of ${id}`)
-  counts.attempts += attempts[messageId]
-  const tools = parts.filter((part) => part.toolCallId)
-  assert.equal(tools.length, steps, id)
-  for (const [step, part] of tools.entries()) {
-    const what = `step ${step} of ${id}`
-    const calls = world.toolCalls.filter((call) => call.chat === id && call.step === step)
-    for (const { name, user, key } of calls) assert.deepEqual([name, user, key], [toolOf(step), "ada", part.toolCallId], what)
-    if (toolOf(step) === "pay") assert.ok(calls.length <= 1, `${what} has paid ${calls.length} times`)
-    const isUnknown = toolOf(step) === "pay" && part.state === "output-error"
-    if (isUnknown) assert.match(part.errorText, /unknown whether/, what)
-    else assert.equal(part.output, calls.at(-1).result, what)
-    counts.unknown += isUnknown
-    counts.repeated += calls.length > 1
-    // If a finished tool had run again, an earlier call of the model would have had another result.
-    const seen = world.modelCalls.filter((call) => call.chat === id && call.step > step && call.server !== frozen.name)
-    for (const { results } of seen) assert.ok(results[step].includes(isUnknown ? part.errorText : part.output), `${what}: ${results}`)
-  }
+  const { tools, unknown, repeated } = checkAnswer(world, id, history, frozen)
+  const count = attempts[messages[1].id]
+  assert.ok(count > Number(deploys), `${id} has ${count} attempts`)
+  assert.ok(fleet.attempts.some((line) => line.startsWith(`users/ada/chats/${id} ${count} `)), `onAttempt of ${id}`)
+  counts.attempts += count
+  counts.unknown += unknown
+  counts.repeated += repeated
   for (const call of held.filter(({ chat }) => chat === id)) assert.notEqual(tools[call.step].output, call.result, "the frozen server has written")
 }
 assert.ok(counts.unknown && counts.repeated, "no tool was interrupted")

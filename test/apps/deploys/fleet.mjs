@@ -1,6 +1,6 @@
 // Runs the servers of docs/guides/deploys.md, with the code of that page, behind a load balancer.
 import assert from "node:assert/strict"
-import { spawn } from "node:child_process"
+import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { createServer, request } from "node:http"
@@ -9,29 +9,58 @@ import { dirname, join } from "node:path"
 import { createInterface } from "node:readline"
 import { build } from "esbuild"
 import { until } from "../expect.mjs"
+import { hosts, next, root } from "./hosts.mjs"
 
-export const root = join(import.meta.dirname, "../../..")
+export { root }
 const scratch = mkdtempSync(join(tmpdir(), "mainstem-deploys-"))
-const children = new Set()
+const started = new Set()
 symlinkSync(join(root, "examples/chat/node_modules"), join(scratch, "node_modules"))
 process.on("exit", () => {
-  for (const child of children) child.kill("SIGKILL")
+  for (const server of started) kill(server)
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 })
 })
 
-// Writes the files of the guide, and returns their directory. `edit` can change each of them.
-export async function buildGuide(edit = (code) => code) {
+// A worker would outlive its master.
+function kill({ child, worker }) {
+  if (child.kill("SIGKILL") && worker) try { process.kill(worker, "SIGKILL") } catch {}
+}
+
+// Writes the files of some sections of the guide, and returns their directory.
+function writeGuide(isWanted, edit) {
   const dir = mkdtempSync(join(scratch, "guide-"))
-  const guide = readFileSync(join(root, "docs/guides/deploys.md"), "utf8")
-  for (const [, name, code] of guide.matchAll(/`([^`\s]+\.(?:ts|py))`[^`]*:\n\n```\w+\n(.*?)^```/gms)) {
+  const sections = readFileSync(join(root, "docs/guides/deploys.md"), "utf8").split(/^(?=##+ )/m)
+  for (const [, name, code] of sections.filter(isWanted).join("").matchAll(/`([^`\s]+\.(?:ts|py))`[^`]*:\n\n```\w+\n(.*?)^```/gms)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true })
     writeFileSync(join(dir, name), edit(code))
   }
-  for (const name of ["app.ts", "app.py", "host.ts"]) copyFileSync(join(import.meta.dirname, name), join(dir, name))
+  for (const name of ["app.ts", "app.py"]) copyFileSync(join(import.meta.dirname, name), join(dir, name))
+  return dir
+}
+
+// Builds the files of the guide, and returns their directory. `edit` can change each of them. The build of Next.js is
+// expensive, so `kinds` must name this host.
+export async function buildGuide(edit = (code) => code, kinds = []) {
+  const dir = writeGuide((section) => !section.startsWith("### With self-hosted"), edit)
+  copyFileSync(join(import.meta.dirname, "host.ts"), join(dir, "host.ts"))
   const options = { absWorkingDir: dir, bundle: true, format: "esm", logLevel: "error" }
-  const alias = { "@/agent.ts": "./agent.ts", "@/app.ts": "./app.ts", "@/invocation.ts": "./invocation.ts", "next/server": "./host.ts" }
+  const alias = { "@/respond.ts": "./respond.ts", "@/invocation.ts": "./invocation.ts", "next/server": "./host.ts" }
   const output = { outdir: ".", outExtension: { ".js": ".mjs" }, platform: "node", packages: "external" }
   await build({ ...options, ...output, alias, entryPoints: ["server.ts", "host.ts"] })
+  if (kinds.includes("nextjs")) symlinkSync(buildNext(edit), join(dir, "nextjs"))
+  return dir
+}
+
+// The packages that examples/nextjs lacks come from the directory above.
+function buildNext(edit) {
+  const dir = writeGuide((section) => /^### With (the AI SDK|self-hosted)/.test(section), edit)
+  const compilerOptions = { allowImportingTsExtensions: true, noEmit: true, paths: { "@/*": ["./*"] } }
+  const experimental = { cpus: 1, turbopackMinify: false, turbopackSourceMaps: false, turbopackFileSystemCacheForBuild: false }
+  const config = { experimental, turbopack: { root: "/" }, typescript: { ignoreBuildErrors: true } }
+  symlinkSync(join(root, "examples/nextjs/node_modules"), join(dir, "node_modules"))
+  writeFileSync(join(dir, "tsconfig.json"), JSON.stringify({ compilerOptions }))
+  writeFileSync(join(dir, "next.config.mjs"), `export default ${JSON.stringify(config)}`)
+  const env = { PATH: process.env.PATH, NEXT_TELEMETRY_DISABLED: "1" }
+  execFileSync(process.execPath, [next, "build"], { cwd: dir, env, stdio: ["ignore", "inherit", "inherit"] })
   return dir
 }
 
@@ -40,12 +69,6 @@ export async function tabScript() {
   copyFileSync(join(import.meta.dirname, "tab.mjs"), join(scratch, "tab.mjs"))
   const { outputFiles } = await build({ entryPoints: [join(scratch, "tab.mjs")], bundle: true, write: false })
   return outputFiles[0].text
-}
-
-const commands = {
-  javascript: () => [process.execPath, "server.mjs"],
-  function: () => [process.execPath, "host.mjs"],
-  python: (port) => [join(root, "sdk/python/.venv/bin/python"), "-u", "-m", "uvicorn", "server:api", "--port", port, "--log-level=warning"],
 }
 
 export class Fleet {
@@ -83,12 +106,17 @@ export class Fleet {
   async start(kind) {
     const port = this.ports.shift()
     const name = `${kind}-${port}`
-    const [program, ...args] = commands[kind](port)
-    const env = { ...this.env, PORT: port, WORLD: `${this.world.url}/${name}` }
-    const child = spawn(program, args, { cwd: this.dir, env, stdio: ["ignore", "pipe", "inherit"] })
-    children.add(child)
+    const [program, ...args] = hosts[kind].command(port)
+    const env = { ...this.env, ...hosts[kind].env, PORT: port, WORLD: `${this.world.url}/${name}` }
+    const child = spawn(program, args, { cwd: this.dir, env, stdio: ["ignore", "pipe", "pipe"] })
+    const server = { name, kind, port, child, log: [], exited: once(child, "exit") }
+    started.add(server)
     createInterface(child.stdout).on("line", (line) => line.startsWith("users/") && this.attempts.push(line))
-    const server = { name, kind, port, child, exited: once(child, "exit") }
+    createInterface(child.stderr).on("line", (line) => {
+      console.error(`${name}: ${line}`)
+      server.log.push(line)
+      server.worker = Number(/Booting worker with pid: (\d+)/.exec(line)?.[1] ?? server.worker)
+    })
     await until(`the server ${name}`, () => {
       assert.equal(child.exitCode, null, `${name} has ended`)
       return fetch(`http://127.0.0.1:${port}/`).then((response) => response.text().then(() => true), () => false)
@@ -98,15 +126,16 @@ export class Fleet {
   }
 
   // Sends the first message of a chat. Its text is the ID of the chat.
-  ask(id) {
+  ask(id, server) {
     const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
-    return fetch(`${this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+    return fetch(`${server ? `http://127.0.0.1:${server.port}` : this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
   }
 
   // Takes a server out of the load balancer, and sends it a signal.
   signal(server, signal) {
     this.servers = this.servers.filter((other) => other !== server)
-    server.child.kill(signal)
+    if (signal === "SIGKILL") kill(server)
+    else server.child.kill(signal)
     return server.exited
   }
 }

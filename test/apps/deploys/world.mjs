@@ -16,6 +16,8 @@ export class World extends EventEmitter {
   toolCalls = []
   // The model of a chat pauses in the middle of this step.
   limits = new Map()
+  // The next calls of a chat's model fail in these ways: with a status, or in the middle as "broken" or "overloaded".
+  failures = new Map()
   toolMs = () => 0
   stepCount = steps
   // What the model reports at the end of each call.
@@ -42,6 +44,11 @@ export class World extends EventEmitter {
     const results = messages.filter(({ role }) => role === "tool").map(({ content }) => content)
     const [chat, step] = [content[0].text ?? content, results.length]
     this.modelCalls.push({ server, chat, step, results, at: performance.now() })
+    const failure = this.failures.get(chat)?.shift()
+    const error = JSON.stringify({ error: { type: "overloaded_error", message: "Overloaded" } })
+    if (typeof failure === "number") {
+      return response.writeHead(failure, { "Content-Type": "application/json", "retry-after-ms": "10" }).end(error)
+    }
     response.writeHead(200, { "Content-Type": "text/event-stream" })
     const send = (delta, finish_reason = null, usage) => {
       const chunk = { id: "c", object: "chat.completion.chunk", created: 1, model: "script", usage }
@@ -49,6 +56,7 @@ export class World extends EventEmitter {
     }
     const [first, ...rest] = textOf(step).split(/(?= )/)
     send({ role: "assistant", content: first })
+    if (failure) return sleep(50).then(() => (failure === "broken" ? response.destroy() : response.end(`data: ${error}\n\n`)))
     while (step >= (this.limits.get(chat) ?? Infinity) && !response.destroyed) await sleep(20)
     for (const content of rest) send({ content }), await sleep(50)
     const call = { name: toolOf(step), arguments: JSON.stringify({ chat, step }) }

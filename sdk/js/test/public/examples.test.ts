@@ -10,6 +10,8 @@ import type { UIMessage } from "ai"
 import type { ResumableStreamContext } from "assistant-stream/resumable"
 import {
   type Chats,
+  createChats,
+  type GenerateRun,
   type Runs,
   SharedChat,
   type SharedChatTransport,
@@ -27,6 +29,7 @@ import {
   PermissionError,
 } from "../../src/index.ts"
 import { type Reader, UnavailableError } from "../../src/browser.ts"
+import { withSite, Worker } from "./attempts.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
 import { handlerOf } from "./devices.ts"
@@ -355,7 +358,9 @@ describe("the examples of the manual", () => {
   example("guides/chats.md: Refuse a message", async (run) => {
     const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
     const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
-    const takeCredit = () => count.credits > 0 && count.credits-- > 0
+    const paid = new Set<string>()
+    const takeCredit = (user: string, id: string) =>
+      paid.has(user + id) || (count.credits > 0 && !!paid.add(user + id) && count.credits-- > 0)
     const ask = async (body: object, hasCredit = () => count.credits > 0) => {
       const { response } = await run<{ response: Response }>({
         chats,
@@ -378,6 +383,22 @@ describe("the examples of the manual", () => {
     await ask(question(unique(), "four"), () => true)
     assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
     assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
+
+    // With runs, the second attempt needs no second credit.
+    count.credits = 1
+    await withSite(async (site) => {
+      const worker = new Worker()
+      const gate = worker.at("text 2")
+      const handle = (request: Request, paying: GenerateRun, options: object) =>
+        site.add(paying).runs.handle(request, { ...options, prefix: site.prefix })
+      const request = requestOf(question(site.id, "six"))
+      const given = { request, generate: worker.generate, user: "ada", hasCredit: () => true, takeCredit }
+      const { paying } = await run<{ paying: GenerateRun }>({ ...given, chats: { handle } })
+      await gate.reached
+      await site.start(paying)
+      await site.servers[0]!.handOver(0)
+      assert.deepEqual([(await site.ended()).outcomes, site.attempts.length, count.credits], [undefined, 1, 0])
+    })()
   })
 
   example("guides/chats.md: Let the server own the history", async (run) => {
@@ -463,8 +484,10 @@ describe("the examples of the manual", () => {
 
   example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]
-    const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({
+    const chats = createChats(mainstem, { history: true, prefix: `users/${id}/chats/` })
+    const { POST, runs } = await run<{ POST: Handlers[string]; runs: Runs }>({
       mainstem,
+      user: id,
       model: languageModel(greeting),
     })
     await (await POST(requestOf(question(id, "Hi")))).text()

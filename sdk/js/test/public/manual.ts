@@ -48,7 +48,8 @@ declare const files: FileList, approvalId: string, toolCallId: string`
 
 const application = `
 export declare const model: import("ai").LanguageModel
-export declare const hasCredit: (user: string) => Promise<boolean>, takeCredit: typeof hasCredit
+export declare const hasCredit: (user: string) => Promise<boolean>
+export declare const takeCredit: (user: string, creditId: string) => Promise<boolean>
 export declare function userOf(request: Request): Promise<string | undefined>`
 
 let compiled: ReturnType<typeof compile> | undefined

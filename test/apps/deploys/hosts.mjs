@@ -1,0 +1,41 @@
+// The kinds of servers that can run the code of docs/guides/deploys.md. Each has these fields:
+//   command    returns its program and arguments for a port
+//   env        further variables
+//   keepsPort  it goes on listening after SIGTERM
+//   recycle    ends its worker in an orderly way, and the server starts another one; all others get SIGTERM
+//   lacks      what its package cannot do, so that surroundings.mjs leaves it out of this part
+import { join } from "node:path"
+import { until } from "../expect.mjs"
+
+export const root = join(import.meta.dirname, "../../..")
+export const next = join(root, "examples/nextjs/node_modules/next/dist/bin/next")
+const python = [join(root, "sdk/python/.venv/bin/python"), "-u", "-m"]
+const pythonLacks = ["model retry", "suspects"]
+const maxRequests = 50
+
+export const hosts = {
+  javascript: { command: () => [process.execPath, "server.mjs"] },
+  function: { command: () => [process.execPath, "host.mjs"] },
+  nextjs: {
+    command: (port) => [process.execPath, next, "start", "nextjs", "--hostname=127.0.0.1", `--port=${port}`],
+    env: { NEXT_MANUAL_SIG_HANDLE: "true", NEXT_TELEMETRY_DISABLED: "1" },
+    keepsPort: true,
+  },
+  python: {
+    command: (port) => [...python, "uvicorn", "server:api", "--port", port, "--log-level=warning"],
+    lacks: pythonLacks,
+  },
+  // With --preload, the second worker need not import the frameworks again. A busy machine needs the long timeout.
+  gunicorn: {
+    command: (port) => [
+      ...python, "gunicorn", "server:api", "--worker-class=uvicorn.workers.UvicornWorker", `--bind=127.0.0.1:${port}`,
+      "--preload", `--max-requests=${maxRequests}`, "--timeout=240", "--no-control-socket",
+    ],
+    lacks: pythonLacks,
+    // The last of these requests can have to wait for the next worker.
+    async recycle({ name, port, log }) {
+      for (let i = 0; i < maxRequests; i++) fetch(`http://127.0.0.1:${port}/`).then((response) => response.text()).catch(() => {})
+      await until(`the last request of ${name}`, () => log.some((line) => line.includes("Maximum request limit")))
+    },
+  },
+}
