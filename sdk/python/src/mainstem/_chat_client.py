@@ -20,7 +20,7 @@ from ._chats.jobs import sending
 from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.jobs.sending import SendJob
 from ._chats.log import metadata, summary
-from ._chats.routes import event_source, frameworks, serve
+from ._chats.routes import event_source, frameworks, serve, servers
 from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_files, stored_format
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
@@ -403,7 +403,8 @@ class Chats:
             reply = await route(plain)
 
         # Unlike Django, Starlette lets a route go on after its tab has left, so a poll would keep its read.
-        is_watched = framework == "starlette" and plain.method == "GET"
+        may_watch = "after" in plain.query or servers.can_cancel_receive()
+        is_watched = framework == "starlette" and plain.method == "GET" and may_watch
         await (until_disconnect(work(), request.receive) if is_watched else work())
         return frameworks.response_for(framework, response_of(reply))
 

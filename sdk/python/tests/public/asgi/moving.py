@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import signal
 import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
@@ -15,7 +16,7 @@ import times
 
 NAME, NOTES = os.environ["CHAT"], Path(os.environ["NOTES"])
 times.reset()
-times.change(keep_alive=0.1, runs_signal=3600)  # The end of a step notices the signal by itself.
+times.change(keep_alive=0.1, runs_signal=3600)  # The end of a step notices the shutdown by itself.
 
 
 def tool() -> parts.ToolResult:
@@ -40,10 +41,12 @@ async def async_model(run: mainstem.ModelRun) -> AsyncIterator[Any]:
 def runs_of(package: Any, model: Any) -> tuple[Any, Any]:
     client = package.Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90)
     chats, limits = package.Chats(client, lease_seconds=3600), {"grace_seconds": 3600, "deadline_seconds": 7200}
-    return chats, package.Runs(chats, model, folder=f"{NAME}-runs/", format="parts", **limits)
+    # The test continues the run, and not the worker that replaces the first one.
+    folder = f"{NAME}-other/" if (NOTES / "tool").exists() else f"{NAME}-runs/"
+    return chats, package.Runs(chats, model, folder=folder, format="parts", **limits)
 
 
-def starlette(model: Any = async_model) -> Any:
+def starlette(model: Any = async_model, *, has_handler: bool = False) -> Any:
     from starlette.applications import Starlette
     from starlette.routing import Route
 
@@ -54,6 +57,8 @@ def starlette(model: Any = async_model) -> Any:
 
     @asynccontextmanager
     async def lifespan(_: object) -> AsyncIterator[None]:
+        if has_handler:
+            of_server = signal.signal(signal.SIGTERM, lambda *arguments: of_server(*arguments))
         async with runs:
             yield
 
@@ -92,6 +97,10 @@ def django(*, is_async: bool = False) -> Any:
 
 def django_with_asgi() -> Any:
     return django(is_async=True)
+
+
+def with_own_handler() -> Any:
+    return starlette(has_handler=True)
 
 
 urlpatterns: list[Any] = []

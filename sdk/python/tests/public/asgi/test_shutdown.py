@@ -1,4 +1,4 @@
-"""Real servers get SIGTERM while a tab polls, while the thread of a stopped model hangs, and during a tool."""
+"""Real servers end while a tab polls, while the thread of a stopped model hangs, and during a tool."""
 
 import asyncio
 import os
@@ -35,6 +35,31 @@ COMMANDS_WITH_RUNS = {
     "django-wsgi": "gunicorn moving:django() -b {address} --threads 4 --timeout 0 --graceful-timeout 3600",
     "django-asgi": f"{UVICORN} moving:django_with_asgi --lifespan off",
 }
+
+GUNICORN = "gunicorn -b {address} --timeout 3600 --graceful-timeout 3600"
+HYPERCORN = "hypercorn -b {address} --graceful-timeout 3600"
+# Each server gets a signal, or else requests up to its limit.
+OTHER_ENDS = {
+    "uvicorn-limit": (f"{UVICORN} moving:with_own_handler --limit-max-requests 6", None),
+    "uvicorn-without-lifespan": (COMMANDS_WITH_RUNS["django-asgi"], signal.SIGTERM),
+    "gunicorn-asgi-limit": (f"{GUNICORN} moving:starlette() -k asgi --max-requests 6", None),
+    "gunicorn-orphan": (f"{GUNICORN} moving:flask() --threads 4", signal.SIGKILL),
+    "hypercorn-limit": (f"{HYPERCORN} moving:django_with_asgi() --max-requests 6", None),
+    "hypercorn-workers": (f"{HYPERCORN} moving:starlette() --workers 2", signal.SIGTERM),
+    "granian-wsgi": ("granian --port {port} --interface wsgi --factory moving:flask", signal.SIGTERM),
+}
+# The parent notes the time of the last sign of life, by which it decides to kill a worker.
+HOOKS = """
+import os, threading, time
+
+def pre_fork(server, worker):
+    def note():
+        with open(os.environ["NOTES"] + "/signs", "a", buffering=1) as file:
+            while not server.WORKERS or worker in server.WORKERS.values():
+                print(worker.tmp.last_update(), file=file)
+                time.sleep(0.05)
+    threading.Thread(target=note, daemon=True).start()
+"""
 
 
 @asynccontextmanager
@@ -88,10 +113,6 @@ async def test_server_ends(cluster: Cluster, name: str, tmp_path: Path, kind: st
 
 @pytest.mark.parametrize("kind", COMMANDS_WITH_RUNS)
 async def test_server_hands_over(cluster: Cluster, client: Mainstem, name: str, tmp_path: Path, kind: str) -> None:
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        yield f"{run.attempt} {run.messages[-1]['parts'][-1]['output']}"
-
-    chats, starts = Chats(client, lease_seconds=3600), []
     async with server(COMMANDS_WITH_RUNS[kind], cluster, name, tmp_path) as (process, session):
         asked = await session.post("/")
         await eventually((tmp_path / "tool").exists)
@@ -101,7 +122,64 @@ async def test_server_hands_over(cluster: Cluster, client: Mainstem, name: str, 
         (tmp_path / "result").touch()
         assert b'"moved"' in await asked.read()
         await eventually(lambda: process.poll() is not None)
+    await continue_run(client, name)
 
+
+@pytest.mark.parametrize("kind", OTHER_ENDS)
+async def test_each_end_hands_over(cluster: Cluster, client: Mainstem, name: str, tmp_path: Path, kind: str) -> None:
+    """The sender has left, so no request keeps the worker alive. The end of the tab shows the hand-over."""
+    line, end = OTHER_ENDS[kind]
+    async with server(line, cluster, name, tmp_path) as (process, session):
+        asked = await session.post("/")
+        await eventually((tmp_path / "tool").exists)
+        asked.close()
+        tab = await session.get(f"/?answer={asked.headers['mainstem-answer']}")
+        reading = asyncio.ensure_future(tab.read())
+        if end:
+            process.send_signal(end)
+        while not (end or reading.done()):
+            request = asyncio.ensure_future(session.get("/?after="))
+            await asyncio.wait([request, reading], return_when=asyncio.FIRST_COMPLETED)
+            request.cancel()
+            await asyncio.gather(request, asyncio.sleep(0.02), return_exceptions=True)
+        assert b"[DONE]" not in await reading
+        await asyncio.sleep(1)  # A worker that does not wait for its tool has ended by now.
+        (tmp_path / "result").touch()
+        await eventually(lambda: is_handed_over(client, name))
+    await continue_run(client, name)
+
+
+# uvicorn counts only complete responses.
+@pytest.mark.parametrize(
+    "worker",
+    ["moving:starlette() -k uvicorn.workers.UvicornWorker --max-requests 2", "moving:flask() --max-requests 3"],
+    ids=["uvicorn", "sync"],
+)
+async def test_ending_worker_of_gunicorn_shows_signs_of_life(
+    cluster: Cluster, client: Mainstem, name: str, tmp_path: Path, worker: str
+) -> None:
+    (tmp_path / "hooks.py").write_text(HOOKS)
+    line = f"{GUNICORN} {worker} -c {{folder}}/hooks.py"
+    async with server(line, cluster, name, tmp_path) as (_, session):
+        asked = await session.post("/")
+        await eventually((tmp_path / "tool").exists)
+        asked.close()
+        await session.get("/?after=")
+        await eventually(lambda: len(set((tmp_path / "signs").read_text().split())) > 15)
+        (tmp_path / "result").touch()
+        await eventually(lambda: is_handed_over(client, name))
+    await continue_run(client, name)
+
+
+async def is_handed_over(client: Mainstem, name: str) -> bool:
+    return any([stream.closed async for stream in client.list(f"{name}-runs/")])
+
+
+async def continue_run(client: Mainstem, name: str) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        yield f"{run.attempt} {run.messages[-1]['parts'][-1]['output']}"
+
+    chats, starts = Chats(client, lease_seconds=3600), []
     async with Runs(chats, model, folder=f"{name}-runs/", deadline_seconds=7200, on_attempt=starts.append) as runs:
         await eventually(lambda: starts)
         await runs.idle()

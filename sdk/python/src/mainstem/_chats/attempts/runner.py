@@ -151,7 +151,7 @@ class Runs:
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
         """Leaves all runs to other servers, and takes no more. It first lets their steps finish, within the grace.
 
-        SIGTERM has the same effect in uvicorn and gunicorn. A later user message is stored, and handed over at once.
+        An orderly end of the server has the same effect. A later user message is stored, and handed over at once.
         """
         if grace_seconds is not None:
             _check_grace(grace_seconds)
@@ -285,6 +285,8 @@ class _Runner:
         return self._settings.mainstem._connection.start(work)
 
     def _track(self, task: asyncio.Task[None]) -> asyncio.Task[None]:
+        if not self._work:
+            shutdown.delay_exit(self.idle)
         self._work.add(task)
         task.add_done_callback(self._work.discard)
         return task
