@@ -173,14 +173,16 @@ export class Writer<T = unknown> {
 
   /** Stores the waiting messages, and ends the lease. The stream remains open for another writer. */
   release(): Promise<void> {
-    const release = async () => {
-      await this.#producer.stored()
-      this.#heartbeats.abort()
-      await this.#renewing // A late heartbeat would start the lease again.
-      const headers = { "Stream-Lease": "0", ...this.#producer.headers }
-      await this.#request({ method: "POST", headers })
-    }
-    return (this.#closing ??= release())
+    return (this.#closing ??= this.leaveFor(0))
+  }
+
+  /** @internal Stores the waiting messages, ends the heartbeats, and gives the lease its last duration. */
+  async leaveFor(seconds: number, labels?: Labels): Promise<void> {
+    await this.#producer.stored()
+    this.#heartbeats.abort()
+    await this.#renewing // A late heartbeat would restore the lease.
+    const headers = { "Stream-Lease": `${seconds}`, ...labelHeaders(labels), ...this.#producer.headers }
+    await this.#request({ method: "POST", headers })
   }
 
   /** @internal Stores the waiting messages, and ends the heartbeats. The stream remains open, and its lease runs on. */

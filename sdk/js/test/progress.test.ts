@@ -17,12 +17,16 @@ describe("what an attempt keeps", () => {
     interrupted: string[]
     unstarted?: string[]
     complete: boolean
+    next?: { end: "lost" | "handover"; shared: boolean; maxAttempts: number; want: unknown }
+    pause?: { took: number; asked: number; random: number; want: unknown }
   }
   const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../attempt-cases.json"), "utf8")) as Record<
     string,
     Case
   >
-  for (const [name, { records, approved = [], unstarted: neverStarted = [], ...want }] of Object.entries(cases)) {
+  for (const [name, { records, approved = [], unstarted: neverStarted = [], next, pause, ...want }] of Object.entries(
+    cases,
+  )) {
     it(name, () => {
       const progress = new Progress()
       for (const record of records) progress.add(record)
@@ -37,6 +41,11 @@ describe("what an attempt keeps", () => {
         unstarted.map(({ toolCallId }) => toolCallId),
         neverStarted,
       )
+      const { tally } = progress
+      if (pause) assert.deepEqual(tally.pauseAfter(pause.took, pause.asked, pause.random), pause.want)
+      if (!next) return
+      const got = tally.next({ cause: next.end, isShared: next.shared }, next.maxAttempts)
+      assert.deepEqual({ ...got, cause: got.cause ?? null }, next.want)
     })
   }
 })

@@ -1,7 +1,8 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, UIMessage } from "ai"
-import { Runner, type RunsControls, type RunsOptions } from "../chats/attempts/runner.ts"
+import { Runner, type RunsControls } from "../chats/attempts/runner.ts"
+import type { RunsOptions } from "../chats/attempts/settings.ts"
 import { checkPrefix, markProtected, reportingOldRuns, reportingWrapper } from "../chats/attempts/protection.ts"
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
@@ -45,7 +46,7 @@ export type { ChatListOptions, ChatListState } from "../chats/browser/chat-list.
 export type { ListChatsOptions } from "../chats/store/listing.ts"
 export type { Prepared, PrepareOptions } from "../chats/run/prepare.ts"
 export type { InterruptedCall } from "../chats/format/progress.ts"
-export type { AttemptInfo, RunsOptions } from "../chats/attempts/runner.ts"
+export type { AttemptInfo, RunsOptions } from "../chats/attempts/settings.ts"
 export type { ChatListPage, ChatState, ListedChat, Metadata, Versions } from "../chats/format/views.ts"
 export { directFetch } from "../chats/routes/responses.ts"
 export type { ChatBody, HandleOptions, ModelRun, Outcome }
@@ -215,7 +216,18 @@ interface Linked {
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
   generate: GenerateRun<M, D>,
+  options: RunsOptions<"lost" | "handover" | "retry"> & { modelRetrySeconds: number },
+): Runs<M, D>
+/** Without `modelRetrySeconds`, no attempt has the cause "retry". */
+export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
+  chats: Chats,
+  generate: GenerateRun<M, D>,
   options: RunsOptions,
+): Runs<M, D>
+export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
+  chats: Chats,
+  generate: GenerateRun<M, D>,
+  options: RunsOptions<never>,
 ): Runs<M, D> {
   const settings = (chats as Linked | undefined)?.[settingsKey]
   if (!settings || typeof generate !== "function") {

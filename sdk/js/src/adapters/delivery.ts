@@ -101,8 +101,9 @@ export class Delivery<T> {
     return (this.#ended ??= end())
   }
 
-  /** Ends the part of this process without a last message. The stream remains open. */
-  leave(): void {
+  /** Ends the part of this process without a last message. The stream remains open, and the user can follow it. */
+  leave(isFollowed: boolean): void {
+    if (isFollowed) this.#setState("stored")
     this.recording.leave()
     void this.end()
   }

@@ -82,6 +82,8 @@ export class Recording<T> {
   #onProgress: () => void = noop
   #written: Promise<void> | undefined
   #closed: Promise<void> | undefined
+  // The waits for the store: how many are going on, since when, and the length of the earlier ones.
+  readonly #waits = { count: 0, since: 0, earlierMs: 0 }
 
   constructor(mainstem: Mainstem, options: RecordingOptions<T>) {
     this.signal = this.#aborted.signal
@@ -111,6 +113,27 @@ export class Recording<T> {
     return !!this.#closed
   }
 
+  /** The time on a clock that stands still while the answer waits for the store. */
+  get activeMs(): number {
+    const { count, since, earlierMs } = this.#waits
+    return (count ? since : performance.now()) - earlierMs
+  }
+
+  get isWaiting(): boolean {
+    return this.#waits.count > 0
+  }
+
+  /** Returns the result of a request to the store that holds up the answer. */
+  async waitFor<R>(request: Promise<R>): Promise<R> {
+    const waits = this.#waits
+    if (!waits.count++) waits.since = performance.now()
+    try {
+      return await request
+    } finally {
+      if (!--waits.count) waits.earlierMs += performance.now() - waits.since
+    }
+  }
+
   /** Queues a message. The caller waits only while the buffer is full. */
   async add(message: T, json = jsonOf(message)): Promise<void> {
     if (this.#closed) return
@@ -129,15 +152,14 @@ export class Recording<T> {
       const progress = new Promise<void>((resolve) => (this.#onProgress = resolve))
       // The answer continues without a store that takes nothing.
       const restMs = Math.max(0, this.#progressAt + times.patienceMs - Date.now())
-      if (this.#options.storedOnly || this.#options.leavesAfter) await progress
+      if (this.#options.storedOnly || this.#options.leavesAfter) await this.waitFor(progress)
       else if (!(await within(restMs, progress))) this.#fail(bufferFull())
     }
   }
 
   /** Sends the collected messages, and waits until all are stored or the answer is stopped. It throws the failure. */
   async stored(): Promise<void> {
-    await (await this.opened)?.flush().catch(noop)
-    await this.#written
+    await this.waitFor(this.opened.then((writer) => writer?.flush().catch(noop)).then(() => this.#written))
     if (this.failure) throw this.failure
   }
 

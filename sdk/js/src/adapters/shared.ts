@@ -8,6 +8,7 @@ import {
   NotFoundError,
   PermissionError,
   UnavailableError,
+  WrongUrlError,
 } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import type { Reader, StreamMetadata } from "../reader.ts"
@@ -79,6 +80,11 @@ export async function recheck<T>(check: () => Promise<T | undefined>, isExpected
 export function lacksRoom(error: unknown): boolean {
   const status = (error as MainstemError | undefined)?.status
   return status === 413 || status === 507
+}
+
+/** Reports whether the nodes were away. A `WrongUrlError` has a cause only if no response has come. */
+export function isOutage(error: unknown): boolean {
+  return (error instanceof UnavailableError && !lacksRoom(error)) || (error instanceof WrongUrlError && !!error.cause)
 }
 
 /** A handler for `catch` after a write that its caller does not need. The token can be one that only reads. */

@@ -153,8 +153,13 @@ export class Site {
   /** Freezes a server, and does what the nodes do at the end of all leases. */
   async crash(server: Server): Promise<void> {
     server.freeze()
+    for (const { name } of await this.leases()) await this.expire(name)
+  }
+
+  /** Does what the nodes do at the end of a lease. */
+  async expire(name: string): Promise<void> {
     const init = { method: "POST", headers: { "Stream-Closed": "true", "Stream-Close-Reason": "lease_expired" } }
-    for (const { name } of await this.leases()) await (await this.mainstem.fetch(this.mainstem.url(name), init)).text()
+    await (await this.mainstem.fetch(this.mainstem.url(name), init)).text()
   }
 
   async records(runId?: string): Promise<(UIMessageChunk & { mainstem?: string })[]> {

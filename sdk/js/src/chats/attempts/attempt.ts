@@ -1,147 +1,137 @@
-// One attempt at a run: the record from which a server continues the run, its lease stream, and its hand-over.
-import type { ToolSet, UIMessageChunk } from "ai"
-import type { Delivery } from "../../adapters/delivery.ts"
-import { lacksRoom, report, ttlOf } from "../../adapters/shared.ts"
+// One attempt at a run, from the opening of its streams to its end. It can also leave the run to another attempt: at a
+// hand-over, for a pause, after a failure of the store, or at once if it only reserves the run.
+import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
+import { lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
 import {
   AuthenticationError,
-  ClosedError,
-  ConflictError,
+  ignore,
+  NotFoundError,
   PermissionError,
   UnavailableError,
   WrongUrlError,
 } from "../../errors.ts"
 import { noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { type CreateOptions, leaseHeaders, type LeaseOptions, type Writer } from "../../writer.ts"
-import type { Overlap } from "../format/options.ts"
-import type { Kept } from "../format/progress.ts"
-import { format, type Job, will } from "../format/records.ts"
-import { hasApproval } from "../format/request.ts"
-import type { Attempt, CreateWriter } from "../run/attempt-interface.ts"
+import type { Puller, Writer } from "../../writer.ts"
+import { type Kept, lastEventsOf } from "../format/progress.ts"
+import type { PauseRecord } from "../format/records.ts"
+import type { Attempt, AttemptState, CreateWriter, ModelCall, RunParts } from "../run/attempt-interface.ts"
 import type { Prepared, PrepareOptions } from "../run/prepare.ts"
-import type { Taken, Turn } from "../run/turn.ts"
-import type { Chat } from "../store/chat.ts"
-import { statedOutcome } from "../store/run-streams.ts"
-import type { LeaseId, Leases } from "./leases.ts"
+import { sourceOf } from "../run/sources.ts"
+import type { Taken } from "../run/turn.ts"
+import { type Lease, leaseSecondsMax } from "./leases.ts"
+import { ModelRetry } from "./model-retry.ts"
 import { prepare } from "./prepare.ts"
+import { createStreams, isFenced, readStored } from "./run-stream.ts"
+import type { Seat } from "./seats.ts"
+import type { Settings } from "./settings.ts"
 import { Steps } from "./steps.ts"
 
 /** What a takeover gives an attempt. */
 export interface Held extends Taken {
   writer: Writer
-  lease: Writer
+  lease: Lease
 }
 
-type Settings = CreateOptions & LeaseOptions
+/** A request brings `data`, and a takeover `taken`. Without a seat, the attempt only reserves the run. */
+export type Origin = { seat: Seat | undefined } & ({ data: unknown; taken?: undefined } | { taken: Held })
 
 const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], notes: new Map(), isComplete: false }
-// The folders whose function has got the warning about its tools.
-const warned = new WeakSet<Leases>()
-
-/** Returns the options for the writer of an attempt. */
-export function writerOptions(chat: Chat, runId: string, number: number, epoch: number, deadline: number): Settings {
-  // A closed stream does not show a fence. Only a stop of this very attempt lets it add its events to the log.
-  const explain = async (error: Error) => {
-    if (!(error instanceof ClosedError)) return error
-    const info = await chat.mainstem.info(chat.runs.nameOf(runId)).catch(noop)
-    const isStopped = info && (statedOutcome(info) ?? "stopped") === "stopped"
-    if (isStopped && Number(info.labels.attempt ?? 1) === number) return error
-    return new ConflictError("The run has ended without this attempt.", { reason: "PRODUCER_FENCED", cause: error })
-  }
-  return { ...ttlOf(chat.options), leaseSeconds: deadline, will, attempt: { epoch, explain } }
-}
+// The settings of the functions that have got the warning about their tools.
+const warned = new WeakSet<Settings>()
 
 export class LeasedAttempt implements Attempt {
+  state: AttemptState = "entering"
   readonly number: number
   readonly data: unknown
   readonly taken: Held | undefined
-  readonly left: AbortSignal
-  steps!: Steps
   readonly #left = new AbortController()
-  readonly #leases: Leases
-  readonly #id: LeaseId
-  readonly #deadline: number
+  readonly #settings: Settings
+  readonly #seat: Seat | undefined
   readonly #onEnd: () => void
-  #chat!: Chat
-  #runId!: string
-  #delivery!: Delivery<UIMessageChunk>
-  #lease: Promise<Writer | undefined> | undefined
-  // "entering": the log lacks the request, so no other server could continue it.
-  #state: "entering" | "entered" | "ended" = "entering"
+  readonly #startedAt = performance.now()
+  // These exist from `open` on.
+  #run!: RunParts
+  #steps!: Steps
+  #retry: ModelRetry | undefined
+  #writer: Writer | undefined
+  #lease: Promise<Lease | undefined> | undefined
   #handOver: { timer: ReturnType<typeof setTimeout>; isOverdue: boolean } | undefined
+  #pauseSeconds: number | undefined
+  // Why the attempt has left, unless it has done so on purpose.
+  #error: unknown
 
-  constructor(
-    leases: Leases,
-    id: LeaseId,
-    source: { data: unknown; deadline: number; taken?: Held },
-    onEnd: () => void,
-  ) {
-    this.number = id.number
-    this.data = source.data
-    this.taken = source.taken
-    this.left = this.#left.signal
-    this.#leases = leases
-    this.#id = id
-    this.#deadline = source.deadline
+  constructor(settings: Settings, origin: Origin, onEnd: () => void) {
+    this.number = origin.taken?.lease.id.number ?? 1
+    this.data = origin.taken ? origin.taken.job.data : origin.data
+    this.taken = origin.taken
+    this.#settings = settings
+    this.#seat = origin.seat
     this.#onEnd = onEnd
   }
 
-  bind(chat: Chat, delivery: Delivery<UIMessageChunk>): void {
-    this.#chat = chat
-    this.#delivery = delivery
-    this.steps = new Steps(delivery, this.taken?.kept ?? nothingKept, {
-      isDirect: !!chat.options.direct,
+  get left(): AbortSignal {
+    return this.#left.signal
+  }
+
+  get isFollowed(): boolean {
+    return this.state === "left" && !this.#error && (!this.#seat || !!this.#pauseSeconds)
+  }
+
+  async open(run: RunParts, create: CreateWriter): Promise<Writer> {
+    const { leases, deadline, modelRetrySeconds } = this.#settings
+    this.#run = run
+    this.#steps = new Steps(run.delivery, this.taken?.kept ?? nothingKept, {
+      isDirect: !!run.chat.options.direct,
       isLeaving: () => !!this.#handOver,
       leave: () => this.#leave(),
       onRest: () => this.#leaveIfDue(),
       onUnprepared: () => this.#warnOfUnprepared(),
     })
+    if (modelRetrySeconds) {
+      this.#retry = new ModelRetry(this.#steps, {
+        plan: (askedSeconds) => this.#planPause(askedSeconds),
+        pause: (record, error) => this.#pause(record, error),
+      })
+    }
+    const own = { data: this.data, deadline, reserved: !this.#seat || undefined }
+    const hold = (lease: Promise<Lease | undefined>) => void (this.#lease = lease)
+    if (this.taken) hold(Promise.resolve(this.taken.lease))
+    this.#writer = this.taken?.writer ?? (await createStreams(leases, run, own, create, hold))
+    const lease = await this.#lease
+    lease?.onLoss((error) => run.delivery.recording.hasEnded || this.#leave(error))
+    return this.#writer
   }
 
-  async open(chat: Chat, turn: Turn, overlap: Overlap, create: CreateWriter): Promise<Writer> {
-    this.#runId = turn.id
-    if (this.taken) {
-      this.#hold(Promise.resolve(this.taken.lease))
-      return this.taken.writer
-    }
-    const { leaseSeconds } = chat.options
-    const settings = writerOptions(chat, turn.id, 1, 0, this.#deadline)
-    this.#hold(this.#leases.create(this.#id, { chat: chat.name, answerId: turn.id }, leaseSeconds, false))
-    // The deadline begins only with the record, because no server can continue a run without it.
-    const writer = await create({ ...settings, headers: leaseHeaders({ leaseSeconds, will }) })
-    try {
-      await this.#lease
-      await writer.writeAll(
-        [{ mainstem: "job", job: this.#jobOf(chat, turn, overlap, writer) }],
-        leaseHeaders(settings),
-      )
-    } catch (error) {
-      await writer.fail().catch(noop)
-      // A repetition of the request must be able to start again.
-      if (turn.isNamed) await chat.runs.free(turn.id).catch(noop)
-      if (!(error instanceof ClosedError)) throw error
-    }
-    return writer
+  onEntered(place: "waiting" | "running"): void {
+    if (this.state === "entering") this.state = "entered"
+    if (place === "waiting") this.#seat?.vacate()
+    this.#leaveIfDue()
+  }
+
+  async answer(call: ModelCall): Promise<Puller<UIMessageChunk>> {
+    const { signal } = this.#run.delivery.recording
+    if (this.taken?.kept.isComplete) return this.#steps.follow(sourceOf(lastEventsOf(this.taken.kept)))
+    await this.#seat?.occupy(signal)
+    const messages = signal.aborted ? undefined : await call.load()
+    if (messages)
+      await this.#steps.begin(messages.at(-1)).catch((error: unknown) => signal.aborted || throwToHandler(error))
+    if (!messages || signal.aborted) return sourceOf([])
+    const starting = call.start(this.#retry?.note)
+    const source = await (this.#retry?.follow(starting) ?? starting)
+    return this.#steps.follow(source, source.isOfFramework)
+  }
+
+  messagesAfter(messages: UIMessage[]): Promise<UIMessage[]> {
+    return this.#steps.messagesAfter(messages, this.#run.turn.id, this.#run.turn.continues)
   }
 
   prepare<T extends ToolSet>(plain: Prepared<T>, options: PrepareOptions<T>): Promise<Prepared<T>> {
-    return prepare(this.steps, plain, options, (error) => report(error, this.#chat.options))
+    return prepare(this.#steps, this.#retry, plain, options, (error) => this.#report(error))
   }
 
-  onEntered(): void {
-    if (this.#state === "entering") this.#state = "entered"
-    this.#leaveIfDue()
-  }
-
-  /** Leaves the run when its loop asks for another step, and at the latest after the grace. */
-  handOver(graceMs: number): void {
-    if (this.#state === "ended" || this.#handOver) return
-    const expire = () => {
-      this.#handOver!.isOverdue = true
-      this.#leaveIfDue()
-    }
-    this.#handOver = { timer: setTimeout(expire, graceMs), isOverdue: false }
-    this.#leaveIfDue()
+  save(): Promise<void> {
+    return this.#steps.save()
   }
 
   leaveAfter(error: unknown): boolean {
@@ -150,95 +140,109 @@ export class LeasedAttempt implements Attempt {
     return true
   }
 
-  /** Deletes the lease stream of a run that has ended, and closes that of an attempt that has left its run. */
-  async end(): Promise<void> {
-    this.#state = "ended"
+  async end(lacksEnd: boolean): Promise<void> {
+    if (this.state !== "left") this.state = "ended"
     clearTimeout(this.#handOver?.timer)
-    const lease = await this.#lease?.catch(noop)
+    this.#seat?.leave()
+    const lease = await this.#lease
     try {
-      if (this.left.aborted && !(await this.#isDeleted())) await (this.#handOver ? lease?.close() : lease?.fail())?.catch(noop)
-      else if (lease)
-        await lease
-          .leave()
-          .catch(noop)
-          .then(() => this.#leases.delete(this.#id))
+      if (this.state === "left" && !(await this.#isDeleted())) await this.#release(lease)
+      else await (lacksEnd ? lease?.close("lost") : lease?.delete())
     } catch (error) {
-      report(error, this.#chat.options)
+      this.#report(error)
     } finally {
       this.#onEnd()
     }
   }
 
-  // The deletion of a chat can look like a fence. It leaves nothing to do for another server.
-  async #isDeleted(): Promise<boolean> {
-    if (!isFenced(this.left.reason)) return false
-    return (await this.#chat.runs.findStop(this.#runId).catch(noop)) === "deleted"
-  }
-
-  // Aborts the model, and leaves the stream open. `error` is the cause, unless it is a hand-over.
-  #leave(error?: unknown): void {
-    if (this.left.aborted || this.#state === "ended") return
-    if (error && !isFenced(error)) report(error, this.#chat.options)
-    this.#left.abort(error)
-    this.#delivery.leave()
-  }
-
-  #warnOfUnprepared(): void {
-    if (warned.has(this.#leases)) return
-    warned.add(this.#leases)
-    const text =
-      "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
-    report(new Error(text), this.#chat.options)
-  }
-
-  #hold(lease: Promise<Writer | undefined>): void {
-    this.#lease = lease
-    const onLoss = ({ signal }: Writer) => !this.#delivery.recording.hasEnded && this.#leave(signal.reason)
-    lease.then(
-      (writer) =>
-        writer?.signal.aborted ? onLoss(writer) : writer?.signal.addEventListener("abort", () => onLoss(writer)),
-      noop,
-    )
+  /** Leaves the run when its loop asks for another step, and at the latest after the grace. */
+  handOver(graceMs: number): void {
+    if (this.state === "left" || this.state === "ended" || this.#handOver) return
+    const expire = () => {
+      this.#handOver!.isOverdue = true
+      this.#leaveIfDue()
+    }
+    this.#handOver = { timer: setTimeout(expire, graceMs), isOverdue: false }
+    this.#leaveIfDue()
   }
 
   #leaveIfDue(): void {
-    if (!this.#handOver || this.#state !== "entered" || this.#delivery.recording.hasEnded) return
-    if (this.#handOver.isOverdue || !this.steps.hasBegun) return this.#leave()
+    if (this.state !== "entered") return
+    const { recording } = this.#run.delivery
+    if (recording.hasEnded || (this.#seat && !this.#handOver)) return
+    if (this.#handOver?.isOverdue || !this.#steps.hasBegun) return this.#leave()
     // A loop that is complete ends at once. Another one is waiting for its model.
-    const { rest } = this.steps
+    const { rest } = this.#steps
     if (rest === undefined) return
     void sleep(times.momentMs).then(() => {
-      if (this.steps.rest === rest && !this.#delivery.recording.hasEnded) this.#leave()
+      if (this.#steps.rest === rest && !recording.hasEnded) this.#leave()
     })
   }
 
-  #jobOf({ options }: Chat, { request, continues, storesFiles }: Turn, overlap: Overlap, { incarnation }: Writer): Job {
-    const { messages, trigger, messageId, seen, mainstem } = request
-    const body = { ...request, messages: undefined, message: undefined }
-    const last = {
-      messages: messages.slice(-1),
-      trigger,
-      message_id: messageId,
-      seen,
-      context: mainstem && ("store" as const),
+  // Aborts the model, and leaves the stream open.
+  #leave(error?: unknown): void {
+    if (this.state === "left" || this.state === "ended") return
+    if (error && !isFenced(error)) this.#report(error)
+    this.state = "left"
+    this.#error = error
+    this.#left.abort()
+    this.#run.delivery.leave(this.isFollowed)
+  }
+
+  // Lets the lease stream show that the run needs a server, now or after its pause.
+  async #release(lease: Lease | undefined): Promise<void> {
+    const seconds = this.#pauseSeconds
+    if (!seconds) return lease?.close(this.#handOver || !this.#seat ? "handover" : "lost")
+    const deadline = this.taken?.job.deadline ?? this.#settings.deadline
+    await this.#writer?.leaveFor(Math.min(deadline + seconds, leaseSecondsMax)).catch(noop)
+    await lease?.pause(seconds)
+  }
+
+  // The deletion of a chat can look like a fence. It leaves nothing to do for another server.
+  async #isDeleted(): Promise<boolean> {
+    const { chat, turn } = this.#run
+    return isFenced(this.#error) && (await chat.runs.findStop(turn.id).catch(noop)) === "deleted"
+  }
+
+  // The stream decides, because it has the pauses of the earlier attempts, and shows whether a step has followed them.
+  async #planPause(askedSeconds: number): Promise<PauseRecord | undefined> {
+    const { chat, turn, delivery } = this.#run
+    const { recording } = delivery
+    const tookSeconds = (performance.now() - this.#startedAt) / 1000
+    const read = async () => {
+      await recording.stored()
+      return recording.hasEnded ? undefined : recording.waitFor(readStored(chat, turn.id).catch(ignore(NotFoundError)))
     }
-    const waits =
-      overlap !== "replace" || hasApproval(request)
-        ? { overlap, context: options.context ?? "page", request: last }
-        : undefined
-    const files = storesFiles || undefined
-    return {
-      incarnation,
-      deadline: this.#deadline,
-      history: true,
-      format,
-      key: this.#id.key,
-      data: this.data,
-      body,
-      continues,
-      files,
-      waits,
-    }
+    const stored = await read().catch((error: unknown) => void this.leaveAfter(error))
+    const record = stored?.progress.tally.pauseAfter(tookSeconds, askedSeconds, Math.random())
+    // Nobody renews the streams of the chat during a pause.
+    const ttlSeconds = Math.min(ttlOf(chat.options).ttlSeconds || Infinity, chat.ttlSeconds || Infinity)
+    const fits = record && record.seconds <= Math.min(ttlSeconds, leaseSecondsMax) / 2
+    return fits && record.spent <= this.#settings.modelRetrySeconds ? record : undefined
+  }
+
+  async #pause(record: PauseRecord, cause: unknown): Promise<void> {
+    const { chat, turn, delivery } = this.#run
+    if (delivery.recording.hasEnded) return
+    this.#pauseSeconds = record.seconds
+    await delivery.add(record as unknown as UIMessageChunk)
+    await delivery.recording.stored().catch(noop)
+    if (delivery.recording.hasEnded) return
+    const text = `The model of ${chat.runs.nameOf(turn.id)} has failed. The run continues in ${record.seconds} s.`
+    this.#report(new Error(text, { cause }))
+    this.#leave()
+  }
+
+  #warnOfUnprepared(): void {
+    if (warned.has(this.#settings)) return
+    warned.add(this.#settings)
+    const text =
+      "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
+    this.#report(new Error(text))
+  }
+
+  #report(error: unknown): void {
+    report(error, this.#run.chat.options)
   }
 }
 
@@ -246,8 +250,4 @@ export class LeasedAttempt implements Attempt {
 function isForAnother(error: unknown): boolean {
   const types = [UnavailableError, WrongUrlError, AuthenticationError, PermissionError]
   return isFenced(error) || (types.some((type) => error instanceof type) && !lacksRoom(error))
-}
-
-function isFenced(error: unknown): boolean {
-  return error instanceof ConflictError && error.reason === "PRODUCER_FENCED"
 }

@@ -4,14 +4,11 @@ import type { LanguageModel } from "ai"
 import type { StepNote } from "../format/progress.ts"
 import { packForRecord } from "./packing.ts"
 
-type Model = Extract<LanguageModel, { specificationVersion: "v3" }>
+export type Model = Extract<LanguageModel, { specificationVersion: "v3" }>
 type Part = Awaited<ReturnType<Model["doStream"]>>["stream"] extends ReadableStream<infer P> ? P : never
 type Finish = Extract<Part, { type: "finish" }>
 
-/**
- * Returns a model that calls `onEnd` before the loop gets the end of a response. Unlike `wrapLanguageModel`, it keeps
- * the specification of the model, which the loop may still have to convert.
- */
+/** Returns a model that calls `onEnd` before the loop gets the end of a response. */
 export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: StepNote) => Promise<void>): LanguageModel {
   const model = own as Model
   const doStream: Model["doStream"] = async (options) => {
@@ -28,6 +25,11 @@ export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: Step
     }
     return { ...rest, stream: stream.pipeThrough(new TransformStream({ transform })) }
   }
+  return withStream(model, doStream)
+}
+
+/** Unlike `wrapLanguageModel`, it keeps the specification of the model, which the loop may still have to convert. */
+export function withStream(model: Model, doStream: Model["doStream"]): LanguageModel {
   return {
     specificationVersion: model.specificationVersion,
     // A model that falls back on another one changes its names during a call.

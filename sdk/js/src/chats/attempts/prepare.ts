@@ -2,12 +2,14 @@
 import type { StopCondition, ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
 import { type Execute, type Prepared, type PrepareOptions, withExecute } from "../run/prepare.ts"
+import type { ModelRetry } from "./model-retry.ts"
 import { Position, type StepOptions } from "./position.ts"
 import { modelOf, Repetition } from "./repetition.ts"
 import type { Steps } from "./steps.ts"
 
 export async function prepare<T extends ToolSet>(
   steps: Steps,
+  retry: ModelRetry | undefined,
   { tools, messages, abortSignal }: Prepared<T>,
   own: PrepareOptions<T>,
   onError: (error: unknown) => void,
@@ -51,7 +53,9 @@ export async function prepare<T extends ToolSet>(
       return lastStep(step)
     }
     const settings = await position.settings({ ...step, messages: merged ?? step.messages })
-    const model = await position.modelOf(step, settings.model ?? step.model)
+    const chosen = settings.model ?? step.model
+    const watched = retry?.watch(chosen)
+    const model = (await position.modelOf(step, watched ?? chosen)) ?? watched
     return { ...(merged && { messages: merged }), ...settings, ...(model && { model }) }
   }
   return {

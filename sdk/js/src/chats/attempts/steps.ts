@@ -9,10 +9,9 @@ import { noop, sleep, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import { replay } from "../format/messages.ts"
-import { type Call, endedCallOf, type InterruptedCall, type Kept, type StepNote } from "../format/progress.ts"
+import { type Call, endedCallOf, type Kept, type StepNote } from "../format/progress.ts"
 import { approvedOf, nameOf, unknownText, unstartedText } from "../format/results.ts"
 import type { StartRecord } from "../format/starts.ts"
-import type { StepOrder } from "../run/attempt-interface.ts"
 import { Boundaries } from "./boundaries.ts"
 
 type OwnRecord = StartRecord | { mainstem: "saved" } | ({ mainstem: "step"; number: number } & StepNote)
@@ -43,7 +42,7 @@ interface Owner {
   onUnprepared: () => void
 }
 
-export class Steps implements StepOrder {
+export class Steps {
   /** The function of the application has been called. */
   hasBegun = false
   readonly kept: Kept
@@ -59,6 +58,7 @@ export class Steps implements StepOrder {
   readonly #held = new Set<string>()
   // A tool has started in the current step.
   #hasStartedTool = false
+  #isHalted = false
   #drained: Promise<void> | undefined
   // Where the answer so far begins.
   #origin: { id: string; earlier: UIMessage | undefined } | undefined
@@ -98,10 +98,18 @@ export class Steps implements StepOrder {
     return !this.#waits && !this.#calls.size && this.#boundaries.isAtRest ? this.#pump.count : undefined
   }
 
-  get interrupted(): InterruptedCall[] {
-    return this.kept.interrupted.map(({ toolCallId, toolName, input }) => ({ toolCallId, toolName, input }))
+  /** The calls whose tools can be running. */
+  get running(): string[] {
+    return [...this.#calls.keys()].filter((id) => !this.#held.has(id))
   }
 
+  /** Lets no further tool or step start, because the model has failed. */
+  halt(): void {
+    this.#isHalted = true
+    this.#wake()
+  }
+
+  /** Returns the messages of the log with the answer so far. */
   async messagesAfter(messages: UIMessage[], runId: string, continues: string | undefined): Promise<UIMessage[]> {
     const earlier = messages.at(-1)?.id === continues ? messages.at(-1) : undefined
     const id = continues ?? this.kept.events.find((event) => event.type === "start")?.messageId ?? runId
@@ -142,6 +150,7 @@ export class Steps implements StepOrder {
     return { next: () => events.next(), cancel }
   }
 
+  /** Waits until the events so far are stored. */
   async save(): Promise<void> {
     await this.#add({ mainstem: "saved" })
     await this.#flush()
@@ -175,6 +184,7 @@ export class Steps implements StepOrder {
   /** Is called when the loop asks for a step. It returns `false` if the attempt has ended, or leaves the run now. */
   async onStep(waits: (call: Call) => boolean, followsStep: boolean): Promise<boolean> {
     this.#waits = waits
+    if (this.#isHalted) return false
     // A step in which no tool has run stays only with the record "saved".
     if (followsStep && !this.#hasStartedTool) {
       await this.#drain()
@@ -193,8 +203,10 @@ export class Steps implements StepOrder {
   /** Waits until a tool may start. It throws if the attempt has ended. */
   async start(toolCallId: string): Promise<void> {
     this.#unstarted.delete(toolCallId)
-    const isStored = await this.#waitFor(() => this.#calls.get(toolCallId) === "stored")
+    const isRefused = () => this.#isHalted && !this.running.includes(toolCallId)
+    const isStored = await this.#waitFor(() => isRefused() || this.#calls.get(toolCallId) === "stored")
     this.#throwIfEnded()
+    if (isRefused()) throw new Error(unstartedText)
     if (isStored) {
       this.#calls.set(toolCallId, "started")
       this.#hasStartedTool = true
@@ -409,7 +421,7 @@ export class Steps implements StepOrder {
       if (recording.hasEnded || beats * times.beatMs >= times.silenceMs) return false
       const { count } = this.#pump
       if (await within(times.beatMs, this.#change())) continue
-      beats = this.#pump.isBusy || this.#pump.count > count ? 0 : beats + 1
+      beats = this.#pump.isBusy || recording.isWaiting || this.#pump.count > count ? 0 : beats + 1
     }
     return true
   }

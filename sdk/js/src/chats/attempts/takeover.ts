@@ -1,68 +1,105 @@
 // How a server takes a run whose lease stream is closed. docs/chat-format.md has the sequence.
 import type { UIMessageChunk } from "ai"
 import { lacksRoom, report, unlessRefused } from "../../adapters/shared.ts"
-import { ClosedError, ConflictError, GoneError, ignore, isBlocked, NotFoundError } from "../../errors.ts"
+import { ClosedError, ConflictError, errorOf, GoneError, ignore, isBlocked, NotFoundError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
-import { noop } from "../../streams.ts"
-import type { Writer } from "../../writer.ts"
-import type { ChatsOptions } from "../format/options.ts"
-import { Progress } from "../format/progress.ts"
+import { noRules } from "../../reader.ts"
+import { leaseHeaders, type Writer } from "../../writer.ts"
 import { controlOf, type Job } from "../format/records.ts"
+import type { NextAttempt } from "../format/tally.ts"
 import { isDamage } from "../log/log.ts"
 import { Chat } from "../store/chat.ts"
 import { continuedBy } from "../store/history.ts"
-import { type Held, writerOptions } from "./attempt.ts"
-import type { LeaseId, Leases, RunName } from "./leases.ts"
+import type { Held } from "./attempt.ts"
+import type { ClosedLease, LeaseId, RunName } from "./leases.ts"
+import { readStored, type Stored, writerOptions } from "./run-stream.ts"
+import type { Seat } from "./seats.ts"
+import type { Settings } from "./settings.ts"
 import { approvedCalls } from "./steps.ts"
 
 export interface Takeover extends Held {
   chat: Chat
+  next: NextAttempt
+}
+
+/** What a run lacks on this server: a seat, or the turn for a further attempt. */
+export type Wait = "room" | "turn"
+
+interface Candidate {
+  chat: Chat
+  runId: string
+  /** The lease stream of the next attempt. */
   id: LeaseId
-  cause: "lost" | "handover"
+  last: ClosedLease
 }
-
-interface Settings {
-  leases: Leases
-  options: ChatsOptions
-  maxAttempts: number
-}
-
-type Candidate = Pick<Takeover, "chat" | "id" | "cause" | "runId">
 
 // A copy that is longer takes several appends.
 const appendLengthMax = 256 * 1024
 
-/** Returns the next attempt if this server gets it. After an error, call it again. */
-export async function takeOver(settings: Settings, closed: LeaseId): Promise<Takeover | undefined> {
+/** Returns the next attempt if this server gets it. After an error or a `Wait`, call it again. */
+export async function takeOver(
+  settings: Settings,
+  closed: LeaseId,
+  seat: Seat | undefined,
+): Promise<Takeover | Wait | undefined> {
   const { leases, options } = settings
-  const found = await leases.read(closed)
-  if (!found) return undefined
-  const run = found.run as RunName
-  const chat = chatOf(settings, found.run)
-  const state = chat ? await stateOf(chat, run.answerId, closed) : "missing"
+  const last = await leases.read(closed)
+  if (!last) return undefined
+  const runId = last.run.answerId!
+  const chat = chatOf(settings, last.run)
+  const state = chat ? await stateOf(chat, runId, closed) : "missing"
   if (state === "foreign") return undefined
+  if (state === "closed") await saveEnd(chat!)
   const id = { key: closed.key, number: closed.number + 1 }
-  const elect = () =>
-    leases.create(id, run, options.leaseSeconds, true).catch(async (error: unknown) => {
-      if (!isBlocked(error)) throw error
-      return void (await chat!.runs.close(run.answerId, "lost")) // No server can hold a lease in this folder.
-    })
-  const lease = state === "open" ? await elect() : undefined
-  let taken
+  const result = state === "open" ? await take({ chat: chat!, runId, id, last }, settings, seat) : undefined
+  if (typeof result !== "string") await leases.delete(closed).catch((error: unknown) => report(error, options))
+  return result
+}
+
+// Holds the election if this server has room for the run, and begins the attempt if it wins.
+async function take(candidate: Candidate, settings: Settings, seat: Seat | undefined) {
+  const { chat, runId, id, last } = candidate
+  const { leases, maxAttempts } = settings
+  // Each server would read the run, so they do it before the election only if its attempts can matter there.
+  const isSuspect = id.number >= maxAttempts || (id.number > 2 && last.cause === "lost" && !last.isPaused)
+  const stored = isSuspect ? await readStored(chat, runId).catch(ignore(NotFoundError)) : undefined
+  const next = stored?.progress.tally.next(last, maxAttempts)
+  if (next?.right === "further" && !seat?.claimFurther())
+    return renew(candidate, stored!.job).then(() => "turn" as const)
+  if (!seat) return "room"
+
+  // The label comes first, and goes when the attempt is alone. A crash between two requests then blames nobody.
+  const election = leases.elect(id, last.run as RunName, leaseSecondsOf(next, settings), !!next?.isLast)
+  const lease = await election.catch(async (error: unknown) => {
+    if (!isBlocked(error)) throw error
+    return void (await chat.runs.close(runId, "lost")) // No server can hold a lease in this folder.
+  })
+  if (!lease) return undefined
   try {
-    taken = lease && (await begin({ chat: chat!, id, cause: found.cause, runId: run.answerId }, settings.maxAttempts))
-    if (state === "closed" || (lease && !taken)) await saveEnd(chat!)
+    const taken = await begin(candidate, maxAttempts, stored)
+    if (taken) return { ...taken, lease }
+    await saveEnd(chat)
   } catch (error) {
-    await lease?.leave().catch(noop) // Its lease ends, which paces the next election.
+    await lease.abandon() // Its lease ends, which paces the next election.
     throw error
   }
-  if (lease && !taken)
-    await lease
-      .leave()
-      .catch(noop)
-      .then(() => leases.delete(id))
-  await leases.delete(closed).catch((error: unknown) => report(error, options))
-  return taken && { ...taken, lease: lease! }
+  return void (await lease.delete())
+}
+
+// After several crashes, the runs of a server return at different times. So a harmless one misses some of the next.
+function leaseSecondsOf(next: NextAttempt | undefined, { options, deadline }: Settings): number {
+  const { leaseSeconds = 10 } = options
+  const longer = Math.ceil(leaseSeconds * (1 + Math.random() * ((next?.lostInRow || 1) - 1)))
+  return Math.max(leaseSeconds, Math.min(longer, Math.floor(deadline / 2)))
+}
+
+// A run that waits for its turn has a server, so it must not be lost. The read renews the TTL of its log.
+async function renew({ chat: { mainstem, runs, logName }, runId }: Candidate, job: Job): Promise<void> {
+  const binding = job.incarnation ? { "Stream-Incarnation": job.incarnation } : noRules
+  const init = { method: "POST", headers: { ...leaseHeaders({ leaseSeconds: job.deadline }), ...binding } }
+  const response = await mainstem.fetch(mainstem.url(runs.nameOf(runId)), init)
+  if (!response.ok) throw await errorOf(response, `POST ${runs.nameOf(runId)}`)
+  await mainstem.info(logName)
 }
 
 // A writer can die between its close and the end in the log, and the stream can expire before a reader comes.
@@ -103,12 +140,17 @@ async function stateOf(
 }
 
 // Appends the attempt with its copy. It has no result if the run has ended, or has a later attempt.
-async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Takeover, "lease"> | undefined> {
-  const { chat, id, cause, runId } = candidate
+async function begin(
+  candidate: Candidate,
+  maxAttempts: number,
+  known: Stored | undefined,
+): Promise<Omit<Takeover, "lease"> | undefined> {
+  const { chat, id, last, runId } = candidate
+  let next!: NextAttempt
   for (let hasTried = false, isReplaced = false; ; hasTried = true) {
-    const stream = await read(chat, runId).catch(ignore(NotFoundError))
+    const stream = (hasTried ? undefined : known) ?? (await readStored(chat, runId).catch(ignore(NotFoundError)))
     // After a lost response, the attempt with this number is the own one.
-    if (stream?.job?.key !== id.key || stream.progress.number >= id.number + Number(hasTried)) return undefined
+    if (stream?.job?.key !== id.key || stream.progress.tally.number >= id.number + Number(hasTried)) return undefined
     // Only a copy, such as an import, has the same key in another stream. Its original may have ended long ago.
     if (isReplaced) return void (await chat.runs.close(runId, "lost"))
     const { job, progress, offset, length } = stream
@@ -120,9 +162,8 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
       return fail(candidate, error)
     }
     const kept = progress.kept(approvedCalls(continued))
-    const { lost, fruitless } = progress.countsAfter(cause)
-    const isExhausted = progress.number < id.number && Math.max(lost, fruitless) >= maxAttempts
-    if (isExhausted && !kept.isComplete) return giveUp(candidate, maxAttempts)
+    if (progress.tally.number < id.number) next = progress.tally.next(last, maxAttempts)
+    if (next.right === "none" && !kept.isComplete) return giveUp(candidate, maxAttempts)
 
     const epoch = length * 2 ** 24 + Math.floor(Math.random() * 2 ** 24)
     const put = new Response(null, { status: 201, headers: { "Stream-Incarnation": job.incarnation } })
@@ -133,12 +174,13 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
     )
     try {
       const held = kept.unstarted.length ? kept.unstarted.map(({ toolCallId }) => toolCallId) : undefined
-      const record = { mainstem: "attempt", number: id.number, cause, kept: kept.events.length, held }
+      const record = { mainstem: "attempt", number: id.number, cause: next.cause, kept: kept.events.length, held }
       await append(writer, [record, ...kept.events], {
         "If-Match": `"${offset}"`,
-        ...labelHeaders({ attempt: `${id.number}` }),
+        ...labelHeaders(id.number > 1 ? { attempt: `${id.number}` } : undefined),
+        ...(next.cause === "retry" && leaseHeaders({ leaseSeconds: job.deadline })),
       })
-      return { ...candidate, job, writer, kept }
+      return { chat, runId, job, writer, kept, next }
     } catch (error) {
       isReplaced = error instanceof ConflictError && error.reason === "STREAM_REPLACED"
       if (error instanceof ConflictError || error instanceof ClosedError || error instanceof NotFoundError) continue
@@ -146,21 +188,6 @@ async function begin(candidate: Candidate, maxAttempts: number): Promise<Omit<Ta
       return fail(candidate, error)
     }
   }
-}
-
-// It has no result for a stream that is closed, or has lost its beginning.
-async function read({ mainstem, runs }: Chat, runId: string) {
-  const stream = { progress: new Progress(), job: undefined as Job | undefined, offset: "", length: 0 }
-  for await (const { messages, index, offset, closed } of mainstem.read<{ job?: Job } | null>(runs.nameOf(runId), {
-    live: false,
-  })) {
-    if (closed) return undefined
-    if (index === 0) stream.job ??= messages[0]?.job
-    for (const record of messages) stream.progress.add(record)
-    stream.offset = offset
-    stream.length += messages.length
-  }
-  return stream.job && { ...stream, job: stream.job }
 }
 
 async function append(writer: Writer, records: unknown[], headers: Record<string, string>): Promise<void> {

@@ -3,8 +3,9 @@ import type { UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { typeOf } from "./fields.ts"
 import { KeptEvents } from "./kept-events.ts"
-import { type AttemptCause, controlOf, Copies, isAttempt } from "./records.ts"
+import { controlOf, Copies, isAttempt } from "./records.ts"
 import { Starts } from "./starts.ts"
+import { Tally } from "./tally.ts"
 
 /** A call whose server has stopped before its result was stored. It may or may not have taken effect. */
 export interface InterruptedCall {
@@ -41,8 +42,7 @@ const endTypes = ["finish", "error", "abort"]
 
 /** Takes the records of a run in their order. It holds only the message and the events of its last step. */
 export class Progress {
-  /** The number of the last attempt. */
-  number = 1
+  readonly tally = new Tally()
   readonly #copies = new Copies()
   readonly #notes = new Map<number, StepNote>()
   readonly #starts = new Starts()
@@ -51,17 +51,9 @@ export class Progress {
   #finished = new KeptEvents()
   #unfinished: UIMessageChunk[] = []
   #hasEvents = false
-  // The last attempt has stored a step of its own.
-  #hasAdvanced = false
-  // Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
-  #counts = { lost: 0, fruitless: 0 }
 
   add(record: unknown): void {
-    if (isAttempt(record) && record.number !== this.number) {
-      this.#counts = this.countsAfter(record.cause)
-      this.number = record.number ?? this.number + 1
-      this.#hasAdvanced = false
-    }
+    this.tally.add(record)
     const [first, ...copy] = this.#copies.add(record)
     this.#starts.add(first)
     if (controlOf(first) === "step") {
@@ -75,12 +67,6 @@ export class Progress {
       for (const event of copy) this.#finished.add(event)
     } else if (controlOf(first) === "saved" || controlOf(first) === "started") this.#finishStep()
     else if (controlOf(first) === undefined && typeOf(first)) this.#addEvent(first as UIMessageChunk)
-  }
-
-  /** Returns the two counts for the limit of attempts, if the last one has ended for this cause. */
-  countsAfter(cause: AttemptCause | undefined): { lost: number; fruitless: number } {
-    const { lost, fruitless } = this.#counts
-    return { lost: lost + Number(cause !== "handover"), fruitless: this.#hasAdvanced ? 0 : fruitless + 1 }
   }
 
   /** `approved` has the approved calls of the message that the run continues. None starts before the first event. */
@@ -131,10 +117,16 @@ export class Progress {
   }
 
   #finishStep(): void {
-    for (const event of this.#unfinished.splice(0)) this.#finished.add(event)
+    const events = this.#unfinished.splice(0)
+    for (const event of events) this.#finished.add(event)
     this.#hasEvents = true
-    this.#hasAdvanced = true
+    this.tally.onStep(events.at(-1)?.type !== "reset-step" && events.some(isContent))
   }
+}
+
+/** Returns the interrupted calls as the application gets them. */
+export function interruptedOf(kept: Kept | undefined): InterruptedCall[] {
+  return (kept?.interrupted ?? []).map(({ toolCallId, toolName, input }) => ({ toolCallId, toolName, input }))
 }
 
 /** Returns the events that end a run whose kept events are complete. */
@@ -191,6 +183,10 @@ function callsOf(events: UIMessageChunk[], approved: Call[]): { running: Call[];
 
 function isStart({ type }: UIMessageChunk): boolean {
   return type === "start"
+}
+
+function isContent(event: UIMessageChunk): boolean {
+  return event.type === "text-delta" || event.type === "file" || hasEffect(event)
 }
 
 function isWholeInput({ type }: UIMessageChunk): boolean {

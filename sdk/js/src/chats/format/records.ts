@@ -16,6 +16,8 @@ export interface Job {
   body?: Record<string, unknown> | undefined
   continues?: string | undefined
   files?: true | undefined
+  /** The server that has stored the record does not answer, so the first attempt has a record too. */
+  reserved?: true | undefined
   waits?:
     | {
         overlap: Overlap
@@ -34,11 +36,19 @@ export type AttemptCause = "lost" | "handover" | "retry"
 export interface AttemptRecord {
   mainstem: "attempt"
   number?: number
-  cause?: AttemptCause
+  cause?: AttemptCause | undefined
   /** The number of the following records that are its copy. */
   kept?: number
   /** The kept calls whose tools have never started. */
   held?: string[] | undefined
+}
+
+/** The last record of an attempt whose model has failed. */
+export interface PauseRecord {
+  mainstem: "pause"
+  seconds: number
+  /** The seconds from the first of the failures in a row to the end of this pause. */
+  spent: number
 }
 
 export const format = "ai-sdk"

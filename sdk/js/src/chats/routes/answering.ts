@@ -77,12 +77,12 @@ export async function answer(
   answerer: Answerer,
   more: StartOptions,
 ): Promise<Response> {
-  const start = async () => responseToSender(scope, await startRun(scope, body, answerer, more))
+  const start = async () => responseToSender(scope, await startRun(scope, body, answerer, more), answerer)
   const { id, mainstem } = (body ?? {}) as Partial<ChatRequest>
   return mainstem?.answerId && id ? unlessDown(scope.chat(id), start()) : start()
 }
 
-function responseToSender({ mainstem, prefix, options }: ChatScope, run: Run): Response {
+function responseToSender({ mainstem, prefix, options }: ChatScope, run: Run, { attempts }: Answerer): Response {
   const conflict = conflictOf(run)
   if (conflict) return refuse(reasons[run.refusal!] ?? "CONFLICT", conflict)
   const { attempt, request } = run
@@ -101,12 +101,15 @@ function responseToSender({ mainstem, prefix, options }: ChatScope, run: Run): R
       ? responseOfRun(reader, { stream: run.name, continues }, options)
       : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
   withAnswerId(response, run.id)
-  return attempt ? cutAt(response, (cut) => onAbort(attempt.left, cut), !!(request.mainstem ?? request.seen)) : response
+  const resumes = !!(request.mainstem ?? request.seen)
+  return attempt ? cutAt(response, (cut) => onMove(attempt, attempts!, cut), resumes) : response
 }
 
-// Calls a function when a signal is aborted. The result cancels this.
-function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  if (signal.aborted) listener()
-  signal.addEventListener("abort", listener)
-  return () => signal.removeEventListener("abort", listener)
+// Calls `cut` when this server can no longer send the answer. The result cancels this.
+function onMove(attempt: Attempt, attempts: FirstAttempts, cut: () => void): () => void {
+  let forget = () => attempt.left.removeEventListener("abort", onLeft)
+  const onLeft = () => (attempt.isFollowed ? void (forget = attempts.onLeft(cut)) : cut())
+  if (attempt.left.aborted) onLeft()
+  else attempt.left.addEventListener("abort", onLeft)
+  return () => forget()
 }

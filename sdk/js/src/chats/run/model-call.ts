@@ -1,19 +1,19 @@
 // The function of the application that answers, and its arguments.
-import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
+import type { TextStreamPart, ToolSet, UIMessage, UIMessageChunk } from "ai"
 import type { Recording } from "../../adapters/recording.ts"
-import { guarded, report, throwToHandler } from "../../adapters/shared.ts"
+import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
 import { readableMessage } from "../format/input/readable.ts"
-import type { InterruptedCall } from "../format/progress.ts"
+import { type InterruptedCall, interruptedOf } from "../format/progress.ts"
 import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import { takeMemory } from "../store/large-requests.ts"
-import type { Attempt } from "./attempt-interface.ts"
+import type { Attempt, ModelCall } from "./attempt-interface.ts"
 import type { LateResults } from "./late-results.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
 import { sourceOf, withFewerPreviews, withoutFiles } from "./sources.ts"
@@ -85,29 +85,61 @@ interface Parts {
 
 /** Calls `generate`, and returns its chunks. Its `abortSignal` is the signal of the recording, which a stop aborts. */
 export async function callModel(generate: Generate, parts: Parts): Promise<Puller<UIMessageChunk>> {
-  const { chat, turn, attempt, isCurrent, onCall } = parts
-  const { signal } = parts.recording
-  const [messages, run] = await argumentsOf(parts).catch((error: unknown) =>
-    signal.aborted ? [] : throwToHandler(error),
-  )
-  if (!messages || !run || signal.aborted) return sourceOf([])
-  onCall()
-  const answer = await generate(signal, messages, run)
-  const isOfFramework = "toUIMessageStream" in answer
-  const source = parts.late.follow(pullerOf(isOfFramework ? answer.toUIMessageStream() : answer))
-  const whole = turn.withStart(turn.storesFiles ? withoutFiles(source, chat.files, isCurrent) : source)
-  return withFewerPreviews(attempt?.steps.follow(whole, isOfFramework) ?? whole, onCall)
+  const { chat, turn, attempt, recording, isCurrent, onCall } = parts
+  const { signal } = recording
+  let loaded: [UIMessage[], ModelRun]
+  const call: ModelCall = {
+    async load() {
+      try {
+        loaded = await fromStore(parts, argumentsOf(parts))
+        return signal.aborted ? undefined : loaded[0]
+      } catch (error) {
+        return signal.aborted ? undefined : throwToHandler(error)
+      }
+    },
+    async start(onError) {
+      onCall()
+      const answer = await generate(signal, ...loaded)
+      const isOfFramework = "toUIMessageStream" in answer
+      const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
+      const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
+      return { ...turn.withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source), isOfFramework }
+    },
+  }
+  const source = attempt ? await attempt.answer(call) : (await call.load()) && (await call.start())
+  return withFewerPreviews(source ?? sourceOf([]), onCall)
+}
+
+// `messageMetadata` gets each part. The option `onError` would also replace the texts that the user and the model get.
+function chunksOf(
+  result: Exclude<Answer, Source<unknown>>,
+  onError?: (error: unknown) => void,
+): Source<UIMessageChunk> {
+  if (!onError) return result.toUIMessageStream()
+  const messageMetadata = ({ part }: { part: TextStreamPart<ToolSet> }) =>
+    part.type === "error" ? onError(part.error) : undefined
+  return (result as { toUIMessageStream: (options: object) => Source<UIMessageChunk> }).toUIMessageStream({
+    messageMetadata,
+  })
+}
+
+// Waits for a read that the model needs. If the nodes are away, the next attempt repeats it.
+function fromStore<T>({ recording, attempt }: Parts, read: Promise<T>): Promise<T> {
+  return recording.waitFor(read).catch((error: unknown) => {
+    if (isOutage(error)) attempt?.leaveAfter(error)
+    throw error
+  })
 }
 
 // Returns the messages and the run for `generate`.
 async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const { chat, turn, steering, late, pass, recording, attempt, data } = parts
-  const { id, request, continues, context = new Context(chat, request.messages) } = turn
+  const { id, request, context = new Context(chat, request.messages) } = turn
   const { files, options } = chat
-  const steps = attempt?.steps
+  const interrupted = interruptedOf(attempt?.taken?.kept)
   const onError = (error: unknown) => report(error, options)
   const prompt = async () => {
-    const messages = (await steps?.messagesAfter(context.messages, id, continues)) ?? context.messages
+    const messages = (await attempt?.messagesAfter(context.messages)) ?? context.messages
     const whole = messages.map((message, i) => (i < messages.length - 1 ? withoutCutReferences(message) : message))
     const repaired = omitEmptySteps(denyEarlierApprovals(whole)).map(withUnknownOutcomes)
     return (await files.inline(repaired, files.room(), recording.signal)).map((one) => readableMessage(one, options))
@@ -123,7 +155,6 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   }
   let messages = await prompt()
   late.approved = approvedOf(messages.at(-1)).map(({ toolCallId }) => toolCallId)
-  await steps?.begin(messages.at(-1))
   const run: ModelRun = {
     answerId: id,
     id,
@@ -132,21 +163,21 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
     hasOlder: context.hasOlder,
     attempt: attempt?.number ?? 1,
     data: attempt ? attempt.data : data,
-    interrupted: steps?.interrupted ?? [],
+    interrupted,
     loadOlder: guarded(options, async ({ limit }: { limit?: number } = {}) => {
-      await context.loadOlder(limit)
+      await fromStore(parts, context.loadOlder(limit))
       run.hasOlder = context.hasOlder
-      messages = await prompt()
+      messages = await fromStore(parts, prompt())
       return messages
     }),
     steer(target) {
       steering.pass(target, pass).catch(onError)
       return target
     },
-    save: () => steps?.save() ?? recording.stored().catch(noop),
+    save: () => attempt?.save() ?? recording.stored().catch(noop),
     async prepare(more = {}) {
       // A call that was repeated meanwhile has a result in place of its error.
-      const load = () => (steps?.interrupted.length ? prompt() : messages)
+      const load = () => (interrupted.length ? fromStore(parts, prompt()) : messages)
       const plain = await plainOptions(load, recording.signal, more)
       const prepared = attempt ? await attempt.prepare(plain, more) : plain
       return { ...prepared, tools: late.watch(prepared.tools) }

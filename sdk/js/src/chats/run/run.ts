@@ -3,7 +3,7 @@
 import type { UIMessageChunk } from "ai"
 import { Delivery } from "../../adapters/delivery.ts"
 import { settleAll } from "../../adapters/register.ts"
-import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
+import { inBackground, isOutage, lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
 import { ConflictError, InvalidRequestError, isBlocked } from "../../errors.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
@@ -11,7 +11,6 @@ import { answerTimes, times } from "../../times.ts"
 import type { CreateOptions, LeaseOptions, Puller, Writer } from "../../writer.ts"
 import type { Outcome } from "../format/entries.ts"
 import type { Overlap } from "../format/options.ts"
-import { lastEventsOf } from "../format/progress.ts"
 import { abortChunk, will } from "../format/records.ts"
 import { errorTextOf, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
@@ -73,7 +72,7 @@ export class Run implements LocalRun {
   #state: RunState = "entering"
   // Before its first chunk, the model has no outcome.
   #outcome: Outcome | undefined
-  // When the model was started, or has returned its last chunk.
+  // When the model was started, or has returned its last chunk. A wait for the store is no silence of the model.
   #heardAt: number | undefined
   readonly #steps = { waits: deferred(), ended: deferred(), done: deferred() }
   readonly #late = new LateResults()
@@ -113,7 +112,6 @@ export class Run implements LocalRun {
       storedOnly,
       onError: (error) => this.onError(error),
     })
-    attempt?.bind(chat, this.delivery)
     this.#outcome = attempt?.taken?.kept.isComplete
       ? attempt.taken.kept.events.reduce(outcomeAfter, "finished")
       : undefined
@@ -187,7 +185,7 @@ export class Run implements LocalRun {
 
   #note(chunk: UIMessageChunk, json: string): void {
     this.#outcome = outcomeAfter(this.#outcome, chunk)
-    this.#heardAt = performance.now()
+    this.#heardAt = this.delivery.recording.activeMs
     this.turn.note(json)
   }
 
@@ -212,7 +210,7 @@ export class Run implements LocalRun {
   }
 
   protected noteEntry(state: "waiting" | "running"): void {
-    if (this.#moveTo(state)) this.attempt?.onEntered()
+    if (this.#moveTo(state)) this.attempt?.onEntered(state)
   }
 
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
@@ -239,8 +237,10 @@ export class Run implements LocalRun {
     const { attempt, overlap } = this.#options
     const put = (settings: CreateOptions & LeaseOptions) =>
       this.turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
-    if (attempt) return attempt.open(this.chat, this.turn, overlap, put)
-    return put({ ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    if (!attempt) return put({ ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    // The constructor of the delivery is still running.
+    const open = () => attempt.open({ chat: this.chat, turn: this.turn, overlap, delivery: this.delivery }, put)
+    return Promise.resolve().then(open)
   }
 
   /** The requests of one client enter the log in their order, also after an outage. */
@@ -281,7 +281,7 @@ export class Run implements LocalRun {
       this.noteEntry("waiting")
       // No change of the log shows that a writer has died.
       await chat.waitForChange(turn.offset, times.beatMs, this.attempt?.left)
-      if (this.attempt?.left.aborted) return
+      if (this.attempt?.state === "left") return
     }
     // If the tab already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
@@ -311,7 +311,6 @@ export class Run implements LocalRun {
       return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.turn.earlierAnswer ?? [])
     const { attempt, data } = this.#options
-    if (attempt?.taken?.kept.isComplete) return attempt.steps.follow(sourceOf(lastEventsOf(attempt.taken.kept)))
     const { recording } = this.delivery
     return callModel(generate, {
       chat: this.chat,
@@ -324,7 +323,7 @@ export class Run implements LocalRun {
       data,
       modelEnd: this.modelEnd.signal,
       isCurrent: () => this.isCurrent,
-      onCall: () => (this.#heardAt = performance.now()),
+      onCall: () => (this.#heardAt = recording.activeMs),
     })
   }
 
@@ -347,9 +346,10 @@ export class Run implements LocalRun {
     const { options, runs } = this.chat
     const { recording } = this.delivery
     this.#moveTo("ending")
+    let lacksEnd = false
     try {
       await closed
-      if (this.attempt?.left.aborted) return
+      if (this.attempt?.state === "left") return
       if (recording.isDeleted && this.turn.hasCreatedLog && !this.refusal) {
         // The deletion of the chat has come between the creation of the stream and that of the log.
         this.refusal = "deleted"
@@ -361,13 +361,14 @@ export class Run implements LocalRun {
       }
       if (!this.refusal) await this.#addEndWithResults(this.#outcome ?? "finished")
     } catch (error) {
+      lacksEnd = isOutage(error)
       if (this.turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
       this.#moveTo("ended")
       removeRun(this.chat, this)
-      if (this.attempt) await this.attempt.end()
+      if (this.attempt) await this.attempt.end(lacksEnd)
       this.#steps.ended.resolve()
       this.#steps.done.resolve()
     }
@@ -417,8 +418,8 @@ export class Run implements LocalRun {
 
   #endIfSilent(): void {
     const { silenceSeconds } = this.chat.options
-    if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000)
-      return
+    const now = this.delivery.recording.activeMs
+    if (!silenceSeconds || now - (this.#heardAt ?? now) < silenceSeconds * 1000) return
     const text = `The model has sent nothing for ${silenceSeconds} seconds.`
     report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.chat.options)
     this.#fail({ type: "error", errorText: `${text} Ask again.` })

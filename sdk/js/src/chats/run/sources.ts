@@ -4,7 +4,6 @@ import { sleep, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import { Previews } from "../format/previews.ts"
-import type { Files } from "../store/files.ts"
 
 export function sourceOf(chunks: UIMessageChunk[]): Puller<UIMessageChunk> {
   const values = chunks.values()
@@ -62,12 +61,12 @@ export function withFewerPreviews(
 /** Stores the files in the chunks while `isWanted` holds, and returns the chunks with their references. */
 export function withoutFiles(
   { next, cancel }: Puller<UIMessageChunk>,
-  files: Files,
+  extract: (chunk: UIMessageChunk) => Promise<UIMessageChunk>,
   isWanted: () => boolean,
 ): Puller<UIMessageChunk> {
   const pull = async (): ReturnType<typeof next> => {
     const result = await next()
-    return result.done || !isWanted() ? result : { value: await files.extract(result.value) }
+    return result.done || !isWanted() ? result : { value: await extract(result.value) }
   }
   return { next: pull, cancel }
 }

@@ -1,0 +1,131 @@
+// Turns a failure of the model into a pause of the run. A framework reports a failure as a chunk with a text for the
+// user, so the error itself must be noted on its way there.
+import { gateway, type LanguageModel, type UIMessageChunk } from "ai"
+import { noop, readableOf, valuesOf } from "../../streams.ts"
+import type { Puller } from "../../writer.ts"
+import { callIdOf } from "../format/progress.ts"
+import type { PauseRecord } from "../format/records.ts"
+import type { ModelSource } from "../run/attempt-interface.ts"
+import { sourceOf } from "../run/sources.ts"
+import { type Model, withStream } from "./model-end.ts"
+import { waitAfter } from "./model-errors.ts"
+import type { Steps } from "./steps.ts"
+
+type Source = Puller<UIMessageChunk>
+
+interface Owner {
+  /** Returns the pause after a failure, unless the run has waited long enough, or has ended. */
+  plan: (askedSeconds: number) => Promise<PauseRecord | undefined>
+  /** Stores the pause, and leaves the run. */
+  pause: (record: PauseRecord, error: unknown) => Promise<void>
+}
+
+export class ModelRetry {
+  readonly #steps: Steps
+  readonly #owner: Owner
+  // An error that may pass, of the last call of the model.
+  #noted: unknown
+  // The last call has reached its end, so the AI SDK does not repeat it, and the chunk for its error will come.
+  #isCallWhole = false
+  // The events after a failure that becomes a pause.
+  #rest: AsyncGenerator<UIMessageChunk, void> | undefined
+  readonly #callsOfProvider = new Set<string>()
+
+  constructor(steps: Steps, owner: Owner) {
+    this.#steps = steps
+    this.#owner = owner
+  }
+
+  readonly note = (error: unknown): void => {
+    if (waitAfter(error) !== undefined) this.#noted = error
+  }
+
+  /** Returns a model whose errors are noted, also if the application converts the result of `streamText` itself. */
+  watch(own: LanguageModel): LanguageModel {
+    const model = typeof own === "string" ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(own) : own
+    const { note } = this
+    const onFinish = () => (this.#isCallWhole = true)
+    // A stream that breaks would take along the results of the tools that are running.
+    async function* parts(stream: Awaited<ReturnType<Model["doStream"]>>["stream"], ended: AbortSignal[]) {
+      try {
+        for await (const part of valuesOf(stream, ended[0])) {
+          if (part.type === "error") note(part.error)
+          if (part.type === "finish") onFinish()
+          yield part
+        }
+      } catch (error) {
+        if (ended.some(({ aborted }) => aborted) || waitAfter(error) === undefined) throw error
+        note(error)
+        yield { type: "error", error } as const
+      }
+    }
+    return withStream(model as Model, async (options) => {
+      if (!this.#isCallWhole) this.#noted = undefined
+      this.#isCallWhole = false
+      try {
+        const { stream, ...rest } = await (model as Model).doStream(options)
+        const signals = options.abortSignal ? [options.abortSignal] : []
+        return { ...rest, stream: readableOf((cancelled) => parts(stream, [cancelled, ...signals])) }
+      } catch (error) {
+        note(error)
+        throw error
+      }
+    })
+  }
+
+  /** Returns the events of the function. They lack a failure that has become a pause. */
+  async follow(starting: Promise<ModelSource>): Promise<ModelSource> {
+    try {
+      const source = await starting
+      return { ...source, next: () => this.#rest?.next() ?? this.#next(source) }
+    } catch (error) {
+      await this.#pauseOrThrow(error)
+      return { ...sourceOf([]), isOfFramework: false }
+    }
+  }
+
+  async #next(source: Source): ReturnType<Source["next"]> {
+    const result = await source.next().catch((error: unknown) => this.#pauseOrThrow(error))
+    if (result.done) return result
+    const event = result.value
+    if (event.type === "tool-input-available")
+      this.#callsOfProvider[event.providerExecuted ? "add" : "delete"](event.toolCallId)
+    if (event.type !== "error") return result
+    const error = this.#noted
+    const record = await this.#plan(error)
+    if (!record) return result
+    this.#steps.halt()
+    this.#rest = this.#finishTools(source, record, error)
+    return this.#rest.next()
+  }
+
+  // Passes only the results of the running tools. The end of the step would let the next attempt keep half a response.
+  async *#finishTools(source: Source, record: PauseRecord, error: unknown): AsyncGenerator<UIMessageChunk, void> {
+    while (this.#running.length) {
+      const result = await source.next().catch(noop)
+      if (!result || result.done || ["finish-step", "abort"].includes(result.value.type)) break
+      const isResult = result.value.type.startsWith("tool-output-")
+      if (isResult && this.#running.includes(callIdOf(result.value)!)) yield result.value
+    }
+    await this.#owner.pause(record, error)
+    // A framework still has to call its callbacks.
+    for (let result; !(result = await source.next()).done;) yield result.value
+  }
+
+  // While a call is open, the error can be that of its tool.
+  async #pauseOrThrow(error: unknown): Promise<{ done: true }> {
+    const record = this.#running.length ? undefined : await this.#plan(error)
+    if (!record) throw error
+    await this.#owner.pause(record, error)
+    return { done: true }
+  }
+
+  async #plan(error: unknown): Promise<PauseRecord | undefined> {
+    const askedSeconds = waitAfter(error)
+    return askedSeconds === undefined ? undefined : this.#owner.plan(askedSeconds)
+  }
+
+  get #running(): string[] {
+    return this.#steps.running.filter((id) => !this.#callsOfProvider.has(id))
+  }
+}
