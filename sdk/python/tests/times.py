@@ -27,7 +27,7 @@ LIMITS = """
 PAUSES = """
     backoff backoff_max retry_after_max read_reconnect follow_reconnect in_flight heartbeat tick missing_log watch
     slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal
-    late_result late_end check memory_check
+    late_result late_end check memory_check resend resend_max
 """.split()  # noqa: SIM905
 # These are short already, or no test waits for them.
 OTHERS = """
@@ -37,7 +37,7 @@ OTHERS = """
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
-FIXED += ["journal", "provider_item"]
+FIXED += ["journal", "provider_item", "take_within_max"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}

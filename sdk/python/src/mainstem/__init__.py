@@ -1,7 +1,7 @@
 """The client of Mainstem for asyncio. `mainstem.blocking` has the same client for code without an event loop."""
 
 from ._chat_client import Chats
-from ._chats.attempts.runner import AttemptStart, Runs
+from ._chats.attempts.runs import AttemptStart, Runs
 from ._chats.compat import pickles as _pickles
 from ._chats.format.views import Branch, ChatEntry, ChatList, History
 from ._chats.routes.applications import AnswerResponse

@@ -9,7 +9,7 @@ from typing import Any, Literal, overload
 
 from . import _times
 from ._chats.attempts.reservation import Reservation, reserve
-from ._chats.attempts.runner import Runs
+from ._chats.attempts.runs import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format, encoder_of
 from ._chats.format.large.garbage import return_large_blocks
@@ -386,7 +386,7 @@ class Chats:
         if job:
             return await impatiently(reserve(chat, request, Plan(format, self._deadline_seconds, data)))
         if runs:
-            return runs._answer(chat, request, format, data)
+            return await runs._answer(chat, request, format, data)
         turn = Turn(chat, request, stored_format(format))
         run = (Run if turn.needs_log else UnloggedRun)(turn, self._runs)
         call = ModelCall(run, encoder_of(format, turn.message_id), request.body, extracts_files=bool(request.answer_id))

@@ -147,6 +147,10 @@ SPREAD_SECONDS = 0.2
 # The pause after a failure to take a run doubles from the first of these times to the second.
 TAKE_RETRY_SECONDS = 0.5
 TAKE_RETRY_SECONDS_MAX = 15.0
+# The pause until a queue gets another task for a run that no worker has taken doubles from the first of these times to
+# the second. An attempt that waits for an earlier run looks at the first interval whether that run has a server.
+RESEND_SECONDS = 5.0
+RESEND_SECONDS_MAX = 60.0
 # A signal handler must take no lock, so a task of `Runs` looks for its sign at this interval.
 RUNS_SIGNAL_SECONDS = 0.2
 
@@ -180,6 +184,8 @@ CLAIM_SECONDS = 15
 EARLY_STOP_SECONDS = 300
 # A lease stream outlasts the deadline of its run by this time, in which a server can still add the end to the log.
 LEASE_SPARE_SECONDS = 3600
+# The nodes report a run that no server has taken after a quarter of its deadline, or after this time.
+TAKE_WITHIN_SECONDS_MAX = 120
 # The time in which a tab must send the user message for an upload. Until then, no user can free its part of a quota.
 UPLOAD_SECONDS = 900
 # A file that no message of the log names yet outlasts the stream of its answer by this time.

@@ -17,7 +17,7 @@ from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
 from . import _chat_client, _client, _times, _writer
-from ._chats.attempts import runner
+from ._chats.attempts import runs
 from ._chats.attempts.reservation import Reservation
 from ._chats.format.declared import DeclaredFormat
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Overlap
@@ -417,7 +417,7 @@ class Chats:
         source = model._runs if isinstance(model, Runs) else model
         call = thread.run(self._chats._ask(chat, frameworks.question_of(question), source, job, format, overlap, data))
         if isinstance(call, Answering):
-            function = source._model if isinstance(source, runner.Runs) else source
+            function = source._model if isinstance(source, runs.Runs) else source
             self._start(call.call, function, thread, frameworks.model_context(framework))
         elif isinstance(call, Reservation) and job and call.needs_attempt:
             try:
@@ -538,12 +538,14 @@ class Runs:
         grace_seconds: float = 20,
         max_attempts: int = 10,
         deadline_seconds: int = 600,
-        on_attempt: Callable[[runner.AttemptStart], object] | None = None,
+        on_attempt: Callable[[runs.AttemptStart], object] | None = None,
+        max_runs: int | None = None,
+        job: Callable[[str], object] | None = None,
     ) -> None:
         if not isinstance(chats, Chats):
             raise InvalidRequestError("chats is not the blocking class. Pass mainstem.blocking.Chats(mainstem).")
         self._chats = chats
-        self._runs = runner.Runs(
+        self._runs = runs.Runs(
             chats._chats,
             model,
             folder=folder,
@@ -551,7 +553,9 @@ class Runs:
             grace_seconds=grace_seconds,
             max_attempts=max_attempts,
             deadline_seconds=deadline_seconds,
-            on_attempt=functools.partial(_call_outside_loop, on_attempt) if callable(on_attempt) else on_attempt,
+            on_attempt=functools.partial(runs.call_outside_loop, on_attempt) if callable(on_attempt) else on_attempt,
+            max_runs=max_runs,
+            job=job,
         )
         self._runs._start_model = self._start_model
 
@@ -575,6 +579,20 @@ class Runs:
         """Responds to the webhook of a subscription to the folder, and continues its runs in the background."""
         return self._chats._respond(request, self._runs._wake)
 
+    def take(self, name: str) -> None:
+        """Like `mainstem.Runs.take`. The model gets a thread. An exception in this thread hands the attempt over."""
+        shutdown.watch()
+        thread, release = self._chats._mainstem._thread, asyncio.Event()
+        taking = thread.start(self._runs._take(name, release))
+        try:
+            result_of(taking)
+        except BaseException:
+            # A child of Celery gets its own SIGTERM as SystemExit, and exits without waiting for any thread.
+            thread.call(release.set)
+            with suppress(Exception):
+                result_of(taking)
+            raise
+
     def idle(self) -> None:
         """Returns when this object has no run."""
         self._chats._mainstem._thread.run(self._runs.idle())
@@ -583,11 +601,6 @@ class Runs:
         thread = next(one for one in self._chats._mainstem._threads.copy().values() if one._is_current())
         context = frameworks.model_context(frameworks.framework_of_process())
         thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context))
-
-
-async def _call_outside_loop(function: Callable[[T], object], argument: T) -> None:
-    if inspect.isawaitable(result := await asyncio.to_thread(function, argument)):
-        await result
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.

@@ -42,8 +42,6 @@ class Terms:
     has_model: bool = True
     format: DeclaredFormat | None = None
     """What the model yields, if it is not the model of the first request."""
-    on_wait: Callable[["Attempt"], Awaitable[None]] | None = None
-    """Is called again and again while another run goes first. It can leave the run."""
 
 
 class Attempt:
@@ -63,6 +61,8 @@ class Attempt:
         """A hand-over has begun. steps.py leaves the run at the end of its step."""
         self.notice_shutdown: Callable[[], object] = lambda: None
         """Begins the hand-over if the server has got its signal, so that no step begins before the next look."""
+        self.on_wait: Callable[[Attempt], Awaitable[None]] | None = None
+        """Is called again and again while another run goes first. It can leave the run."""
         self._source = source
         turn.outlives_process = True
         self.run = Run(turn, LocalRuns(), attempt=self)
@@ -109,8 +109,8 @@ class Attempt:
 
     # A stopped job must not keep its worker. The next reader of the log gives its user message an empty answer.
     async def may_wait(self) -> bool:
-        if self.terms.on_wait:
-            await self.terms.on_wait(self)
+        if self.on_wait:
+            await self.on_wait(self)
         return self.run.is_active and self.terms.number > 0
 
     async def end_within(self, seconds: float) -> None:

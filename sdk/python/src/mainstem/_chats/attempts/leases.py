@@ -1,6 +1,7 @@
 """Each attempt of `Runs` holds a stream with a short lease. A closed one is a run that needs a server."""
 
 import asyncio
+import math
 import re
 import secrets
 from contextlib import aclosing, suppress
@@ -9,6 +10,7 @@ from dataclasses import dataclass, replace
 from ... import _times
 from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request, is_wrong_setting
+from ..._labels import label_headers
 from ..._messages import array_of, encode
 from ..._reader import batches
 from ..._writer import InnerWriter, Lease
@@ -18,6 +20,8 @@ from ..format.progress import Cause
 from ..format.records import is_run_id
 from ..store.logger import logger
 
+_NAME = re.compile(r"([\w-]+)\.([0-9]{1,9}|new)", re.ASCII)
+
 
 @dataclass(frozen=True)
 class Ticket:
@@ -25,6 +29,7 @@ class Ticket:
 
     key: str
     number: int
+    """A reservation has 0. Its stream is `KEY.new`, which servers of version 0.3.0 ignore."""
     chat: str
     answer_id: str
 
@@ -50,7 +55,9 @@ class LeaseFolder:
             "Stream-TTL": str(deadline_seconds + _times.LEASE_SPARE_SECONDS),
         }
         body = array_of([encode({"chat": ticket.chat, "answerId": ticket.answer_id})])
-        headers, path = {**settings, "If-None-Match": "*", "Stream-Labels": f"request={own}"}, local.connection.path_of
+        take_within = min(math.ceil(deadline_seconds / 4), _times.TAKE_WITHIN_SECONDS_MAX)
+        labels = label_headers({"request": own, "take_within": str(take_within)})
+        headers, path = {**settings, **labels, "If-None-Match": "*"}, local.connection.path_of
         try:
             put = await local.connection.stream(Request("PUT", path(name), headers, body))
         except MainstemError as error:
@@ -63,24 +70,28 @@ class LeaseFolder:
             put = await local.connection.stream(Request("PUT", path(name), settings, body))
         return InnerWriter(local.sharing, name, lease, put)
 
+    def name_for(self, path: str) -> str | None:
+        """Returns the name in this folder with the last segment of a path, or None if no lease stream can have it."""
+        match = _NAME.fullmatch(path.rpartition("/")[2])
+        return self.prefix + match[0] if match else None
+
+    async def is_untaken(self, key: str) -> bool:
+        """Reports whether the run with this key needs a server."""
+        streams = [stream async for stream in self._mainstem.list(f"{self.prefix}{key}.")]
+        return bool(streams) and all(stream.closed for stream in streams)
+
     async def read_closed(self, name: str) -> tuple[Ticket, Cause] | None:
-        """Returns None unless this folder has a closed lease stream with the last segment of this name."""
-        match = re.fullmatch(r"([\w-]+)\.([0-9]{1,9})", name.rpartition("/")[2], re.ASCII)
-        info = await self._mainstem.info(self.prefix + match[0]) if match else None
-        if not (match and info and info.closed):
+        """Takes a result of `name_for`. Returns None unless this is a closed lease stream."""
+        info = await self._mainstem.info(name)
+        if not (info and info.closed):
             return None
-        try:
-            async with aclosing(
-                batches(self._mainstem._connection, self.prefix + match[0], {}, False, NO_RULES)
-            ) as read:
-                first = next(iter((await anext(read)).messages), None)
-        except NotFoundError:
-            return None
+        first = await first_message(self._mainstem, name)
         if not (
             isinstance(first, dict) and isinstance(first.get("chat"), str) and is_run_id(first.get("answerId", ""))
         ):
             return None
-        ticket = Ticket(match[1], int(match[2]), first["chat"], str(first["answerId"]))
+        key, _, number = name.removeprefix(self.prefix).partition(".")
+        ticket = Ticket(key, 0 if number == "new" else int(number), first["chat"], str(first["answerId"]))
         return ticket, "handover" if info.close_reason == "request" else "lost"
 
     async def delete(self, ticket: Ticket) -> None:
@@ -122,4 +133,17 @@ class LeaseFolder:
             raise DeniedError(text, status=error.status, reason=error.reason) from error
 
     def _name_of(self, ticket: Ticket) -> str:
-        return f"{self.prefix}{ticket.key}.{ticket.number}"
+        return f"{self.prefix}{ticket.key}.{ticket.number or 'new'}"
+
+
+def is_reservation(name: str) -> bool:
+    return name.endswith(".new")
+
+
+async def first_message(mainstem: Mainstem, name: str) -> object:
+    """Returns None if the stream is missing or empty."""
+    try:
+        async with aclosing(batches(mainstem._connection, name, {}, False, NO_RULES)) as read:
+            return next(iter((await anext(read)).messages), None)
+    except NotFoundError:
+        return None

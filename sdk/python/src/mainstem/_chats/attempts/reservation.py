@@ -31,8 +31,9 @@ class Reservation:
         try:
             run.begin()
             await run.placed()
-            # No writer watches the stream of a run that waits in a queue, so this is the only look for a deletion.
-            if run.is_active and not await chat.mainstem.info(chat.runs.name_of(run.turn.id)):
+            # No writer watches the stream of a job that waits in its queue, so this is the only look for a deletion.
+            is_job = not self.attempt.lease
+            if is_job and run.is_active and not await chat.mainstem.info(chat.runs.name_of(run.turn.id)):
                 run.refuse("deleted")
         finally:
             self.attempt.leave()

@@ -1,217 +1,48 @@
-"""`Runs`: answers that another server continues after a crash or a deploy.
+"""The work of `Runs` in one event loop.
 
-SIGTERM arrives here: `_Runner._watch` sees the sign of the server, and calls `hand_over`. `_Runner._follow` finds the
-runs that need a server, and gives them to takeover.py.
+SIGTERM arrives here: `_watch` sees the sign of the server, and calls `hand_over`. `_follow` finds the runs that need a
+server. `_serve` gives each to takeover.py, or to the queue, whose task calls `take`.
 """
 
 import asyncio
-import inspect
-import math
 import random
 import threading
-import weakref
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
 from ... import _times
 from ..._client import Mainstem
-from ..._connection import impatiently
-from ..._names import escape_name
-from ..._tasks import is_set_within, keep
-from ...errors import InvalidRequestError, MainstemError, WebhookError
-from ...parts import InterruptedCall
-from ..format.declared import DeclaredFormat, check_format
-from ..format.options import Options
+from ..._tasks import both, is_set_within
+from ...errors import MainstemError
+from ..format.declared import DeclaredFormat
 from ..format.progress import Cause
-from ..format.request import ChatRequest
-from ..routes import frameworks, shutdown
-from ..routes.answering import Answering, stored_format
-from ..routes.responses import Reply, Request, header, json_reply, text_reply
-from ..run.model_call import Model, check_model
+from ..routes import shutdown
+from ..routes.answering import stored_format
 from ..store.chat import Chat
 from ..store.logger import logger
 from .attempt import Attempt, Terms
+from .backlog import Backlog
+from .forks import Forks
+from .giving_way import GivingWay
 from .leases import LeaseFolder
-from .start import Plan
+from .reservation import Reservation
 from .steps import StepwiseCall
 from .takeover import Takeover, Won
 
-# A wake lists at most 1,000 streams.
-_WAKE_BYTES_MAX = 4 * 1024 * 1024
-
-
-class AsyncChats(Protocol):
-    """What `Runs` needs of `mainstem.Chats`."""
-
-    _mainstem: Mainstem
-    _options: Options
-
-    def _chat(self, name: str) -> Chat: ...
-
-    async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any: ...
+_SENDINGS_MAX = 4
 
 
 @dataclass(frozen=True)
-class AttemptStart:
-    """The argument of `on_attempt`."""
-
-    chat: str
-    answer_id: str
-    attempt: int
-    """The number of the attempt that begins. It is at least 2."""
-    cause: str
-    """Is "handover" if the last server has left the run, and "lost" if it has died or lost the store."""
-    interrupted: list[InterruptedCall]
-    """The calls whose outcome is unknown."""
-
-
-class Runs:
-    """Continues answers whose server has stopped. Pass it to `Chats.answer` in place of its model.
-
-    Args:
-        chats: The later attempts use its client and its options.
-        model: The model of all attempts. In a later one, `run.messages` ends with the finished steps.
-        folder: All servers that can continue each other's runs share it. It must be outside of the folders of users,
-            and the key needs the scopes read, append, create and delete there.
-        format: What the model yields. Default: the argument of `answer`, and "ai-sdk" for a run of JavaScript.
-        grace_seconds: At a hand-over, the running step has this time to finish.
-        max_attempts: A run fails when this many attempts were lost, or when this many in a row have stored no step.
-        deadline_seconds: A run is lost if no attempt has been alive for this time.
-        on_attempt: A function, async or not, that gets an `AttemptStart` when this server continues a run.
-    """
-
-    def __init__(
-        self,
-        chats: AsyncChats,
-        model: Model,
-        *,
-        folder: str,
-        format: DeclaredFormat | None = None,
-        grace_seconds: float = 20,
-        max_attempts: int = 10,
-        deadline_seconds: int = 600,
-        on_attempt: Callable[[AttemptStart], object] | None = None,
-    ) -> None:
-        if not inspect.iscoroutinefunction(getattr(chats, "answer", None)):
-            raise InvalidRequestError("chats is not the class for asyncio. Use mainstem.blocking.Runs with it.")
-        check_model(model)
-        if format is not None:
-            check_format(format)
-        if not (isinstance(folder, str) and folder.endswith("/")):
-            raise InvalidRequestError('folder is no folder. End it with a slash, as in "runs/chat/".')
-        _check_grace(grace_seconds)
-        if type(max_attempts) is not int or max_attempts < 1:
-            raise InvalidRequestError(f"max_attempts is {max_attempts!r}. Pass an int that is at least 1.")
-        lowest, highest = chats._options.lease_seconds + 1, min(chats._options.ttl_seconds, 86_400)
-        if type(deadline_seconds) is not int or not lowest <= deadline_seconds <= highest:
-            remedy = f"Pass an int above lease_seconds ({lowest - 1}), and at most {highest}."
-            raise InvalidRequestError(f"deadline_seconds is {deadline_seconds!r}. {remedy}")
-        if not (on_attempt is None or callable(on_attempt)):
-            raise InvalidRequestError("on_attempt is no function. Pass one that takes an AttemptStart.")
-        self._chats = chats
-        self._model = model
-        self._deadline_seconds = deadline_seconds
-        self._on_attempt = on_attempt
-        # The blocking class replaces it.
-        self._start_model: Callable[[StepwiseCall], None] = self._start_task
-        self._settings = _Settings(
-            chats._mainstem,
-            chats._chat,
-            LeaseFolder(chats._mainstem, escape_name(folder), chats._options.lease_seconds),
-            format,
-            max_attempts,
-            grace_seconds,
-            lambda call: self._start_model(call),
-            self._report,
-        )
-        # A forked process has another event loop.
-        self._runners: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Runner] = weakref.WeakKeyDictionary()
-
-    async def __aenter__(self) -> "Runs":
-        await self.start()
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.hand_over()
-
-    async def start(self) -> None:
-        """Checks the rights for the folder, and then continues each run there that needs a server.
-
-        If the store is slow or away, it returns after a few seconds, and does both in the background.
-        """
-        if self._runner.leaving.is_set():
-            raise InvalidRequestError("These runs have been handed over. Create another Runs.")
-        is_checked = await self._settings.leases.try_rights()
-        shutdown.end_readers_too()
-        self._runner.follow(is_checked)
-
-    async def hand_over(self, *, grace_seconds: float | None = None) -> None:
-        """Leaves all runs to other servers, and takes no more. It first lets their steps finish, within the grace.
-
-        An orderly end of the server has the same effect. A later user message is stored, and handed over at once.
-        """
-        if grace_seconds is not None:
-            _check_grace(grace_seconds)
-        self._runner.hand_over(grace_seconds)
-        await self.idle()
-
-    async def handle_wake(self, request: object) -> Any:
-        """Responds to the webhook of a subscription to the folder, and continues its runs in the background.
-
-        `request` is that of FastAPI, Starlette or Django. A function must then wait with `idle` or `hand_over`.
-        """
-        return await self._chats._respond(request, self._wake)
-
-    async def idle(self) -> None:
-        """Returns when this object has no run."""
-        await self._runner.idle()
-
-    @property
-    def _runner(self) -> "_Runner":
-        loop = asyncio.get_running_loop()
-        return self._runners.get(loop) or self._runners.setdefault(loop, _Runner(self._settings))
-
-    def _answer(self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object) -> Answering:
-        plan = Plan(format, self._deadline_seconds, data, self._settings.leases, is_reserved=False)
-        attempt = Attempt.of_request(chat, request, plan)
-        self._runner.add(attempt)
-        return Answering(StepwiseCall(attempt))
-
-    async def _wake(self, request: Request) -> Reply:
-        signature = header(request.headers, b"webhook-signature")
-        if (body := await request.read(_WAKE_BYTES_MAX)) is None:
-            return text_reply(413, "The body is too large for a wake.")
-        try:
-            wake = await impatiently(self._settings.mainstem.verify_webhook(body=body, signature=signature))
-            await self._runner.take_now([stream.path for stream in wake.streams if stream.closed])
-        except WebhookError as error:
-            return text_reply(401, str(error))
-        except MainstemError as error:
-            logger.error("This server cannot continue the runs of a wake. %s", error)
-            return text_reply(503, "The runs cannot continue at the moment. Try again.")
-        if self._runner.leaving.is_set():
-            return text_reply(503, "This server has handed over its runs. Try again.")
-        return json_reply({"done": True})
-
-    def _start_task(self, call: StepwiseCall) -> None:
-        keep(frameworks.start_model(frameworks.framework_of_process(), call.drive_alone(self._model)))
-
-    async def _report(self, cause: Cause, call: StepwiseCall) -> None:
-        turn = call.run.turn
-        unknown = [one for one in call.interrupted if one.id not in call.unstarted]
-        start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
-        try:
-            if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):
-                await result
-        except Exception:
-            logger.exception("on_attempt has failed for %s.", turn.chat.name)
+class Queue:
+    send: Callable[[str], Awaitable[None]]
+    forks: Forks
 
 
 @dataclass(frozen=True)
-class _Settings:
+class Settings:
     """The arguments of `Runs`."""
 
     mainstem: Mainstem
@@ -222,12 +53,12 @@ class _Settings:
     grace_seconds: float
     start_model: Callable[[StepwiseCall], None]
     on_start: Callable[[Cause, StepwiseCall], Awaitable[None]]
+    max_runs: int | None
+    queue: Queue | None
 
 
-class _Runner:
-    """The work of `Runs` in one event loop."""
-
-    def __init__(self, settings: _Settings) -> None:
+class Runner:
+    def __init__(self, settings: Settings) -> None:
         self.leaving = asyncio.Event()
         """Is set from the hand-over on."""
         self._settings = settings
@@ -235,11 +66,20 @@ class _Runner:
         self._attempts: set[Attempt] = set()
         # What `idle` waits for: the runs, and the tries to take one.
         self._work: set[asyncio.Task[None]] = set()
-        self._takeover = Takeover(
-            settings.leases, settings.chat_of, settings.max_attempts, self.leaving, self._continue
-        )
+        # The closed lease streams for whose runs this process keeps a place.
+        self._electing: set[str] = set()
+        self._backlog = Backlog(has_queue=bool(settings.queue))
+        # The backlog or the room has changed.
+        self._changed = asyncio.Event()
+        self._sendings = asyncio.Semaphore(_SENDINGS_MAX)
+        self._takeover = Takeover(settings.leases, settings.chat_of, settings.max_attempts, self.leaving)
         self._following: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
+
+    @property
+    def has_room(self) -> bool:
+        limit = self._settings.max_runs
+        return limit is None or len(self._attempts) + len(self._electing) < limit
 
     def follow(self, is_checked: bool) -> None:
         if not (self.leaving.is_set() or (self._following and not self._following.done())):
@@ -250,16 +90,42 @@ class _Runner:
         """Includes an attempt in the hand-over, also if this has begun."""
         self._attempts.add(attempt)
         attempt.notice_shutdown = self._notice_shutdown
-        attempt.run.task.add_done_callback(lambda _: self._attempts.discard(attempt))
+        attempt.on_wait = GivingWay(self._settings.leases, lambda: bool(self._settings.queue) or not self.has_room)
+        attempt.run.task.add_done_callback(lambda _: self._remove(attempt))
         self._track(attempt.run.task)
         if self.leaving.is_set():
             self._hand_over(attempt)
         self._watch()
 
+    async def reserve(self, reservation: Reservation) -> None:
+        self._track(reservation.run.task)
+        await reservation.enter()
+        if self._settings.queue and reservation.needs_attempt and (lease := reservation.attempt.lease):
+            self._track(self._start(self._send_first(lease.name)))
+
+    async def take(self, name: str, release: asyncio.Event) -> None:
+        """Returns when the attempt after this lease stream has ended, if it gets one. `release` hands it over."""
+        if self._notice_shutdown() or not self.has_room:
+            return
+        taken: list[Attempt] = []
+        try:
+            await asyncio.shield(self._track(self._start(self._elect(name, taken.append))))
+        except MainstemError:
+            # Only the closed lease stream remains, and its next task deletes it.
+            if not taken:
+                raise
+        for attempt in taken:
+            attempt.run.task.add_done_callback(lambda _: release.set())
+            await release.wait()
+            self._hand_over(attempt)
+            await asyncio.wait([attempt.run.task])
+
     def hand_over(self, grace_seconds: float | None) -> None:
         """A further call can shorten the grace."""
         self._grace_seconds = self._grace_seconds if grace_seconds is None else grace_seconds
         self.leaving.set()
+        if queue := self._settings.queue:
+            queue.forks.hand_over(self._grace_seconds)
         for task in self._following, self._watching:
             if task and task.cancel():
                 self._track(task)
@@ -270,12 +136,20 @@ class _Runner:
         while self._work:
             await asyncio.wait(self._work)
 
-    async def take_now(self, names: list[str]) -> None:
-        """Returns when each of these lease streams has a successor or needs none. It raises the first failure."""
-        tasks = [self._track(self._start(self._takeover.take(name))) for name in names]
-        for result in await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True)):
-            if isinstance(result, BaseException):
-                raise result
+    async def serve_now(self, names: list[str]) -> bool:
+        """Reports whether it had room for all these lease streams. It raises the first failure."""
+        while names and self.has_room:
+            tasks = []
+            while names and self.has_room:
+                tasks.append(self._track(self._start(self._serve(names.pop(0)))))
+            for result in await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True)):
+                if isinstance(result, BaseException):
+                    raise result
+        return not names
+
+    def _remove(self, attempt: Attempt) -> None:
+        self._attempts.discard(attempt)
+        self._changed.set()
 
     def _hand_over(self, attempt: Attempt) -> None:
         attempt.is_leaving = True
@@ -293,8 +167,10 @@ class _Runner:
 
     # A server first waits for its requests, and only then ends the lifespan. A script waits for its threads.
     def _notice_shutdown(self) -> bool:
-        if not self.leaving.is_set() and (shutdown.has_begun() or not threading.main_thread().is_alive()):
-            self.hand_over(None)
+        grace = self._settings.queue.forks.grace_of_parent() if self._settings.queue else None
+        is_due = grace is not None or shutdown.has_begun() or not threading.main_thread().is_alive()
+        if is_due and not self.leaving.is_set():
+            self.hand_over(grace)
         return self.leaving.is_set()
 
     def _watch(self) -> None:
@@ -307,25 +183,74 @@ class _Runner:
             self._watching = self._start(watch())
 
     async def _follow(self, is_checked: bool) -> None:
-        mainstem, prefix = self._settings.mainstem, self._settings.leases.prefix
-        seen: set[str] = set()
+        leases = self._settings.leases
 
         async def follow() -> None:
-            nonlocal seen
-            async with aclosing(mainstem.follow(prefix, shallow=True)) as folders:
+            async with aclosing(self._settings.mainstem.follow(leases.prefix, shallow=True)) as folders:
                 async for folder in folders:
-                    closed = {stream.name for stream in folder.streams if stream.closed}
-                    for name in closed - seen:
-                        self._track(self._start(self._take_soon(name)))
-                    seen = closed
+                    self._backlog.update(one for one in folder.streams if one.closed and leases.name_for(one.name))
+                    self._changed.set()
 
         if not is_checked:
-            await self._persist(self._settings.leases.check_rights, f"check its rights for {prefix}")
-        await self._persist(follow, f"follow the folder {prefix}")
+            await self._persist(leases.check_rights, f"check its rights for {leases.prefix}")
+        await both(self._persist(follow, f"follow the folder {leases.prefix}"), self._serve_backlog())
 
-    async def _take_soon(self, name: str) -> None:
-        await asyncio.sleep(_times.SPREAD_SECONDS * random.random())
-        await self._persist(partial(self._takeover.take, name), f"continue the run of {name}")
+    async def _serve_backlog(self) -> None:
+        while not self.leaving.is_set():
+            self._changed.clear()
+            for name in self._backlog.due():
+                if self.has_room:
+                    self._backlog.begin(name)
+                    self._track(self._start(self._try(name, self._serve(name, is_spread=True))))
+            await is_set_within(self._backlog.seconds_until_due() if self.has_room else None, self._changed)
+
+    async def _try(self, name: str, work: Awaitable[None]) -> None:
+        try:
+            await work
+        except Exception as error:  # The token function of the application can raise anything.
+            logger.error("This server cannot continue the run of %s, and tries again. %s", name, error)
+            self._backlog.end(name, has_failed=True)
+        else:
+            self._backlog.end(name, has_failed=False)
+        self._changed.set()
+
+    def _serve(self, path: str, *, is_spread: bool = False) -> Coroutine[Any, Any, None]:
+        name = self._settings.leases.name_for(path)
+        assert name
+        return self._send(name) if self._settings.queue else self._elect(name, is_spread=is_spread)
+
+    async def _send(self, name: str) -> None:
+        assert self._settings.queue
+        async with self._sendings:
+            if not self.leaving.is_set():
+                await self._settings.queue.send(name)
+
+    # The reservation stands, so the answer is only late.
+    async def _send_first(self, name: str) -> None:
+        assert self._settings.queue
+        try:
+            await self._settings.queue.send(name)
+        except Exception:
+            logger.exception("job has failed for %s. A process that has called Runs.start sends it again.", name)
+
+    # It keeps a place from its call on, and not only from the start of its result.
+    def _elect(
+        self, name: str, on_taken: Callable[[Attempt], object] = lambda _: None, *, is_spread: bool = False
+    ) -> Coroutine[Any, Any, None]:
+        def start(won: Won) -> None:
+            self._electing.discard(name)
+            on_taken(self._continue(won))
+
+        async def elect() -> None:
+            try:
+                await asyncio.sleep(_times.SPREAD_SECONDS * random.random() if is_spread else 0)
+                await self._takeover.take(name, start)
+            finally:
+                self._electing.discard(name)
+                self._changed.set()
+
+        self._electing.add(name)
+        return elect()
 
     async def _persist(self, work: Callable[[], Awaitable[None]], purpose: str) -> None:
         seconds = _times.TAKE_RETRY_SECONDS
@@ -338,14 +263,11 @@ class _Runner:
             seconds = min(2 * seconds, _times.TAKE_RETRY_SECONDS_MAX)
         return None
 
-    def _continue(self, won: Won) -> None:
+    def _continue(self, won: Won) -> Attempt:
         own = self._settings.format
         format = own if own and stored_format(own) == stored_format(won.stored.job["format"]) else None
         attempt = Attempt.of_store(won.stored, Terms(won.number, won.kept, format=format), won.lease)
         self.add(attempt)
-        self._settings.start_model(StepwiseCall(attempt, partial(self._settings.on_start, won.cause)))
-
-
-def _check_grace(seconds: object) -> None:
-    if not (isinstance(seconds, int | float) and not isinstance(seconds, bool) and 0 <= seconds < math.inf):
-        raise InvalidRequestError(f"grace_seconds is {seconds!r}. Pass a number that is not negative.")
+        on_start = partial(self._settings.on_start, won.cause) if won.number > 1 else None
+        self._settings.start_model(StepwiseCall(attempt, on_start))
+        return attempt

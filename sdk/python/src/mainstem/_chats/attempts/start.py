@@ -41,6 +41,8 @@ def job_of(turn: Turn, plan: Plan) -> Json:
     body = {field: value for field, value in request.body.items() if field not in ("messages", "message")}
     job |= present({"format": plan.format, "body": body or None, "continues": request.continues})
     job |= present({"key": secrets.token_hex(16) if plan.leases else None, "data": plan.data})
+    if plan.leases and plan.is_reserved:
+        job["reserved"] = True
     if plan.format and request.answer_id:
         job["files"] = True
     if turn.overlap != "replace" or request.has_approval:

@@ -56,7 +56,7 @@ class StoredRun:
                         remedy = "Give answers no retention."
                         raise GoneError(f"A retention has removed the beginning of {self.name}. {remedy}")
                     for head in batch.messages[: 0 if self._length else 1]:
-                        self.job = head["job"] if isinstance(head, dict) and isinstance(head.get("job"), dict) else {}
+                        self.job = job_in(head)
                     for record in batch.messages:
                         self.progress.add(record)
                         self.notes.add(record)
@@ -79,7 +79,7 @@ class StoredRun:
         With `is_exact`, it changes nothing and returns False if the stream has grown since the last read.
         """
         writer = self.writer = self._next_writer()
-        # A first attempt of a job has no cause.
+        # The first attempt after a reservation has no cause.
         record: Json = {
             "mainstem": "attempt",
             "number": number,
@@ -142,6 +142,11 @@ class StoredRun:
         writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
         writer.label_rejection(outcome_label("failed"))
         return writer
+
+
+def job_in(head: object) -> Json:
+    """Returns the description in the first message of a run. It is empty if there is none."""
+    return head["job"] if isinstance(head, dict) and isinstance(head.get("job"), dict) else {}
 
 
 async def record_end(chat: Chat, id: str) -> None:

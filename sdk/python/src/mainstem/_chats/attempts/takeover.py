@@ -15,11 +15,13 @@ from ...errors import GoneError, InvalidRequestError, MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json
 from ..format.progress import Cause, is_complete
+from ..format.records import FAILURE
+from ..log import DamagedError
 from ..log.placement import RECENT_MESSAGES
 from ..log.tree import last_nodes
 from ..store.chat import Chat
 from ..store.logger import logger
-from ..store.run_streams import close_stream
+from ..store.run_streams import close_stream, is_blocked
 from .leases import LeaseFolder, Ticket
 from .stored_run import StoredRun, is_superfluous, record_end
 
@@ -39,23 +41,17 @@ class Won:
 
 class Takeover:
     def __init__(
-        self,
-        leases: LeaseFolder,
-        chat_of: Callable[[str], Chat],
-        max_attempts: int,
-        leaving: asyncio.Event,
-        start: Callable[[Won], None],
+        self, leases: LeaseFolder, chat_of: Callable[[str], Chat], max_attempts: int, leaving: asyncio.Event
     ) -> None:
-        """`start` calls the model. Once `leaving` is set, this server takes no further run."""
+        """Once `leaving` is set, this server takes no further run."""
         self._leases = leases
         self._chat_of = chat_of
         self._max_attempts = max_attempts
         self._leaving = leaving
-        self._start = start
         self._room = asyncio.Semaphore(_TAKINGS_MAX)
 
-    async def take(self, name: str) -> None:
-        """Begins the next attempt after a closed lease stream, unless another server does or the run has ended."""
+    async def take(self, name: str, start: Callable[[Won], None]) -> None:
+        """Calls `start` with the attempt after a closed lease stream, unless another server wins or none is needed."""
         leases = self._leases
         # The reads precede the election, so a server that lacks a right keeps no other one from the run.
         async with self._room:
@@ -68,9 +64,11 @@ class Takeover:
             if is_open and stored.progress.number <= ticket.number:
                 if self._leaving.is_set():
                     return
-                if lease := await leases.hold(ticket.next, stored.job["deadline"]):
+                if lease := await self._elect(stored, ticket.next):
                     with _naming_rights(ticket.chat):
-                        await self._continue(stored, ticket.next, cause, lease)
+                        won = await self._continue(stored, ticket.next, cause, lease)
+                    if won:
+                        start(won)
             await impatiently(leases.delete(ticket))
 
     # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
@@ -85,7 +83,17 @@ class Takeover:
             await record_end(stored.chat, stored.id)
         return is_open and stored.job.get("key") == ticket.key
 
-    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: InnerWriter) -> None:
+    async def _elect(self, stored: StoredRun, ticket: Ticket) -> InnerWriter | None:
+        try:
+            return await self._leases.hold(ticket, stored.job["deadline"])
+        except MainstemError as error:
+            if not is_blocked(error):
+                raise
+        # No server can hold a lease in this folder.
+        await stored.chat.runs.close_as_lost(stored.id)
+        return None
+
+    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: InnerWriter) -> Won | None:
         try:
             kept = await self._begin(stored, ticket, cause)
         except BaseException:
@@ -94,18 +102,26 @@ class Takeover:
             raise
         if kept is None:
             lease.end_heartbeats()
-            return await impatiently(self._leases.delete(ticket))
-        return self._start(Won(stored, ticket.number, cause, kept, lease))
+            await impatiently(self._leases.delete(ticket))
+            return None
+        return Won(stored, ticket.number, cause, kept, lease)
 
     # Returns the events that the attempt keeps, or None if the run has ended.
     async def _begin(self, stored: StoredRun, ticket: Ticket, cause: Cause) -> list[Any] | None:
         limit = self._max_attempts
-        if not await impatiently(_is_in_log(stored)):
+        try:
+            is_in_log = await impatiently(_is_in_log(stored))
+        except DamagedError as error:
+            # Each further election would meet it too.
+            logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
+            await close_stream(stored.chat.mainstem, stored.name, FAILURE, "failed")
+            return None
+        if not is_in_log:
             await stored.chat.runs.close_as_lost(stored.id)
             return None
         while True:
             kept = stored.progress.finished_steps()
-            is_spent = stored.progress.number < ticket.number and stored.progress.spent_after(cause) >= limit
+            is_spent = max(stored.progress.number, 1) < ticket.number and stored.progress.spent_after(cause) >= limit
             if is_spent and not is_complete(kept):
                 text = f"The answer is incomplete, because its server has stopped {limit} times."
                 logger.error(

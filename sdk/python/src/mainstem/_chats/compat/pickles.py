@@ -6,7 +6,7 @@ Frozen. `import mainstem` calls it. A cache or a queue outlives a deploy, during
 import sys
 
 from .. import attempts
-from ..attempts import runner
+from ..attempts import runs
 from ..format import views
 from ..routes import applications, responses
 from ..run import model_call
@@ -20,7 +20,7 @@ _MODULES = {
     "_chats.model": model_call,
     "_chats.wire": responses,
     "_jobs": attempts,
-    "_jobs.runs": runner,
+    "_jobs.runs": runs,
     "_responses": applications,
 }
 # The values and the errors. A new pickle has their old module too, so that 0.3.0 can load it.
@@ -31,7 +31,7 @@ _CLASSES: dict[type, str] = {
     views.ChatEntry: "_chats.listing",
     views.ChatList: "_chats.listing",
     responses.BrokenResponseError: "_chats.wire",
-    runner.AttemptStart: "_jobs.runs",
+    runs.AttemptStart: "_jobs.runs",
 }
 
 

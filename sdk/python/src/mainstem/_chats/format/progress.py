@@ -80,7 +80,9 @@ class Progress:
     def add(self, message: Any) -> None:
         # A server repeats its attempt if it has got no response.
         if is_attempt(message) and (number := number_of(message) or self.number + 1) > self.number:
-            self.number, self._failures = number, self._failures_after(message.get("cause"))
+            # Only a reservation precedes the message of a first attempt, and it counts for no limit.
+            self._failures = self._failures_after(message.get("cause")) if number > 1 else self._failures
+            self.number = number
             self._has_stored_step = False
         records = self._copies.add(message)
         if records:

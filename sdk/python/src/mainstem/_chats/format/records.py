@@ -76,7 +76,7 @@ def is_attempt(record: object) -> bool:
 def has_direct_sender(record: object) -> bool:
     """Reports whether a message begins a run of `Runs`, whose first attempt sends its events directly to the sender."""
     job = record.get("job") if isinstance(record, dict) and "mainstem" in record else None
-    return isinstance(job, dict) and "key" in job
+    return isinstance(job, dict) and "key" in job and not job.get("reserved")
 
 
 def number_of(attempt: Any) -> int:

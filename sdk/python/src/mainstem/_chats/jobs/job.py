@@ -60,6 +60,7 @@ class Job:
                 raise
             if has_begun:
                 self._attempt = Attempt.of_store(stored, terms)
+                self._attempt.on_wait = None if self._is_last else _give_way_to_retry
                 return StepwiseCall(self._attempt)
         return None
 
@@ -118,8 +119,7 @@ class Job:
         if self._has_model and not self._continues:
             decisions = decisions_of(job["waits"]["request"].get("messages") or [] if "waits" in job else [])
             kept = progress.earlier_results([decision.call.id for decision in decisions if decision.is_approved])
-        on_wait = None if self._is_last else _give_way_to_retry
-        return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model, on_wait=on_wait)
+        return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model)
 
 
 # A job that waits for a retry must not keep its worker, because the retry can need it.
