@@ -6,7 +6,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { after, before, describe, it } from "node:test"
 import { type Package, today, withSite, Worker } from "./public/attempts.ts"
-import { message } from "./public/pages.ts"
+import { Device } from "./public/devices.ts"
+import { message, summary } from "./public/pages.ts"
 import { type Script, ScriptedAgent } from "./public/scripts.ts"
 import { timeout } from "./public/support.ts"
 
@@ -42,6 +43,31 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
       await (await former!.chats.answer({ id: "a", messages: [message("q")] }, current!.runs)).text()
       await (await current!.chats.answer({ id: "b", messages: [message("q")] }, former!.runs)).text()
       assert.match(current!.errors.join("\n"), /^Error: A wrapper has called .*\nError: .* Install only one version.*$/)
+    }),
+  )
+
+  it(
+    "continue a stopped answer only on a server of today, and both show it",
+    withSite(async (site) => {
+      const worker = new Worker()
+      const [earlier] = [old, today].map((sdk) => site.add(worker.generate, {}, {}, sdk))
+      const tab = new Device(site.fetch, { id: site.id })
+      try {
+        worker.at("text 2")
+        await tab.chat.send({ text: "q" })
+        await tab.shows("q", "step 1 output-available step ")
+        await tab.chat.stop()
+        await tab.rests("q", "step 1 output-available step ")
+        assert.equal(await tab.chat.continueAnswer(), false)
+        assert.match(tab.state.error!.message, /The server is too old/)
+        site.servers.reverse()
+        assert.equal(await tab.state.failed[0]!.retry(), true)
+        await tab.rests("q", "step 1 output-available step 2 output-available done")
+        const { messages, outcomes } = await earlier!.chats.history(site.id)
+        assert.deepEqual([summary(messages), outcomes, worker.calls], [tab.texts, undefined, ["c1", "c2"]])
+      } finally {
+        tab.close()
+      }
     }),
   )
 

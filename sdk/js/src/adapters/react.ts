@@ -45,6 +45,7 @@ export function useSharedChat<M extends UIMessage = UIMessage>(
     stop,
     edit,
     regenerate,
+    continueAnswer: chat.continueAnswer,
     approve,
     addToolOutput,
     showVersion,

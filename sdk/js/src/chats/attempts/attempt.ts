@@ -123,7 +123,7 @@ export class LeasedAttempt implements Attempt {
   }
 
   messagesAfter(messages: UIMessage[]): Promise<UIMessage[]> {
-    return this.#steps.messagesAfter(messages, this.#run.turn.id, this.#run.turn.continues)
+    return this.#steps.messagesAfter(messages, this.#run.turn)
   }
 
   prepare<T extends ToolSet>(plain: Prepared<T>, options: PrepareOptions<T>): Promise<Prepared<T>> {

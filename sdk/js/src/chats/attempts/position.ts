@@ -201,9 +201,8 @@ export class Position<T extends ToolSet> {
   }
 
   async #build(): Promise<StepResult<T>[]> {
-    const { events, notes } = this.#steps.kept
-    const count = events.filter(({ type }) => type === "start-step").length
-    const calls = count ? callsOfModel(await this.#steps.answer(), count) : []
+    const { notes } = this.#steps.kept
+    const calls = callsOfModel(...(await this.#steps.position()))
     return Promise.all(calls.map((parts, number) => stepResultOf(parts, number, notes.get(number) ?? {}, this.#tools)))
   }
 }

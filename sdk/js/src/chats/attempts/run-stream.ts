@@ -8,6 +8,7 @@ import { format, type Job, will } from "../format/records.ts"
 import { hasApproval } from "../format/request.ts"
 import type { CreateWriter, RunParts } from "../run/attempt-interface.ts"
 import type { Chat } from "../store/chat.ts"
+import { statedOutcome } from "../store/run-streams.ts"
 import type { Lease, Leases } from "./leases.ts"
 
 /** What the stream of a run has. */
@@ -28,7 +29,8 @@ export function writerOptions(chat: Chat, runId: string, number: number, epoch: 
   const explain = async (error: Error) => {
     if (!(error instanceof ClosedError)) return error
     const info = await chat.mainstem.info(chat.runs.nameOf(runId)).catch(noop)
-    if (info?.labels.outcome === "stopped" && Number(info.labels.attempt ?? 1) === number) return error
+    const isStopped = info && (statedOutcome(info) ?? "stopped") === "stopped"
+    if (isStopped && Number(info.labels.attempt ?? 1) === number) return error
     return fenced(error)
   }
   return { ...ttlOf(chat.options), leaseSeconds: deadline, will, attempt: { epoch, explain } }

@@ -12,6 +12,7 @@ import { replay } from "../format/messages.ts"
 import { type Call, endedCallOf, type Kept, type StepNote } from "../format/progress.ts"
 import { approvedOf, nameOf, unknownText, unstartedText } from "../format/results.ts"
 import type { StartRecord } from "../format/starts.ts"
+import type { Turn } from "../run/turn.ts"
 import { Boundaries } from "./boundaries.ts"
 
 type OwnRecord = StartRecord | { mainstem: "saved" } | ({ mainstem: "step"; number: number } & StepNote)
@@ -61,7 +62,7 @@ export class Steps {
   #isHalted = false
   #drained: Promise<void> | undefined
   // Where the answer so far begins.
-  #origin: { id: string; earlier: UIMessage | undefined } | undefined
+  #origin: { id: string; earlier: UIMessage | undefined; count: number } | undefined
   // The next step only ends the loop.
   #isLastStep = false
   // A framework runs the tools.
@@ -110,12 +111,19 @@ export class Steps {
   }
 
   /** Returns the messages of the log with the answer so far. */
-  async messagesAfter(messages: UIMessage[], runId: string, continues: string | undefined): Promise<UIMessage[]> {
+  async messagesAfter(messages: UIMessage[], { id: runId, continues, earlierSteps }: Turn): Promise<UIMessage[]> {
     const earlier = messages.at(-1)?.id === continues ? messages.at(-1) : undefined
     const id = continues ?? this.kept.events.find((event) => event.type === "start")?.messageId ?? runId
-    this.#origin = { id, earlier }
+    this.#origin = { id, earlier, count: earlierSteps }
     const answer = await this.answer()
     return answer?.parts.length ? [...messages.slice(0, earlier && -1), answer] : messages
+  }
+
+  /** Returns the answer so far, and how many of its last steps belong to the loop. */
+  async position(): Promise<[UIMessage | undefined, number]> {
+    const { earlier, count } = this.#origin!
+    const all = count + this.kept.events.filter(({ type }) => type === "start-step").length
+    return [all ? ((await this.answer()) ?? earlier) : undefined, all]
   }
 
   /** Returns the answer of the earlier attempts, with the results of the repeated calls. */

@@ -13,15 +13,17 @@ export type Change =
    */
   | { type: "send" | "edit" | "regenerate"; messageId: string; message: UIMessage }
   | { type: "results"; messageId: string; results: ToolResult[] }
+  /** `last` names the answer, and has no parts. If the answer has no message, it is the user message. */
+  | { type: "continue"; messageId: string; last: UIMessage }
   | { type: "stop"; messageId?: undefined; answerIds: string[] }
   | { type: "version"; messageId: string; branch: string }
   | { type: "metadata"; messageId: string | undefined; values: Record<string, unknown> }
 
 /** An action that starts an answer. */
-export type Ask = Extract<Change, { message: UIMessage } | { type: "results" }>
+export type Ask = Extract<Change, { message: UIMessage } | { type: "results" | "continue" }>
 
 export function isAsk(change: Change): change is Ask {
-  return "message" in change || change.type === "results"
+  return "message" in change || change.type === "results" || change.type === "continue"
 }
 
 /** Returns the messages as they will be. The stored chat can already have the change. */
@@ -40,11 +42,18 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
   if (stored.answerId === answerId) return true
   if (change.type === "send") return hasUserMessage(stored, change.messageId)
   if (change.type === "results") return missingResults(change, stored).length === 0
+  if (change.type === "continue") return isContinued(change.messageId, stored)
   const index = stored.messages.findIndex(({ id }) => id === change.message.id)
   if (index < 0) return false
   if (change.type === "edit") return isEqual(stored.messages[index]!.parts, change.message.parts)
   const answer = stored.messages[index + 1]
   return answer?.role === "assistant" && answer.id === answerId
+}
+
+// Another tab can have been first. A server of version 0.3.0 shows the old outcome until the new run has ended.
+function isContinued(messageId: string, { messages, outcomes, answerId }: Stored): boolean {
+  if (answerId && messages.at(-1)?.id === messageId) return true
+  return !outcomes[messageId] && messages.some(({ id }) => id === messageId)
 }
 
 /**

@@ -33,6 +33,7 @@ export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatAc
   readonly stop: Actions<M>["stop"] = () => this.#owner().stop()
   readonly edit: Actions<M>["edit"] = (...args) => this.#owner().edit(...args)
   readonly regenerate: Actions<M>["regenerate"] = (...args) => this.#owner().regenerate(...args)
+  readonly continueAnswer: Actions<M>["continueAnswer"] = (options) => this.#owner().continueAnswer(options)
   readonly approve: Actions<M>["approve"] = (...args) => this.#owner().approve(...args)
   readonly addToolOutput: Actions<M>["addToolOutput"] = (result) => this.#owner().addToolOutput(result)
   readonly showVersion: Actions<M>["showVersion"] = (...args) => this.#owner().showVersion(...args)

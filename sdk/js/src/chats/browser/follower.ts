@@ -3,7 +3,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { Copies, isAttempt } from "../format/records.ts"
+import { controlOf, Copies, isAttempt } from "../format/records.ts"
 import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { LiveMessage } from "./live-message.ts"
 import { type Need, Poller } from "./polling.ts"
@@ -22,6 +22,8 @@ export interface LiveAnswer {
   message?: UIMessage
   /** The number of its last attempt, if it has several. */
   attempt?: number | undefined
+  /** Its last record is a pause. */
+  isPaused?: boolean
   /** The first error among its events. */
   error?: Error
 }
@@ -72,6 +74,10 @@ export class Follower {
     const { attempts } = this.stored ?? nothingStored
     const { message, attempt = 1 } = this.#running ?? this.#last ?? {}
     return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
+  }
+
+  get isPaused(): boolean {
+    return !!this.#running?.isPaused
   }
 
   /** The error among the events of the last answer, if the tab has read them. */
@@ -130,6 +136,12 @@ export class Follower {
     return this.#expect(answer)
   }
 
+  /** Returns the stored message that the answer with this ID continues, while it is running. */
+  continuedBy(id: string): UIMessage | undefined {
+    const last = this.stored?.answerId === id ? this.stored.messages.at(-1) : undefined
+    return last?.role === "assistant" ? last : undefined
+  }
+
   /** Takes note of an answer that its owner has read to the end. */
   skip(id: string): void {
     if (this.#running?.id === id) this.#running.end.abort()
@@ -167,7 +179,7 @@ export class Follower {
     if (hasChanged) this.#owner.onChange(false)
     // The owner can have paused the requests, because it reads this answer itself.
     if (answerId && !this.#running && !this.#poller.signal.aborted) {
-      this.#setRunning(this.#read(answerId, messages.at(-1)?.role === "assistant" ? messages.at(-1) : undefined))
+      this.#setRunning(this.#read(answerId, this.continuedBy(answerId)))
     }
     return true
   }
@@ -219,6 +231,11 @@ export class Follower {
     }
     try {
       for await (const record of records) {
+        // The timer hides the earlier pauses from a tab that catches up.
+        if (isPause(record) !== !!answer.isPaused) {
+          answer.isPaused = !answer.isPaused
+          timer ??= setTimeout(show, 0, true)
+        }
         const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record)
         if (isAttempt(event)) {
           if (timer) show(true)
@@ -247,4 +264,9 @@ export class Follower {
       if (timer) show(true)
     }
   }
+}
+
+// The response to a POST has a chunk in place of the record. Python's has only the fields that `useChat` knows.
+function isPause(record: UIMessageChunk): boolean {
+  return controlOf(record) === "pause" || (record?.type === "data-mainstem" && record.data === "pause")
 }

@@ -54,7 +54,7 @@ export type SharedChatStatus =
 /** Something that the user has done, and that the server has not confirmed. */
 export interface PendingAction<M extends UIMessage = UIMessage> {
   id: string
-  /** `"results"` has the approvals and the results of tools for one answer. */
+  /** `"results"` has the approvals and the results of tools for one answer. `continueAnswer` is a `"regenerate"`. */
   type: "send" | "edit" | "regenerate" | "results" | "stop" | "version" | "metadata"
   /** The message that the action adds or concerns, if any. */
   messageId: string | undefined
@@ -77,6 +77,8 @@ export interface SharedChatState<M extends UIMessage = UIMessage> {
   error: Error | undefined
   /** A request has failed, and the tab is repeating it. */
   isReconnecting: boolean
+  /** The running answer waits before its next attempt, because its model has failed. */
+  isPaused: boolean
   pending: PendingAction<M>[]
   /** An action stays here until it is repeated or discarded, or until the chat shows that it has arrived after all. */
   failed: FailedAction<M>[]
@@ -131,6 +133,8 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
   edit: (messageId: string, message: NewQuestion<M>, options?: AskOptions) => Promise<boolean>
   /** Requests a new version of an answer, or of the answer to a user message. Default: the last one. */
   regenerate: (messageId?: string, options?: AskOptions) => Promise<boolean>
+  /** Continues the last answer from its finished steps, if it has failed, is lost or was stopped. */
+  continueAnswer: (options?: AskOptions) => Promise<boolean>
   /** Responds to a request for approval. The answer continues when all of its calls have a response. */
   approve: (approvalId: string, approved: boolean, reason?: string) => Promise<boolean>
   /** Supplies the result of a tool that `tools` lacks, such as a question to the user. */

@@ -160,6 +160,18 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       )
     })
 
+  readonly continueAnswer: Actions<M>["continueAnswer"] = ({ body } = {}) =>
+    this.#act(() => {
+      const { messages, outcomes, answerId } = this.#follower.stored ?? nothingStored
+      const others = this.#outbox.pending.map(({ saved }) => saved.change).filter(({ type }) => type !== "continue")
+      const last = messages.at(-1)
+      // A second click changes nothing.
+      if (answerId && !others.some(({ type }) => type === "stop")) return true
+      if (answerId || !last || !outcomes[last.id] || others.some(isAsk))
+        throw new InvalidRequestError("The chat does not end with an incomplete answer. Check outcomes first.")
+      return this.#outbox.continueAfter(last, this.#latest, body)
+    })
+
   readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
     this.#act(() => {
       const { messageId, call } = this.#find(({ approval }) => approval?.id === approvalId)
@@ -350,6 +362,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       status: activity ?? (failure ? "error" : follower.stored ? "ready" : "loading"),
       error: failure ?? interruption,
       isReconnecting: !!interruption,
+      isPaused: follower.isPaused,
       pending: outbox.pending.map(this.#describe),
       failed: outbox.actions
         .filter(({ state }) => state === "failed")
@@ -388,7 +401,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
 
   readonly #describe = ({ saved: { id, change } }: Action): PendingAction<M> => ({
     id,
-    type: change.type,
+    // A further type would break a program that handles each one.
+    type: change.type === "continue" ? "regenerate" : change.type,
     messageId: change.messageId,
     message: change.type === "send" || change.type === "edit" ? this.#show(change.message) : undefined,
   })

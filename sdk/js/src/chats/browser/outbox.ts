@@ -5,7 +5,7 @@ import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { ToolResult } from "../format/entries.ts"
 import { partOf } from "../format/file-parts.ts"
-import { retryParameter } from "../format/refusals.ts"
+import { errorTextOf, retryParameter } from "../format/refusals.ts"
 import { answerHeader } from "../format/request.ts"
 import { withResults } from "../format/results.ts"
 import {
@@ -102,10 +102,10 @@ export class Outbox {
 
   /** Returns the messages with the effects of the pending actions. */
   show(messages: UIMessage[]): UIMessage[] {
-    return this.pending.reduce(
-      (shown, { saved, answer }) => withMessage(withChange(shown, saved.change), answer?.message),
-      messages,
-    )
+    // Only the server knows what a continued answer keeps.
+    return this.pending
+      .filter(({ saved }) => saved.change.type !== "continue")
+      .reduce((shown, { saved, answer }) => withMessage(withChange(shown, saved.change), answer?.message), messages)
   }
 
   /** Takes over what the tab has left at its last reload. */
@@ -149,6 +149,19 @@ export class Outbox {
       return this.#beginAgain(action, options)
     }
     return this.add({ type: "results", messageId, results: [result] }, options)
+  }
+
+  /** Continues the answer at this last message. A second click joins the first one, or repeats it after a failure. */
+  continueAfter(message: UIMessage, options: SharedChatOptions, body?: object): Promise<boolean> {
+    const { id: messageId, role } = message
+    const same = this.actions.find(
+      ({ saved: { change } }) => change.type === "continue" && change.messageId === messageId,
+    )
+    if (same && same.state !== "failed") return new Promise((resolve) => same.callers.push(resolve))
+    if (same) this.#remove(same, false)
+    // A server of version 0.3.0 refuses an answer that lacks parts, and so repeats no tool.
+    const last = role === "user" ? message : { id: messageId, role, parts: [] }
+    return this.add({ type: "continue", messageId, last }, options, body)
   }
 
   /** Stops the running answer, and those of the pending actions, whose messages are still stored. */
@@ -209,7 +222,7 @@ export class Outbox {
       if (change.type !== "results" || isBusy) continue
       const fate = fateOf(change, stored)
       if (fate === "obsolete") this.#fail(action, new Error(obsoleteText))
-      if (fate === "due") this.#continueAnswer(action)
+      if (fate === "due") this.#sendResults(action)
     }
   }
 
@@ -221,7 +234,7 @@ export class Outbox {
     return isAsk(change) && !follows && isStored(change, answerId, stored)
   }
 
-  #continueAnswer(action: Action): void {
+  #sendResults(action: Action): void {
     const { maxToolRounds = defaultToolRounds } = this.#options
     if (action.saved.isStopped || this.#rounds.count++ < Math.max(1, maxToolRounds)) return this.#enqueue(action, true)
     this.#fail(
@@ -293,7 +306,13 @@ export class Outbox {
     const send = routeOfAction(action, signal, this.#options.id)
     this.askedWith = options
     if (await this.#hasArrived(action)) return void this.answerIds.add(saved.answerId)
-    const message = change.type === "results" ? this.#withResults(change) : await this.#upload(change, send)
+    const continues = change.type === "continue" || undefined
+    const message =
+      "message" in change
+        ? await this.#upload(change, send)
+        : "last" in change
+          ? change.last
+          : this.#withResults(change)
     const body = {
       ...(typeof options.body === "function" ? await (options.body as () => object | Promise<object>)() : options.body),
       ...saved.body,
@@ -301,21 +320,36 @@ export class Outbox {
       messages: [change.type === "results" ? onlyResponses(message, change.results) : message],
       trigger: change.type === "regenerate" ? "regenerate-message" : "submit-message",
       messageId: change.type === "send" ? undefined : change.messageId,
-      seen: saved.seen,
-      mainstem: { answerId: saved.answerId },
+      // A server of version 0.3.0 would replace an answer that the tab has seen.
+      seen: continues ? [] : saved.seen,
+      mainstem: { answerId: saved.answerId, continues },
     }
     // The action can have left the outbox during an upload.
     signal.throwIfAborted()
     this.answerIds.add(saved.answerId)
     if (saved.isStopped) await stopAnswer(send, saved.answerId)
-    const response = await routeOfAction(action, signal)({}, { method: "POST", body: JSON.stringify(body) })
+    const posted = routeOfAction(action, signal)({}, { method: "POST", body: JSON.stringify(body) })
+    const response = await (continues ? this.#withFreshChat(posted, signal) : posted)
     // A backend that does not pass the field on chooses another ID.
     const answerId = response.headers.get(answerHeader) ?? saved.answerId
     if (saved.isStopped && answerId !== saved.answerId)
       void this.add({ type: "stop", answerIds: [answerId] }, action.login)
     saved.answerId = answerId
     this.answerIds.add(answerId)
-    action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
+    const continued = continues ? this.#follower.continuedBy(answerId) : change.type === "results" ? message : undefined
+    action.answer = this.#follower.receive(answerId, response, continued)
+  }
+
+  // The events of a continued answer follow the steps that the server has kept. After a refusal, the chat can show that
+  // another tab was first.
+  async #withFreshChat(posted: Promise<Response>, signal: AbortSignal): Promise<Response> {
+    const refresh = () => unlessAborted(this.#follower.refresh(), signal).catch(noop)
+    const response = await posted.catch(async (error: Partial<StatusError>) => {
+      if (error?.status === 409) await refresh()
+      throw !error?.reason && error?.text === errorTextOf("stale") ? new Error(outdatedText) : error
+    })
+    await refresh()
+    return response
   }
 
   // Reports whether an earlier try has stored the action. The application could refuse a further request, for example
@@ -370,6 +404,8 @@ export class Outbox {
     if (!signal.aborted) await this.#follower.refresh()
     if (signal.aborted) return
     if (!answer || hasRegenerated(saved.change, answer, this.#follower.stored!)) return this.#remove(action, true)
+    // The answer has continued, and has ended early again.
+    if (saved.change.type === "continue" && (answer.message || !action.wasRepeated)) return this.#remove(action, true)
     // An earlier try has got this answer, and an edit of another tab has since moved it to a branch.
     if (action.wasRepeated && answer.message && !answer.error) return this.#remove(action, true)
     if (!action.wasRepeated || Date.now() >= saved.end) throw answer.error ?? new Error(notStoredText)

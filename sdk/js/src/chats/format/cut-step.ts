@@ -7,23 +7,33 @@ import { interruptedText, unstartedText } from "./results.ts"
 type Part = UIMessage["parts"][number]
 
 /**
- * Returns an answer whose last step needs no stored response, if a stop or a failure has cut this step. Without
- * `isCut`, only a text that has not ended shows this.
+ * Returns an answer whose steps need no stored response, if a stop or a failure has cut them. Without `isCut`, only a
+ * text that has not ended shows this for the last step. In a continued answer, an interrupted call shows it.
  */
 export function withoutCutReferences<M extends UIMessage>(message: M, isCut = false): M {
-  const start = message.parts.findLastIndex(({ type }) => type === "step-start") + 1
-  const step = message.parts.slice(start)
-  const isStreaming = step.some((part) => "state" in part && part.state === "streaming")
+  const steps: Part[][] = [[]]
+  for (const part of message.parts) {
+    if (part.type === "step-start") steps.push([])
+    steps.at(-1)!.push(part)
+  }
+  const isCutStep = (step: Part[]) =>
+    step === steps.at(-1)
+      ? isCut || step.some((part) => "state" in part && part.state === "streaming")
+      : step.some((part) => "errorText" in part && part.errorText === interruptedText)
+  if (!steps.some(isCutStep)) return message
+  return { ...message, parts: steps.flatMap((step) => (isCutStep(step) ? withoutReferences(step) : step)) }
+}
+
+function withoutReferences(step: Part[]): Part[] {
   // A tool of the application runs only after a whole response.
-  if (!(isCut || isStreaming) || step.some((part) => !isOfProvider(part) && hasResult(part))) return message
+  if (step.some((part) => !isOfProvider(part) && hasResult(part))) return step
   const hasReferences = step.some((part) => withoutReference(part) !== part)
-  const parts = step.flatMap((part) => {
+  return step.flatMap((part) => {
     if (isOfProvider(part)) return hasResult(part) && !hasReferences ? [part] : []
     const own = withoutReference(part)
     // Reasoning is valid only together with the item that has followed it.
     return own !== part && part.type === "reasoning" ? [] : [own]
   })
-  return { ...message, parts: [...message.parts.slice(0, start), ...parts] }
 }
 
 function isOfProvider(part: Part): boolean {

@@ -13,9 +13,10 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   /**
    * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the
    * ID of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a
-   * stop can name the run before the response.
+   * stop can name the run before the response. With `continues`, the request continues the last answer of the chat,
+   * which has not finished.
    */
-  mainstem?: { answerId?: string | undefined } | undefined
+  mainstem?: { answerId?: string | undefined; continues?: boolean | undefined } | undefined
 }
 
 /** The body of a request, with the fields that the application has added in the browser. */
@@ -27,8 +28,15 @@ export const answerHeader = "Mainstem-Answer"
 const resultStates = ["output-available", "output-error", "output-denied"]
 
 /** Reports whether a request can only add a user message, or repeat one that has done so. */
-export function isNewUserMessage({ messages, trigger, messageId }: ChatRequest): boolean {
-  return messages.at(-1)?.role !== "assistant" && trigger !== "regenerate-message" && !messageId
+export function isNewUserMessage(request: ChatRequest): boolean {
+  const { messages, trigger, messageId } = request
+  const isRevision = trigger === "regenerate-message" || !!messageId || continuesUnfinished(request)
+  return messages.at(-1)?.role !== "assistant" && !isRevision
+}
+
+/** Reports whether a request continues an answer that has failed, is lost or was stopped. */
+export function continuesUnfinished({ mainstem }: ChatRequest): boolean {
+  return mainstem?.continues === true
 }
 
 /** Reports whether the answer to a request carries out an approval. */

@@ -233,8 +233,8 @@ function countParts({ parts }: UIMessage): number {
     .length
 }
 
-// A run can end before its first event.
-function isShown({ steps }: Node): boolean {
+/** A run can end before its first event. */
+export function isShown({ steps }: Node): boolean {
   const begins = (events: unknown[]) => events.length > 0 && !["abort", "error"].includes(typeOf(events[0]))
   return steps.some((step) => step.type === "message" || (step.type === "end" && begins(step.events)))
 }

@@ -12,10 +12,10 @@ import type { Overlap } from "../format/options.ts"
 import type { Kept } from "../format/progress.ts"
 import { abortChunk, format, type Job, will } from "../format/records.ts"
 import type { Refusal } from "../format/refusals.ts"
-import { type ChatRequest, hasApproval, isNewUserMessage } from "../format/request.ts"
+import { type ChatRequest, continuesUnfinished, hasApproval, isNewUserMessage } from "../format/request.ts"
 import { pageBytesOf } from "../format/sizes.ts"
 import type { Log } from "../log/log.ts"
-import { findRun, place } from "../log/placement.ts"
+import { findRun, place, type Placement } from "../log/placement.ts"
 import {
   addWaiting,
   behindApproval,
@@ -30,6 +30,7 @@ import {
 } from "../log/tree.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context, openingOf } from "../store/context.ts"
+import { placeUnfinished } from "../store/continuation.ts"
 import { addMessages } from "../store/history.ts"
 import { addEnd } from "../store/run-streams.ts"
 import { stopReplaced } from "./local-runs.ts"
@@ -110,6 +111,11 @@ export class Turn {
   get continues(): string | undefined {
     const last = this.request.messages.at(-1)
     return last?.role === "assistant" ? last.id : this.#taken?.job.continues
+  }
+
+  /** The number of the steps of earlier runs after which the loop of this run goes on. */
+  get earlierSteps(): number {
+    return (continuesUnfinished(this.request) && this.context?.unfinishedSteps) || 0
   }
 
   /** The log has the start of the run. */
@@ -193,7 +199,7 @@ export class Turn {
         await checkRoomToWait(log, this.request.messages.at(-1)!, pageBytesOf(this.chat.options))
         return void (await addMessages(this.chat, log, this.request.messages.slice(-1)))
       }
-      const placement = isIdle ? await place(log, this.request, this.chat.options) : "stale"
+      const placement = isIdle ? await this.#place(log) : "stale"
       if (placement !== "placed") return placement
       const events = new Events()
       events.add(abortChunk)
@@ -302,7 +308,12 @@ export class Turn {
   }
 
   async #addMessages(log: Log): Promise<Entrance> {
-    const { runs, options } = this.chat
+    const { runs } = this.chat
+    // It stops no run, because another tab can have continued the answer first.
+    if (continuesUnfinished(this.request)) {
+      const placement = (await runs.end(log)) ? await this.#place(log) : "stale"
+      return placement === "placed" ? "running" : placement
+    }
     if (this.#overlap !== "replace") {
       const entrance = await this.#wait(log, this.#overlap)
       if (entrance) return entrance
@@ -312,7 +323,7 @@ export class Turn {
     const { id: last, unrecorded } = log.state.run ?? {}
     const isIdle = await runs.end(log, true)
     if (isNewUserMessage(this.request)) await takeWaiting(log)
-    const placement = await place(log, this.request, options)
+    const placement = await this.#place(log)
     const isRefused = placement !== "placed"
     if (isRefused || !isIdle) rollBack()
     if (isRefused) return placement
@@ -320,6 +331,11 @@ export class Turn {
     if (!isIdle && hasApproval(this.request)) return "waiting"
     if (!isIdle || unrecorded) await stopReplaced(this.chat, last!)
     return isIdle ? "running" : this.#addMessages(log)
+  }
+
+  #place(log: Log): Promise<Placement> {
+    const { chat, request } = this
+    return continuesUnfinished(request) ? placeUnfinished(chat, log, request) : place(log, request, chat.options)
   }
 
   // Returns no result if the user message has nothing to wait for.

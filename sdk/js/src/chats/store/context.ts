@@ -5,6 +5,8 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
+import type { Step } from "../format/entries.ts"
+import { typeOf } from "../format/fields.ts"
 import { isRestricted } from "../format/input/permitted.ts"
 import { build, settleEarlierTools } from "../format/messages.ts"
 import { sizeOf } from "../format/sizes.ts"
@@ -22,6 +24,8 @@ export class Context {
   hasOlder = false
   /** The first entry of a window from the store that omits messages. The next run begins there too, if it can. */
   start: number | undefined
+  /** The steps of the last message that its unfinished runs have made since the last approval or result of a browser. */
+  unfinishedSteps = 0
   readonly #chat: Chat
   #notes: UIMessage[] = []
   #window: UIMessage[]
@@ -44,7 +48,11 @@ export class Context {
     const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit, bytes)
     const isStable = chat.options.context === "store"
     const kept = !isStable ? upToUserMessage(nodes, limit) : isCut ? stablePart(nodes, limit, bytes) : nodes
-    const context = new Context(chat, await messagesOfNodes(chat, kept))
+    const messages = await messagesOfNodes(chat, kept)
+    // A continued answer without a finished step begins again.
+    if (messages.at(-1)?.role === "assistant" && !messages.at(-1)!.parts.length) messages.pop()
+    const context = new Context(chat, messages)
+    context.unfinishedSteps = unfinishedStepsOf(kept[0]?.steps ?? [])
     if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
     context.#older = { leaf: kept.at(-1)!.parent }
@@ -204,11 +212,20 @@ function upToUserMessage(nodes: Node[], count: number): Node[] {
   return last ? nodes.slice(0, nodes.indexOf(last) + 1) : nodes
 }
 
+function unfinishedStepsOf(steps: Step[]): number {
+  const first = steps.findLastIndex(
+    (step) => step.type !== "run" && (step.type !== "end" || step.outcome === "finished"),
+  )
+  const events = steps.slice(first + 1).flatMap((step) => (step.type === "end" ? step.events : []))
+  return events.filter((event) => typeOf(event) === "start-step").length
+}
+
 async function messagesOfNodes(chat: Chat, nodes: Node[]): Promise<UIMessage[]> {
   const messages = []
   for (const { id, steps, outcome = "finished" } of nodes) {
     const message = await build(id, steps, (error) => report(error, chat.options))
-    messages.push(message && outcome !== "finished" ? withoutCutReferences(message, true) : message)
+    const hasCut = steps.some((step) => step.type === "end" && step.outcome !== "finished")
+    messages.push(message && hasCut ? withoutCutReferences(message, outcome !== "finished") : message)
   }
   return messages.filter((message) => !!message).reverse()
 }

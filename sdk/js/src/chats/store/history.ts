@@ -149,7 +149,8 @@ export async function lastTurns(
   let outcome: Node["outcome"]
   for await (const node of nodesFrom(log, leaf)) {
     if (deleted.has(node.id)) continue
-    outcome ??= node.outcome
+    // A run that continues the message takes back its outcome.
+    if (node.steps.at(-1)!.type !== "run") outcome ??= node.outcome
     const message = await build(node.id, node.steps, (error) => {
       outcome = "failed"
       report(error, chat.options)
