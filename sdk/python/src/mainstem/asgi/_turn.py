@@ -40,8 +40,9 @@ class RouteTurn(Turn):
         """A route can get its messages before the log has the request.
 
         An approval must be used up before its tool can run, and a request that waits needs the whole earlier answer.
+        Of two tabs that continue an answer, only one may start a model.
         """
-        return self.overlap != "wait" and not self.request.has_approval
+        return self.overlap != "wait" and not (self.request.has_approval or self.request.continues_unfinished)
 
     @property
     def stored_prompt(self) -> list[Json]:

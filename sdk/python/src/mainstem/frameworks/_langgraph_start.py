@@ -77,6 +77,8 @@ class Starter:
         self._pending = parts.decisions_of(run.messages)
         # Version 0.3.0 does not note the start of such a call. It can follow the first decision.
         is_new = len(self._pending) == len(self._decisions)
+        # Without a decision, the run continues an answer whose earlier run can have started its calls.
+        is_new &= bool(self._decisions) or not run._call.run.turn.continued
         waiting = [id for id, call in self._calls.items() if result_of(call) == POSTPONED_TEXT]
         self.postponed = [id for id in waiting if is_new or id in run._call.held]
         """The calls that have waited for the approval of another one, and have not started since."""

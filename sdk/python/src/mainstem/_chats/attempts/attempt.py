@@ -179,7 +179,7 @@ class Attempt:
             if turn.is_logged and turn.chat.options.history and await run.wait_for_tools():
                 # Another attempt can have ended the run in another way.
                 info = await impatiently(turn.chat.mainstem.info(turn.chat.runs.name_of(turn.id)))
-                if stated_outcome(info) == "stopped":
+                if stated_outcome(info) in ("stopped", None):
                     events = await impatiently(turn.chat.runs.read(turn.id))
                     events.end_tools(run.tools.results.values())
                     await impatiently(turn.end(events, "stopped", reads_log=True))

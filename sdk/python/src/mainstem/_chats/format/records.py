@@ -53,6 +53,11 @@ def control_of(record: object) -> str | None:
     return record.get("mainstem") if isinstance(record, dict) else None
 
 
+def placeholder_of(record: object) -> Json:
+    """Returns the chunk that the sender gets for a message that is no event. The hook shows a pause."""
+    return {**PLACEHOLDER, "data": "pause"} if control_of(record) == "pause" else PLACEHOLDER
+
+
 def outcome_of_event(record: object) -> Outcome | None:
     """Returns the outcome that an event of a model states."""
     kind = type_of(record)

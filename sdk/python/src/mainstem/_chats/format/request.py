@@ -67,6 +67,8 @@ class ChatRequest:
     answer_id: str | None = None
     # With "store", the model gets its messages from the store, whatever the option of the server is.
     context: Literal["store"] | None = None
+    # It continues the last answer, which has failed, is lost or was stopped. Such a request never waits.
+    continues_unfinished: bool = False
     # The tool results with which a tab of AG-UI continues, in place of messages.
     results: list[Json] = field(default_factory=list)
     # Its responses to interrupts, and whether a request without them must wait for them.
@@ -110,7 +112,7 @@ class ChatRequest:
     @property
     def is_new_user_message(self) -> bool:
         """The request can only add a user message, or repeat one that has done so."""
-        is_revision = self.trigger == "regenerate-message" or self.message_id
+        is_revision = self.trigger == "regenerate-message" or self.message_id or self.continues_unfinished
         return not (self.continues or self.results or self.resume or is_revision)
 
     @property

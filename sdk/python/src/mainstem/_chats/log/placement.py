@@ -221,9 +221,7 @@ async def _find_match(log: Log, request: ChatRequest, options: Options) -> _Matc
         if index_of(node) >= 0:
             match.node, match.index = node, index_of(node)
             break
-        match.later.append(
-            _Later(node.id, node.role, node.steered, _is_shown(node), node.steps[0]["type"] == "message")
-        )
+        match.later.append(_Later(node.id, node.role, node.steered, is_shown(node), node.steps[0]["type"] == "message"))
         if len(messages) == 1 and request.is_new_user_message and recent.ends_with(node):
             break
     if match.index >= len(messages) - (2 if request.is_new_user_message else 1):
@@ -308,8 +306,8 @@ def _count_parts(message: Json) -> int:
     return sum(part["type"] != "step-start" and part.get("state") != "input-streaming" for part in message["parts"])
 
 
-# A run can end before its first event.
-def _is_shown(node: Node) -> bool:
+def is_shown(node: Node) -> bool:
+    """A run can end before its first event."""
     firsts = [event for step in node.steps if step["type"] == "end" for event in step["events"][:1]]
     has_events = any(type_of(event) not in ("abort", "error") for event in firsts)
     return has_events or any(step["type"] == "message" for step in node.steps)

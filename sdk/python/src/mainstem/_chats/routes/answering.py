@@ -12,7 +12,7 @@ from ...errors import MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.fields import type_of
 from ..format.file_parts import files_of
-from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, Format, control_of, is_attempt
+from ..format.records import ATTEMPT_LABEL, Format, control_of, is_attempt, placeholder_of
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
 from ..format.request import ChatRequest
 from ..run.model_call import ModelCall
@@ -20,6 +20,7 @@ from ..run.run import Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
+from ..store.run_streams import stated_outcome
 from . import ag_ui, resume, sse
 from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
@@ -110,7 +111,7 @@ class Answering:
         # A server that was frozen can also find its stream closed by a later attempt.
         with suppress(MainstemError):
             info = await impatiently(run.turn.chat.mainstem.info(writer.name))
-            return bool(info and (info.labels.get("outcome") != run.outcome or ATTEMPT_LABEL in info.labels))
+            return bool(info and ((stated_outcome(info) or "stopped") != run.outcome or ATTEMPT_LABEL in info.labels))
         return True
 
 
@@ -163,7 +164,7 @@ async def reply_from_stream(turn: Turn) -> Reply:
         if is_attempt(record) and has_events:
             raise BrokenResponseError
         has_events |= bool(type_of(record))
-        return PLACEHOLDER if control_of(record) else record
+        return placeholder_of(record) if control_of(record) else record
 
     try:
         reply = await impatiently(resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))

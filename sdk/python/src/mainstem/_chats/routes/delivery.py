@@ -9,7 +9,7 @@ from ..._messages import encode
 from ..._tasks import is_set_within
 from ...errors import MainstemError
 from ..format.fields import Json
-from ..format.records import COMPLETE, PLACEHOLDER, Format, control_of, response_record
+from ..format.records import COMPLETE, Format, control_of, placeholder_of, response_record
 from ..run import recording
 from ..run.recording import MESSAGE_OVERHEAD
 from ..run.run import Run
@@ -102,13 +102,13 @@ class Delivery:
         self._run.add(record)
         if control_of(record):
             if self.can_resume:
-                self.add_placeholder()
+                self.add_placeholder(record)
         elif self.format != "raw":
             self._send_event(sse.text_of(self.format, record))
 
-    def add_placeholder(self) -> None:
+    def add_placeholder(self, record: object = None) -> None:
         if self.format == "ai-sdk":
-            self.outbox.add(sse.text_of("ai-sdk", PLACEHOLDER) + b"\n\n", self.count)
+            self.outbox.add(sse.text_of("ai-sdk", placeholder_of(record)) + b"\n\n", self.count)
 
     async def room(self) -> None:
         """Waits for room in the buffers. The end of the answer ends the wait."""

@@ -180,6 +180,7 @@ def _take_own_fields(request: ChatRequest, body: Json) -> None:
             "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
         )
     request.answer_id, request.context = id, "store"
+    request.continues_unfinished = fields.get("continues") is True
 
 
 def _plain(argument: Any) -> Any:

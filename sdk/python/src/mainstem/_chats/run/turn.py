@@ -25,10 +25,11 @@ from ..format.request import ChatRequest
 from ..format.sizes import page_bytes_of
 from ..log.log import Log
 from ..log.pending import forget_pending_runs
-from ..log.placement import RECENT_MESSAGES, find_run, place
+from ..log.placement import RECENT_MESSAGES, Placement, find_run, place
 from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, recent_nodes, take_waiting
 from ..store.chat import Chat
 from ..store.context import Context, opening_of, with_stored_parts
+from ..store.continuation import place_unfinished
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, behind_approval, page_of
 from ..store.run_streams import add_end
@@ -244,7 +245,7 @@ class Turn:
                 await check_room_to_wait(log, request.messages[-1], page_bytes_of(chat.options))
                 await add_messages(chat, log, request.messages[-1:])
                 return "running"
-            placement = await place(log, request, chat.options) if is_idle else "stale"
+            placement = await self._place(log) if is_idle else "stale"
             if placement != "placed":
                 return placement
             events = Events()
@@ -360,6 +361,10 @@ class Turn:
             is_idle = await runs.end(log, assumes_stop=True)
             if is_idle:
                 await self._await_tools(log)
+            # It stops no run, because another tab can have continued the answer first.
+            if not is_idle and self.request.continues_unfinished:
+                roll_back()
+                return "stale"
             # The interrupts are in the last event of a run, which its tab can get before its stream does.
             if not is_idle and self.request.resume:
                 roll_back()
@@ -367,9 +372,11 @@ class Turn:
             if self.request.is_new_user_message:
                 await take_waiting(log)
             self._note_state(log)
-            placement = await place(log, self.request, options)
+            placement = await self._place(log)
             if placement != "placed":
-                roll_back()
+                # An answer that waits for an approval has got its new end.
+                if not self.request.continues_unfinished:
+                    roll_back()
                 return placement
             # The run that has asked for an approval can still be running other tools.
             if not is_idle and self.request.has_approval:
@@ -382,6 +389,11 @@ class Turn:
             if is_idle:
                 return "running"
             roll_back()
+
+    async def _place(self, log: Log) -> Placement:
+        if self.request.continues_unfinished:
+            return await place_unfinished(self.chat, log, self.request)
+        return await place(log, self.request, self.chat.options)
 
     # Returns None if the user message has nothing to wait for.
     async def _wait(self, log: Log) -> Entrance | None:

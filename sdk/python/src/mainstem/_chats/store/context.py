@@ -48,7 +48,11 @@ class Context:
             kept = _stable_part(nodes, limit, size) if is_cut else nodes
         else:
             kept = _up_to_user_message(nodes, limit)
-        context = Context(_messages_of(kept))
+        messages = _messages_of(kept)
+        # A continued answer without a finished step begins again.
+        if messages and messages[-1]["role"] == "assistant" and not messages[-1]["parts"]:
+            messages.pop()
+        context = Context(messages)
         context.own = {node.id: notes_of(node.steps) for node in kept}
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent

@@ -125,7 +125,9 @@ async def last_turns(
             if node.id in deleted:
                 continue
             message, is_valid = build(node.id, node.steps)
-            outcome = (outcome or node.outcome) if is_valid else "failed"
+            # A run that continues the message takes back its outcome.
+            own = None if node.steps[-1]["type"] == "run" else node.outcome
+            outcome = (outcome or own) if is_valid else "failed"
             if not message:
                 continue
             one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
