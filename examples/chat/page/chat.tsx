@@ -44,9 +44,11 @@ export function Chat({ id, user }: { id: string; user: string }) {
         approve={isLast && !isAnswering ? (approvalId, approved) => void chat.approve(approvalId, approved) : undefined}
       >
         {chat.attempts[message.id] && <span>Attempt {chat.attempts[message.id]}</span>}
+        {isLast && chat.isPaused && <span role="status">The model is not available. The answer continues soon.</span>}
         {versions && <Versions {...versions} show={isAnswering ? undefined : (i) => void chat.showVersion(message.id, i)} />}
         {!isAnswering && (
           <>
+            {isLast && chat.outcomes[message.id] && <button onClick={() => void chat.continueAnswer()}>Continue</button>}
             {message.role === "user" ? (
               <button onClick={() => setEditing(message)}>Edit</button>
             ) : (

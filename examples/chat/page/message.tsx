@@ -13,8 +13,8 @@ interface Props extends Omit<ComponentProps<typeof Answer>, "parts"> {
 
 const endings = {
   stopped: "Stopped",
-  failed: "The model has failed. Ask again.",
-  lost: "The answer is incomplete, because its server has failed. Ask again.",
+  failed: "The model has failed.",
+  lost: "The answer is incomplete, because its server has failed.",
 }
 
 export function Message({ message: { role, parts }, outcome, children, ...answer }: Props) {

@@ -57,6 +57,7 @@ export function runsWith(mainstem: Mainstem, model: LanguageModel) {
     })
   return createRuns(createChats(mainstem, options), agent, {
     folder: "runs/chat/",
+    modelRetrySeconds: 300,
     onAttempt: ({ attempt, cause }) => console.log(`Attempt ${attempt} continues an answer (${cause}).`),
   })
 }

@@ -31,6 +31,8 @@ export function Chat({ id, user }: { id: string; user: string }) {
       {role === "assistant" && button("Regenerate", () => chat.regenerate(id))}
     </p>)}
     {chat.error && <div role="alert">{chat.error.message}</div>}
+    {chat.outcomes[chat.messages.at(-1)?.id ?? ""] &&
+      button("Continue", () => chat.continueAnswer())}
     {chat.failed[0] && button("Try again", chat.failed[0].retry)}
     <form action={send}>
       <input name="text" aria-label="Message" required />
