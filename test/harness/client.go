@@ -91,7 +91,13 @@ func Headers(pairs ...string) http.Header {
 
 // Do sends a request. The target has the escaped path and the query, and Do sends it unchanged.
 func (c *Client) Do(ctx context.Context, method, target string, h http.Header, body io.Reader) (Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, Limit(requestTimeout))
+	return c.doWithin(ctx, requestTimeout, method, target, h, body)
+}
+
+func (c *Client) doWithin(
+	ctx context.Context, timeout time.Duration, method, target string, h http.Header, body io.Reader,
+) (Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, Limit(timeout))
 	defer cancel()
 	res, err := c.open(ctx, method, target, h, body)
 	if err != nil {

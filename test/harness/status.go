@@ -12,6 +12,12 @@ import (
 	"time"
 )
 
+const (
+	checksumPath = "/v1/cluster/checksum"
+	// checksumTimeout is long, because a node reads its whole database, and a test can have several GiB on each.
+	checksumTimeout = 3 * time.Minute
+)
+
 // Status is a part of the response of GET /v1/cluster/status.
 type Status struct {
 	NodeID    string   `json:"node_id"`
@@ -45,7 +51,7 @@ func (n *Node) Status() (Status, error) {
 // Checksum requests the checksum of the database of the node.
 func (n *Node) Checksum() (Sum, error) {
 	var s Sum
-	err := n.getJSON("/v1/cluster/checksum", &s)
+	err := n.getJSON(checksumPath, &s)
 	if err == nil && s.Sum == "" {
 		err = errors.New("the response has no checksum")
 	}
@@ -79,7 +85,11 @@ func (n *Node) Operate(method, path string) (Answer, error) {
 	if err == nil { // The file is missing until the node has started.
 		h.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	}
-	return c.Do(context.Background(), method, path, h, nil)
+	timeout := requestTimeout
+	if path == checksumPath {
+		timeout = checksumTimeout
+	}
+	return c.doWithin(context.Background(), timeout, method, path, h, nil)
 }
 
 // Ready returns nil if the node is ready.
