@@ -230,6 +230,9 @@ func (n *Node) LeaderContact() (at time.Time, ok bool) {
 // leader.
 func (n *Node) LatestClock() time.Time { return n.group.LatestTime() }
 
+// LeaderProgress returns the applied index while this node is the leader, and 0 otherwise.
+func (n *Node) LeaderProgress() uint64 { return n.group.LeaderProgress() }
+
 // ownInfo returns what this node publishes with gossip.
 func (n *Node) ownInfo() gossip.Node {
 	id := n.identity.get()

@@ -70,6 +70,7 @@ func (immediateBackend) Leader() (string, time.Time, bool) {
 	return "leader", time.Time{}, true
 }
 func (immediateBackend) LatestClock() time.Time { return time.Now() }
+func (immediateBackend) LeaderProgress() uint64 { return 0 }
 
 func (immediateBackend) Announce(int)      {}
 func (immediateBackend) ClusterID() string { return "" }

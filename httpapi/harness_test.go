@@ -282,6 +282,8 @@ func (n *testNode) Leader() (id string, since time.Time, known bool) {
 
 func (n *testNode) LatestClock() time.Time { return n.now() }
 
+func (n *testNode) LeaderProgress() uint64 { return 0 }
+
 func (n *testNode) Supports(level byte) bool { return level <= n.log.level }
 
 // loseLeader makes WaitCurrent and Submit fail. The last contact with a leader was some time ago.

@@ -186,6 +186,14 @@ func (g *Group) WaitCurrent(ctx context.Context) error { return g.reader.waitCur
 // always false if there are other voters.
 func (g *Group) IsCurrent() bool { return g.reader.isCurrent() }
 
+// LeaderProgress returns the applied index while this node is the leader, and 0 otherwise.
+func (g *Group) LeaderProgress() uint64 {
+	if _, leads := g.node.leaderTerm(); !leads {
+		return 0
+	}
+	return g.reader.machine.AppliedIndex()
+}
+
 // Applied must be called after each applied batch, with the index and the term of its last entry.
 // On the leader, it notifies the followers that need the commit index; see commitNotifier. It does
 // not block.

@@ -116,6 +116,9 @@ type Cluster interface {
 	// Leader returns the leader and the time at which this node detected it. known is false if there is none.
 	Leader() (id string, since time.Time, known bool)
 
+	// LeaderProgress returns the applied index while this node is the leader, and 0 otherwise.
+	LeaderProgress() uint64
+
 	// LatestClock returns the latest time that any member would write to the log now if it were the
 	// leader.
 	LatestClock() time.Time

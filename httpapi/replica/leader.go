@@ -24,8 +24,15 @@ func (r *Replica) WaitUntilCurrent(ctx context.Context) error {
 	if r.cfg.Consensus.IsCurrent() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.leaderTimeout())
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	progress := r.cfg.Cluster.LeaderProgress()
+	defer time.AfterFunc(r.leaderTimeout(), func() {
+		// A leader that applies entries is only busy, and no node is more current. It gets the time of a write.
+		if now := r.cfg.Cluster.LeaderProgress(); progress == 0 || now <= progress {
+			cancel(context.DeadlineExceeded)
+		}
+	}).Stop()
 	if err := r.cfg.Consensus.WaitCurrent(ctx); err != nil {
 		return problem.NoLeader.Wrap(err)
 	}
