@@ -107,6 +107,7 @@ func (m *Machine) write() {
 	c.batch.Reset()
 	m.cache.publish(c.changed, c.records, c.globals.Now)
 	m.leases.update(c.changed)
+	m.untaken.update(c.changed, c.globals.Now)
 	m.notifyFolders(c.changed)
 	for _, r := range c.records {
 		clear(r.appends) // They refer to the memory of log entries.

@@ -52,6 +52,7 @@ type Machine struct {
 	ranges        RangeHandler
 	skipEntries   []stream.EntryID
 	leases        leaseDeadlines
+	untaken       untakenTable
 	log           *slog.Logger
 	fatal         func(error)
 	leftovers     leftovers
@@ -119,6 +120,7 @@ func (m *Machine) load(cachedStreams int) error {
 	}
 	m.txn, m.staged.batch = t, t.engine.NewBatch()
 	m.leftovers.lastCause.Store(t.globals.Applied)
+	m.untaken.reset()
 	return m.loadLateWrites()
 }
 

@@ -26,6 +26,7 @@ func (n *Node) watchConditions() {
 	if n.scrubber != nil {
 		list.WatchCount(conditions.ReplicasDiffer, "%s has found differences between the replicas (%v since its start)", n.scrubber.Differences)
 	}
+	list.Watch(conditions.RunsNotTaken, func() []conditions.Fault { return untakenFaults(n.lastUntaken()) })
 	watchLogTime(list, n.logTimeAhead, n.logTimeRewound)
 	watchSubscriptions(list, n.agreedNow, func() fsm.SubscriptionStats {
 		if !n.isLeader() { // A follower that is behind sees old work.

@@ -33,8 +33,8 @@ func (n local) Note() json.RawMessage {
 }
 
 // Lead runs the tasks of the leader until ctx ends: it deletes expired streams, closes streams with
-// expired writer leases, compacts state streams, archives old data, has the replicas compared, and
-// sends the wakes of subscriptions.
+// expired writer leases, compacts state streams, archives old data, has the replicas compared, counts
+// the runs that no server takes, and sends the wakes of subscriptions.
 func (n local) Lead(ctx context.Context) {
 	if _, err := n.clusterRef.wait(ctx); err != nil {
 		return
@@ -48,6 +48,7 @@ func (n local) Lead(ctx context.Context) {
 	tasks.Go(func() { n.Tier.Lead(ctx) })
 	// Leases need a monotonic clock, and cfg.Now can jump.
 	tasks.Go(func() { n.Machine.ExpireLeases(ctx, time.Now, n.clusterRef.propose) })
+	tasks.Go(func() { n.watchUntaken(ctx) })
 	if n.scrubber != nil {
 		tasks.Go(func() { n.scrubber.ProposeRanges(ctx, n.clusterRef.members, n.clusterRef.propose) })
 	}

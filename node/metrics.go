@@ -45,3 +45,9 @@ func registerLeaseMetrics(r prometheus.Registerer, m *fsm.Machine) {
 			"Number of streams that this node has closed because their writer lease expired.",
 			func() float64 { return float64(m.ExpiredLeases()) }))
 }
+
+func registerRunMetrics(r prometheus.Registerer, untaken func() fsm.Untaken) {
+	r.MustRegister(metricset.Gauge("mainstem_runs_not_taken",
+		"Number of streams that have been closed for longer than their label take_within allows, on the leader, and 0 on other nodes.",
+		func() float64 { return float64(untaken().Count) }))
+}

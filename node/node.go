@@ -33,8 +33,9 @@ type Node struct {
 	Vitals   *vitals.Monitor
 
 	rounds   roundProgress
-	scrubber *scrub.Scrubber // nil if data is not verified in the background
-	stopping atomic.Bool     // set by Drain
+	scrubber *scrub.Scrubber             // nil if data is not verified in the background
+	untaken  atomic.Pointer[fsm.Untaken] // nil unless this node leads
+	stopping atomic.Bool                 // set by Drain
 	opened   closers.Stack
 	closing  sync.Once
 	closeErr error
@@ -112,6 +113,7 @@ func (n *Node) openMachine() (err error) {
 	}
 	n.opened.Push("state machine", func() error { n.Machine.WaitCommitted(); return nil })
 	registerLeaseMetrics(n.cfg.Metrics, n.Machine)
+	registerRunMetrics(n.cfg.Metrics, n.lastUntaken)
 	n.registerLogTimeMetrics()
 	if n.cfg.Webhooks == nil {
 		return nil

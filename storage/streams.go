@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -86,6 +87,22 @@ func (e *Engine) EachName(prefix, after string, fn func(name stream.Name) bool) 
 		return nil
 	})
 	return wrapError("list streams", e.cfg.Dir, err)
+}
+
+// FindLabelled looks at the next limit streams after a name, and returns those that may have a label with a key. It decodes no
+// state. The search continues after next, which is "" at the end.
+func (e *Engine) FindLabelled(key string, after stream.Name, limit int) (names []stream.Name, next stream.Name, err error) {
+	keys, label := nameKeys("", string(after)), []byte(key+"=")
+	err = e.each("list streams", keys.from, keys.to, func(stored, encoded []byte) (bool, error) {
+		if bytes.Contains(encoded, label) {
+			names = append(names, stream.Name(stored[1:]))
+		}
+		if limit--; limit == 0 {
+			next = stream.Name(stored[1:])
+		}
+		return limit > 0, nil
+	})
+	return names, next, err
 }
 
 // CountStreams returns the number of streams that are not deleted. It reads the state of each stream.

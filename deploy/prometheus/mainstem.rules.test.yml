@@ -336,6 +336,24 @@ tests:
       - expr: 'ALERTS{alertname="MainstemDeliveryLag",alertstate="firing"}'
         eval_time: 20m
         exp_samples: []
+  - name: "RunsNotTaken: five runs wait, and the leader changes"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_runs_not_taken{job="m",instance="n1"}', values: '0 5 5 0 0'}
+      - {series: 'mainstem_runs_not_taken{job="m",instance="n2"}', values: '0 0 0 5 5'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemRunsNotTaken",alertstate="firing"}'
+        eval_time: 3m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemRunsNotTaken",alertstate="firing",job="m",severity="warning"}', value: 1}
+  - name: "RunsNotTaken: a server is late once"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_runs_not_taken{job="m",instance="n1"}', values: '0 0 5 0'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemRunsNotTaken",alertstate="firing"}'
+        eval_time: 2m
+        exp_samples: []
   - name: "ClockSkew: a clock goes two seconds before"
     interval: 1m
     input_series:

@@ -260,6 +260,15 @@ groups:
           summary: "{{ $labels.instance }} delivers data late"
           description: "Live readers or a subscription have waited {{ $value | humanizeDuration }} for data that is available."
           runbook_url: "{{ $externalURL }}/user/runbooks/DeliveryLag.md"
+      - alert: MainstemRunsNotTaken
+        expr: >-
+          max by (namespace, job) (mainstem_runs_not_taken) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "No server takes {{ $value }} runs of {{ $labels.job }}"
+          description: "They are lost at their deadline. mainstem cluster status names their folders, and mainstem runs lists them."
+          runbook_url: "{{ $externalURL }}/user/runbooks/RunsNotTaken.md"
       - alert: MainstemClockSkew
         expr: >-
           max by (namespace, job, member) (abs(mainstem_member_clock_offset_seconds)) > 1

@@ -12,10 +12,11 @@ import (
 const textBytesMax = 600
 
 // Fault is what a part of a node has found. Operators see it in the status and in the log, so it must contain no
-// credential and no name of a user or a stream. Other text from a client must be quoted.
+// credential, and only Names can have the name of a user or a stream. Other text from a client must be quoted.
 type Fault struct {
 	Subject string // tells the conditions of one kind apart, such as a member or a setting; mostly ""
 	Cause   string // the details, such as the last error; it can change while the condition stands
+	Names   string // follows the message in the status; the log omits it, because an erase cannot reach a log
 
 	Severity    Severity // "": that of the kind
 	Fix         string   // "": that of the kind
@@ -55,6 +56,9 @@ func (k *Kind) Condition(node string, f Fault, since time.Time) Condition {
 		c.Message = f.Cause
 	case c.Node != "":
 		c.Message = "on " + node + ", " + c.Message
+	}
+	if f.Names != "" {
+		c.Message += " (" + f.Names + ")"
 	}
 	return c
 }

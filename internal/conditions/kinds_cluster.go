@@ -114,6 +114,13 @@ var (
 		Ends: "when a worker acknowledges the data, or the subscription is deleted", HasOwnAlert: true, CauseIsMessage: true})
 )
 
+// RunsNotTaken is an advice, because the nodes work, and because any client can set the label that causes it.
+var RunsNotTaken = declare(Kind{Name: "runs_not_taken", Check: "runs", Severity: Advice,
+	Summary: "no server takes the runs of an agent", Risk: "their answers do not continue, and are lost at their deadline",
+	Fix:     "start or repair the servers of the application; `mainstem runs FOLDER` lists the runs and stops one",
+	Runbook: "RunsNotTaken", Ends: "when servers take the runs, or when their lease streams are deleted or lose the label take_within",
+	HasOwnAlert: true, CauseIsMessage: true})
+
 // The conditions of certificates have the use of the certificate as their subject.
 var (
 	// CertificateExpiry is no problem of the status, because it always stands for a certificate with a short life.

@@ -223,6 +223,7 @@ func (l *List) change(k *Kind, add func(now time.Time), hasEnded func(*entry) bo
 // put adds or updates an entry. The caller holds mu.
 func (l *List) put(k *Kind, f Fault, w *watch, now time.Time) {
 	f.Subject, f.Cause, f.Fix, f.Severity = l.clean(f.Subject), l.clean(f.Cause), l.clean(f.Fix), cmp.Or(f.Severity, k.Severity)
+	f.Names = l.clean(f.Names)
 	entries := l.entries[k]
 	if i := slices.IndexFunc(entries, func(e *entry) bool { return e.watch == w && e.Subject == f.Subject }); i >= 0 {
 		entries[i].Fault, entries[i].last = f, now

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 func printStatus(out io.Writer, s cluster.Status) error {
-	printSummary(out, s.Summary)
+	printSummary(out, s.Summary, s.Conditions)
 	if s.Waiting != nil {
 		return nil
 	}
@@ -59,14 +60,21 @@ func printMembers(out io.Writer, members []cluster.Member) error {
 	return w.Flush()
 }
 
-// printSummary prints the sentence about the cluster, and each problem with its solution.
-func printSummary(out io.Writer, s cluster.Summary) {
+// printSummary prints the sentence about the cluster, and each problem with its solution. Runs without a server are no
+// problem of the nodes, but their users wait, so it adds them.
+func printSummary(out io.Writer, s cluster.Summary, standing []conditions.Condition) {
 	if s.Text == "" {
 		return // from an older version
 	}
 	fmt.Fprintln(out, s.Text)
+	problems := slices.Clone(s.Problems)
+	for _, c := range standing {
+		if conditions.KindOf(c) == conditions.RunsNotTaken {
+			problems = append(problems, cluster.Problem{Message: c.Message, Fix: c.Remedy(), Since: c.Since})
+		}
+	}
 	var fixes []string
-	for _, p := range s.Problems {
+	for _, p := range problems {
 		fmt.Fprintf(out, "  problem: %s\n      fix: %s\n", p.Message, p.Fix)
 		if !p.Since.IsZero() {
 			fmt.Fprintf(out, "    since: %s\n", formatSince(p.Since))

@@ -40,7 +40,7 @@ func rules(t *testing.T) (all []rule) {
 var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
 	"ClockSkew", "Condition", "CorruptionDetected", "DeliveryLag",
 	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "NoLeader", "QuorumAtRisk",
-	"ReplicaDivergence", "ScrapeFailed", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged", "TierUnavailable"}
+	"ReplicaDivergence", "RunsNotTaken", "ScrapeFailed", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged", "TierUnavailable"}
 
 func TestAlertsHaveRunbooks(t *testing.T) {
 	var seen []string
