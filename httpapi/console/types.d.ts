@@ -10,10 +10,28 @@ interface Entry {
   close_cause?: "failure" | "expiry" | "unknown"
   labels?: Record<string, string>
   next_offset?: string
+  earliest_offset?: string
   lease_seconds?: number
   size_bytes?: number
   created_at?: string
   last_write_at?: string
+}
+
+/** The lease stream of an attempt. The stem is its name without the attempt, which is 0 for a reservation. */
+interface Lease extends Entry {
+  stem: string
+  key: string
+  attempt: number
+}
+
+interface Run {
+  name: string
+  chat: string
+  answerId: string
+  createdAt: number
+  leases: Lease[]
+  /** null if it is missing, and undefined if the caller may not read it */
+  stream?: Entry | null
 }
 
 interface ListPage {

@@ -48,6 +48,11 @@ func TestConsoleShowsChatsAnswersAndLabels(t *testing.T) {
 	startConsole(t, "chats.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
+func TestConsoleListsAndStopsRuns(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
+	startConsole(t, "runs.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
 func TestConsoleOpensTheManual(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "manual.mjs", harness.StartCluster(t, 1)).waitPassed(t)

@@ -6,6 +6,7 @@ import backups from "./pages/backups.js"
 import cluster from "./pages/cluster.js"
 import health from "./pages/health.js"
 import home from "./pages/home.js"
+import runs from "./pages/runs.js"
 import settings from "./pages/settings.js"
 import stream from "./pages/stream.js"
 import streams from "./pages/streams.js"
@@ -17,6 +18,7 @@ const pages = {
   home: { render: home, allowed: () => !session.auth_required || session.callers.length > 0 },
   streams: { render: streams, api: "streams", allowed: () => may("read") },
   stream: { render: stream, api: "streams", allowed: () => may("read"), parent: "streams" },
+  runs: { render: runs, api: "streams", allowed: () => may("read"), parent: "streams" },
   subscriptions: { render: subscriptions, api: "streams", allowed: maySeeStatus },
   cluster: { render: cluster, api: "cluster", allowed: maySeeStatus },
   health: { render: health, api: "cluster", allowed: isAdmin },

@@ -2,7 +2,7 @@
 // The inner streams of the packages, which lists hide by default. docs/chat-format.md and docs/session-format.md name them.
 import { h } from "./dom.js"
 
-const PART_OF_CHAT = /^(.*\/)(?:answers|files|claims)\/[^/]*$/, LEASE = /\/[0-9a-f]{32}\.\d+$/, SUBAGENT = /\/subagents%2F[^/]*$/
+const PART_OF_CHAT = /^(.*\/)(?:answers|files|claims)\/[^/]*$/, LEASE = /\/[0-9a-f]{32}\.(\d+|new)$/, SUBAGENT = /\/subagents%2F[^/]*$/
 const ANSWER = /\/answers\/[^/]*$/
 
 export const inner = { isShown: false }

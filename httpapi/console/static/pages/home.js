@@ -63,10 +63,16 @@ function problems(status, { failing_subscriptions: failing }, findings) {
       `${s.reason || "the next attempt gives the reason"} (${count(s.failures, "attempt")})`, "subscriptions"]),
     more > 0 && [count(more, "further failing subscription"), "", "subscriptions"],
     checks.size > 0 && ["The doctor has findings", [...checks].join(", "), "health"]].filter(Boolean)
-  return rows.length > 0 && card("Problems", rows.map(([what, detail, page]) => h("p.bar.problem",
+  const untaken = status.conditions?.find((c) => c.kind === "runs_not_taken")
+  return (rows.length > 0 || untaken) && card("Problems", untaken && untakenRuns(untaken), rows.map(([what, detail, page]) => h("p.bar.problem",
     page === "subscriptions" && !session.serves.streams ? h("strong", what) : h("a", { href: `#/${page}` }, what),
     " ", h("span.muted", detail))))
 }
+
+// The message has the names of folders in quotes, which no name contains. A shortened name does not end with a slash.
+const untakenRuns = (condition) => h("p.bar.problem", h("strong", condition.message.split(/(?<= in ")([^"]*\/)(?=")/)
+  .map((part, i) => i % 2 && may("read") ? h("a", { href: `#/runs/${part}` }, part) : part), since(condition)),
+" ", h("span.muted", condition.fix.replaceAll("`", "")))
 
 // A node of an older version sends neither list.
 const limits = ({ limits: uses }) => uses?.length > 0 && card("Limits", table("Limits", uses, {

@@ -8,6 +8,7 @@ import { Listing, measure } from "../lib/folder.js"
 import { bytes, count, duration, expiry, relative } from "../lib/format.js"
 import { findInner, inner, innerSwitch } from "../lib/inner.js"
 import { findChats, labelList, otherLabels, titleLink } from "../lib/labels.js"
+import { leaseOf } from "../lib/runs.js"
 
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
 export const stateBadge = (stream) => !stream.closed ? badge("Open", "ok")
@@ -68,6 +69,8 @@ export default async function streams({ argument: prefix, poll, signal }) {
       !total?.streams ? "A slash in a name creates a folder." : [isPartial && "At least ", count(total.streams, "stream"),
         ` · ${bytes(total.size_bytes)}`, !isPartial && total.last_write_at && [" · last write ", relative(total.last_write_at)],
         total.quota && ` · quota: ${quotaText(total.quota)}`],
+      folder && [...listing.entries.values()].flatMap(leaseOf).some((l) => l.stem === `${folder}${l.key}.` && (l.closed || l.lease_seconds)) &&
+        button("Show runs", () => go(`#/runs/${folderOf(prefix)}`)),
       isPartial && !countsAll && button("Count all", () => (countsAll = true, open())),
       folder && folder === prefix && mayDeleteFolder(folder) && button("Delete folder", () => deleteFolder(prefix), "danger"),
       may("create") && button("Create stream", () => createStream(folderOf(prefix) || creatablePrefix()), "primary")))
