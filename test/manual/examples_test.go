@@ -34,6 +34,7 @@ var optionalPrograms = []string{"go", "node", "openssl", "ruby"}
 
 // guidesThatCannotRun need more than a shell. Other tests cover their topics.
 var guidesThatCannotRun = []string{
+	"agents.md",           // needs an application with runs; see cmd/mainstem/runs_test.go
 	"attachments.md",      // needs both packages; see their tests
 	"chats.md",            // needs the AI SDK; see sdk/js/test and test/apps
 	"database.md",         // needs both packages; see their tests

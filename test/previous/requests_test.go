@@ -337,6 +337,8 @@ func commands(s *session) {
 	} {
 		s.run(command, "")
 	}
+	_, code := s.execute("", "runs")
+	s.note("runs", []string{fmt.Sprint("exit code ", code)})
 	findings, _ := s.execute("", "doctor") // They depend on the machine.
 	s.note("the end of doctor", regexp.MustCompile(`(?m)^Summary:`).FindAllString(string(findings), -1))
 }

@@ -2,6 +2,7 @@
 //
 //	commands                       files                                    based on
 //	stream, list, export, import   stream*.go, export*.go, import*.go       package client
+//	runs                           runs.go                                  package runs
 //	cluster, subscription, health  cluster*.go, subscription*.go, health.go nodeClient
 //	backup                         backup*.go                               package backup, nodeClient
 //	doctor, debug                  doctor.go, debug.go, members.go          package doctor, adminClient

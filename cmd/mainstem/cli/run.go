@@ -79,7 +79,7 @@ func Commands(in Invocation) []*cobra.Command {
 	}
 	add(GroupNode, newConfigCommand(in))
 	add(groupStream, newStreamCommand(in), newListCommand(in), newExportCommand(in), newImportCommand(in),
-		newSubscriptionCommand(in))
+		newSubscriptionCommand(in), newRunsCommand(in))
 	add(groupCluster, newClusterCommand(in), newAuthCommand(in), newBackupCommand(in), newRecoverCommand(in),
 		newTierCommand(in), newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
 	add("", newContextCommand(in))
