@@ -21,7 +21,7 @@ LONG_SECONDS = 100
 LIMITS = """
     request_silence live_silence retry impatient first_contact token_call explain will cleanup rescue precedence
     unlogged stall settle local_run end release known_run blocked keep_alive tool_call flush stop closing
-    middleware_keep_alive shutdown memory_held start
+    middleware_keep_alive shutdown memory_held start entry
 """.split()  # noqa: SIM905
 # The package only waits for these times, and then looks again. They are ten times shorter.
 PAUSES = """
@@ -37,7 +37,7 @@ OTHERS = """
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
-FIXED += ["journal", "provider_item", "take_within_max"]
+FIXED += ["journal", "provider_item", "pause_max", "turn_lease", "lease_max", "take_within_max"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}

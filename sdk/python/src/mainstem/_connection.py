@@ -453,6 +453,12 @@ def is_temporary(status: int) -> bool:
     return status in (408, 429) or (status >= 500 and status not in (501, 507))
 
 
+def is_outage(error: BaseException) -> bool:
+    """Reports whether no node could serve a request. A full disk is no outage."""
+    is_unserved = isinstance(error, UnavailableError | WrongUrlError) and error.status != 507
+    return is_unserved and not is_wrong_setting(error)
+
+
 def is_wrong_setting(error: BaseException) -> bool:
     """Reports whether an error remains until somebody changes the options or the rights of the client."""
     if isinstance(error, WrongUrlError):

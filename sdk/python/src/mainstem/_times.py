@@ -140,6 +140,8 @@ PREVIEW_SECONDS = 0.064
 TOOL_CALL_SECONDS = 60.0
 # An attempt that ends early waits this long for its last messages, and as long for the end of its lease stream.
 FLUSH_SECONDS = 5.0
+# A sender that does not repeat its request waits this long for the log. Proxies end a silent request after 30 s.
+ENTRY_SECONDS = 25.0
 # `Runs.start` waits this long for the check of its rights. At SIGHUP, uvicorn gives a new worker 5 s.
 START_SECONDS = 3.0
 # All servers learn of a run together. After a random part of this time, most of them find it taken.
@@ -175,6 +177,15 @@ SHUTDOWN_SECONDS = 3.0
 
 # OpenAI stores the items of a response for 30 days. A prompt refers to one only for this time.
 PROVIDER_ITEM_SECONDS = 29 * 86_400
+
+# The leases of runs, in whole seconds
+
+# The pause after a failure of a model doubles up to this time, unless its provider asks for more.
+PAUSE_SECONDS_MAX = 30
+# A run that waits for the turn of a further attempt gets at least this lease, which outlasts the pause until next try.
+TURN_LEASE_SECONDS = 120
+# The nodes accept no longer lease.
+LEASE_SECONDS_MAX = 86_400
 
 # The TTLs of streams, in whole seconds
 

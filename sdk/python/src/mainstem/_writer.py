@@ -8,7 +8,7 @@ import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Coroutine, Generator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from . import _times
@@ -143,7 +143,7 @@ class Writer:
         """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
         self._check_loop()
         self._is_reported = True
-        self._closing = self._closing or self._connection.start(self._release())
+        self._closing = self._closing or self._connection.start(self._release({"Stream-Lease": "0"}))
         await asyncio.shield(self._closing)
 
     async def pipe(self, source: AsyncIterable[object]) -> Outcome:
@@ -244,14 +244,14 @@ class Writer:
                 return
         await self._request(Request("POST", self._path, headers))
 
-    async def _release(self) -> None:
+    async def _release(self, headers: dict[str, str]) -> None:
         await self._producer.stored()
         for task in (self._renewing, self._watching):
             if task:
                 task.cancel()
         if self._heartbeat:
             await asyncio.wait([self._heartbeat])  # A late heartbeat would start the lease again.
-        await self._request(Request("POST", self._path, {"Stream-Lease": "0", **self._producer.headers}))
+        await self._request(Request("POST", self._path, {**headers, **self._producer.headers}))
 
     def _on_idle(self, error: Exception | None) -> None:
         if error:
@@ -425,6 +425,10 @@ class InnerWriter(Writer):
     def end_heartbeats(self) -> None:
         """Lets the lease run out."""
         self._end_heartbeats()
+
+    async def leave_for(self, seconds: int, labels: Labels | None = None) -> None:
+        """Stores the waiting messages, ends the heartbeats, and gives the lease its last duration."""
+        await self._release(replace(self._lease, seconds=seconds).headers() | label_headers(labels))
 
     async def delete(self) -> None:
         """Deletes its stream, but no later one with the same name."""

@@ -539,6 +539,7 @@ class Runs:
         max_attempts: int = 10,
         deadline_seconds: int = 600,
         on_attempt: Callable[[runs.AttemptStart], object] | None = None,
+        model_retry_seconds: float = 0,
         max_runs: int | None = None,
         job: Callable[[str], object] | None = None,
     ) -> None:
@@ -554,6 +555,7 @@ class Runs:
             max_attempts=max_attempts,
             deadline_seconds=deadline_seconds,
             on_attempt=functools.partial(runs.call_outside_loop, on_attempt) if callable(on_attempt) else on_attempt,
+            model_retry_seconds=model_retry_seconds,
             max_runs=max_runs,
             job=job,
         )

@@ -123,6 +123,7 @@ def test_limits_are_as_long_as_in_the_releases() -> None:
         5: "impatient will cleanup known_run flush",
         10: "blocked",
         15: "request_silence token_call middleware_keep_alive",
+        25: "entry",
         45: "live_silence",
         60: "retry tool_call memory_held",
     }

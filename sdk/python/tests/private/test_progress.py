@@ -1,10 +1,12 @@
 """What an attempt keeps. The JavaScript package runs the same cases."""
 
 import json
+from dataclasses import astuple
 from typing import Any
 
 import pytest
 
+from mainstem._chats.attempts.tally import LeaseEnd, Tally
 from mainstem._chats.format.events import Events
 from mainstem._chats.format.progress import Progress, interrupted_ids, is_complete
 
@@ -14,9 +16,10 @@ CASES = json.loads((ROOT / "sdk" / "attempt-cases.json").read_text())
 CALL = {"type": "tool-input-available", "toolCallId": "c", "toolName": "pay", "input": {}}
 
 
-def progress_of(records: list[Any]) -> Progress:
-    progress = Progress()
+def progress_of(records: list[Any], tally: Tally | None = None) -> Progress:
+    progress = Progress((tally := tally or Tally()).add_step)
     for record in records:
+        tally.add(record)
         progress.add(record)
     return progress
 
@@ -24,7 +27,12 @@ def progress_of(records: list[Any]) -> Progress:
 @pytest.mark.parametrize("title", CASES)
 def test_shared_case(title: str) -> None:
     case = CASES[title]
-    progress = progress_of(case["records"])
+    progress = progress_of(case["records"], tally := Tally())
+    if given := case.get("next"):
+        found = tally.next(LeaseEnd(given["end"], given["shared"]), given["maxAttempts"])
+        assert dict(zip(["cause", "right", "lostInRow", "isLast"], astuple(found), strict=True)) == given["want"]
+    if given := case.get("pause"):
+        assert tally.pause_after(given["took"], given["asked"], given["random"]) == given["want"]
     kept = progress.finished_steps()
     interrupted = interrupted_ids(kept, case.get("approved", [])) if progress.has_started else []
     assert [id for id in interrupted if id in progress.held] == case.get("unstarted", [])
@@ -58,7 +66,8 @@ def test_limit_counts_lost_attempts_and_fruitless_ones_in_a_row(story: str, caus
     records = []
     for number, word in enumerate(story.split(), 2):
         records += [CALL] if word == "step" else [{"mainstem": "attempt", "number": number, "cause": word}] * 2
-    assert progress_of(records).spent_after(cause) == spent
+    progress_of(records, tally := Tally())
+    assert [tally.next(LeaseEnd(cause), limit).right == "usual" for limit in (spent, spent + 1)] == [False, True]
 
 
 @pytest.mark.parametrize("last", [[], [{"type": "abort"}]])

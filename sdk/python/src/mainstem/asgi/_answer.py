@@ -156,7 +156,7 @@ class Answer:
             if not self.run.is_active and self._response is _Response.AWAITED:
                 self._response = _Response.DROPPED
             elif self.run.is_active:
-                await self.turn.load_files()
+                await _connection.impatiently(self.turn.load_files())
         return self.run.is_active
 
     async def take_steering(self) -> list[Json]:
@@ -256,7 +256,7 @@ class Answer:
     async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
         self._timer = asyncio.get_running_loop().call_later(_times.ANNOUNCE_SECONDS, self._announce)
         if self.turn.chat.options.history:
-            await self.turn.load_files()
+            await _connection.impatiently(self.turn.load_files())
             receive = with_body(scope, receive, lambda: body_for_model(self.turn))
         await app(scope, receive, send)
 

@@ -98,7 +98,7 @@ class Thread(InMemorySaver):
         """Reads the journal. Returns False, and removes it, if the graph's own checkpointer is further."""
         run = self._run
         first = {"type": "attempt", "version": _VERSION, "run": run.answer_id, "number": run.attempt}
-        records = await self._journal.take_over(first, self._may_follow) if exists else []
+        records = await run._call.run.from_store(self._journal.take_over(first, self._may_follow)) if exists else []
         if records:
             self._is_shared = True
             self._restore(records)
@@ -120,7 +120,7 @@ class Thread(InMemorySaver):
                 self._journal.give_up(self._failure)
             # The graph calls `aput_writes` in a task of its own.
             await asyncio.sleep(0)
-            await self._journal.flush()
+            await self._run._call.run.from_store(self._journal.flush())
 
     def count(self, update: Json) -> None:
         """Keeps the numbers in the untracked fields, with which LangChain limits the calls of a model or a tool."""

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from types import SimpleNamespace
 from typing import Any
 
+import httpx
 import pytest
 from calls import Call
 from chats import chunks_in
@@ -59,7 +60,8 @@ class Servers:
         names = self.page.names
         if "builder" in names:
             names["graph"] = names["builder"].compile(names["new_saver"]())
-        names["runs"] = Runs(self.page.chats, self.model, folder=f"runs/{self.page.name}/", deadline_seconds=7200)
+        options = {"folder": f"runs/{self.page.name}/", "deadline_seconds": 7200, "model_retry_seconds": 3600}
+        names["runs"] = Runs(self.page.chats, self.model, **options)
         self.all.append(names["runs"])
         await names["runs"].start()
 
@@ -159,6 +161,56 @@ async def test_unfinished_text_is_replaced(deploy: Deploy, agent: str) -> None:
     await servers.kill()
     assert (await servers.finish(), servers.effects) == ([*SEARCH, "result: found"], ["search Oslo"])
     assert (await servers.page.texts())[1] == "Wait. output-available It rains."
+
+
+@pytest.mark.parametrize("agent", [*FRAMEWORKS, "langgraph subgraph"])
+async def test_broken_response_of_the_model_is_repeated(deploy: Deploy, agent: str) -> None:
+    servers = await deploy(agent)
+    respond, errors = servers.script.respond, [httpx.ReadError("broken")]
+
+    async def breaking(prompt: list[str]) -> Any:
+        if prompt[-1] == "result: found" and errors:
+            yield "Half"
+            raise errors.pop()
+        async for value in respond(prompt):
+            yield value
+
+    servers.script.respond = breaking
+    servers.ask("use search")
+    await eventually(lambda: len(servers.script.prompts) == 2)
+    assert (await servers.page.texts())[1] == "Wait. output-available It rains."
+    assert (servers.script.prompts[1], servers.effects) == ([*SEARCH, "result: found"], ["search Oslo"])
+
+
+OTHER_NODE = """
+async def lookup(state):
+    await airline.search("Rome")
+builder = StateGraph(MessagesState).add_sequence([lookup, agent]).add_edge(START, "lookup")
+"""
+RAISING_TOOL = "agent.tools[:] = [function_tool(search, failure_error_function=None)]"
+
+
+@pytest.mark.parametrize(
+    ("agent", "more"),
+    [("pydantic-ai", ""), ("langgraph", ""), ("langgraph", OTHER_NODE), ("openai-agents", RAISING_TOOL)],
+    ids=["pydantic-ai", "langgraph", "langgraph node", "openai-agents"],
+)
+async def test_error_of_a_tool_is_no_error_of_the_model(
+    deploy: Deploy, errors: list[Any], agent: str, more: str
+) -> None:
+    servers = await deploy(agent, ["search"], more)
+
+    async def search(city: str) -> str:
+        servers.script.effects.append(city)
+        raise httpx.ReadError("broken")
+
+    servers.script.search = search
+    with broken_response():
+        await servers.ask("use search")
+    await servers.page.texts()
+    history = await servers.page.chats.history(servers.page.name)
+    assert ([*history.outcomes.values()], history.attempts, len(servers.effects)) == (["failed"], {}, 1)
+    assert "broken" in str(errors.pop().exc_info[1])
 
 
 @pytest.mark.parametrize(

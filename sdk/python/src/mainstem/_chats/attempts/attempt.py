@@ -1,13 +1,16 @@
 """The attempt of this process at a run: how it begins, how it leaves the run, and the end of its lease stream."""
 
 import asyncio
+import math
+import random
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
 from ... import _times
-from ..._connection import impatiently
+from ..._connection import impatiently, is_outage
 from ..._writer import InnerWriter
 from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
 from ..format.declared import DeclaredFormat
@@ -63,7 +66,10 @@ class Attempt:
         """Begins the hand-over if the server has got its signal, so that no step begins before the next look."""
         self.on_wait: Callable[[Attempt], Awaitable[None]] | None = None
         """Is called again and again while another run goes first. It can leave the run."""
+        self.model_retry_seconds: float = 0
         self._source = source
+        self._started_at = time.monotonic()
+        self._pause_seconds = 0
         turn.outlives_process = True
         self.run = Run(turn, LocalRuns(), attempt=self)
         self.run.failure = FAILURE
@@ -113,6 +119,38 @@ class Attempt:
             await self.on_wait(self)
         return self.run.is_active and self.terms.number > 0
 
+    @property
+    def is_paused(self) -> bool:
+        return self._pause_seconds > 0
+
+    async def pause(self, asked_seconds: float, error: Exception) -> bool:
+        """Leaves the run for a time after a failure of its model. Returns False if the run has waited long enough."""
+        run, chat, took_seconds = self.run, self.run.turn.chat, time.monotonic() - self._started_at
+        # The stream has the pauses of the earlier attempts, and shows whether a step has followed them.
+        stored = StoredRun(chat, run.turn.id)
+        await run.flush()
+        try:
+            await run.from_store(stored.read())
+        except MainstemError as cause:
+            if not is_outage(cause):
+                return False
+            self.leave(cause)
+        record = stored.tally.pause_after(took_seconds, asked_seconds, random.random())
+        # Nobody renews the TTL of a stream during a pause.
+        ttl_seconds = min(chat.options.ttl_seconds, chat.options.log_ttl_seconds or math.inf)
+        fits = record["seconds"] <= min(ttl_seconds / 2, _times.LEASE_SPARE_SECONDS)
+        if run.is_active and not (fits and record["spent"] <= self.model_retry_seconds):
+            return False
+        # The sender gets no placeholder, so its tab reads the message itself when it resumes.
+        run.add(record)
+        await run.flush()
+        if run.is_active:
+            self._pause_seconds = record["seconds"]
+            text = "The model of %s has failed, so its run continues in %d s. %r"
+            logger.warning(text, chat.name, self._pause_seconds, error)
+            self.leave()
+        return True
+
     async def end_within(self, seconds: float) -> None:
         """Limits a hand-over to the grace. A request first enters the log, or it would be lost."""
         run = self.run
@@ -127,7 +165,7 @@ class Attempt:
             self.run.leave()
 
     async def end(self) -> None:
-        run, writer = self.run, self.run.recording.writer
+        run, writer, lacks_end = self.run, self.run.recording.writer, False
         try:
             has_closed = await self._end_stream()
             if run.refusal == "unavailable":
@@ -141,8 +179,12 @@ class Attempt:
                 await self._add_late_results()
             if self.lease:
                 await self._add_end(has_closed)
+        except MainstemError as error:
+            # The server that finds the closed lease stream adds the end to the log.
+            lacks_end = is_outage(error)
+            raise
         finally:
-            self.state = "ended" if self.state == "ended" else "left"
+            self.state = "ended" if self.state == "ended" and not lacks_end else "left"
             if self.lease:
                 await self._end_lease(self.lease)
         for clean_up in self.clean_ups if has_closed and run.outcome else ():
@@ -151,10 +193,11 @@ class Attempt:
             except Exception:
                 logger.exception("The answer %s cannot delete the state of its agent.", run.turn.chat.name)
 
-    async def _hold_lease(self, plan: Plan) -> None:
+    async def _hold_lease(self, plan: Plan) -> InnerWriter | None:
         if plan.leases:
             ticket = Ticket(self.job["key"], self.terms.number, self.run.turn.chat.name, self.run.turn.id)
             self.lease = await plan.leases.hold(ticket, plan.deadline_seconds)
+        return self.lease
 
     # Reports whether this attempt has closed the stream.
     async def _end_stream(self) -> bool:
@@ -165,13 +208,18 @@ class Attempt:
         seconds = None if outcome == "finished" else _times.FLUSH_SECONDS
         try:
             with suppress(MainstemError, asyncio.TimeoutError):
-                await asyncio.wait_for(recording.close(outcome) if outcome else writer.flush(), seconds)
+                await asyncio.wait_for(recording.close(outcome) if outcome else self._leave_stream(writer), seconds)
             # After a rejected message, the writer closes the stream itself.
             if writer.error and writer.closing:
                 await asyncio.wait([writer.closing], timeout=_times.FLUSH_SECONDS)
         finally:
             writer.end_heartbeats()
         return bool(writer.closing and writer.closing.done() and not writer.error)
+
+    async def _leave_stream(self, writer: InnerWriter) -> None:
+        if self.is_paused:
+            await writer.leave_for(min(self.job["deadline"] + self._pause_seconds, _times.LEASE_SECONDS_MAX))
+        await writer.flush()
 
     async def _add_late_results(self) -> None:
         run, turn = self.run, self.run.turn
@@ -201,7 +249,12 @@ class Attempt:
         lease.end_heartbeats()
         # After a failure, the lease runs out.
         with suppress(MainstemError, asyncio.TimeoutError):
-            ending = lease.delete() if self.state == "ended" else lease.close(failed=bool(run.cause or run.outcome))
+            if self.state == "ended":
+                ending = lease.delete()
+            elif self.is_paused:
+                ending = lease.leave_for(self._pause_seconds, {"paused": "true"})
+            else:
+                ending = lease.close(failed=bool(run.cause or run.outcome))
             await asyncio.wait_for(ending, _times.FLUSH_SECONDS)
 
 

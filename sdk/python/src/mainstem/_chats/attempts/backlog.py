@@ -14,6 +14,7 @@ from .leases import is_reservation
 class _Entry:
     due_at: float
     pause_seconds: float = 0
+    lacks_turn: bool = False
 
 
 class Backlog:
@@ -37,12 +38,13 @@ class Backlog:
 
     def begin(self, name: str) -> None:
         """Keeps a stream from being due until `end`."""
-        self._entries[name].due_at = math.inf
+        self._entries[name].due_at, self._entries[name].lacks_turn = math.inf, False
 
-    def end(self, name: str, *, has_failed: bool) -> None:
+    def end(self, name: str, *, has_failed: bool, lacks_turn: bool = False) -> None:
         """Plans the next try, in case the stream remains. A queue can lose a task, or give it to a busy worker."""
         if not (entry := self._entries.get(name)):
             return
+        entry.lacks_turn = lacks_turn
         if has_failed:
             shortest, longest = _times.TAKE_RETRY_SECONDS, _times.TAKE_RETRY_SECONDS_MAX
         else:
@@ -50,6 +52,12 @@ class Backlog:
             shortest = _times.RESEND_SECONDS if self._has_queue else longest
         entry.pause_seconds = min(max(2 * entry.pause_seconds, shortest), longest)
         entry.due_at = time.monotonic() + entry.pause_seconds
+
+    def give_turn(self) -> None:
+        """Makes the streams due whose runs wait for the turn of a further attempt."""
+        for entry in self._entries.values():
+            if entry.lacks_turn:
+                entry.due_at = 0
 
     # The request has sent the first task of a reservation.
     def _entry(self, name: str) -> _Entry:

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import random
 import re
 import secrets
 from contextlib import aclosing, suppress
@@ -16,10 +17,11 @@ from ..._reader import batches
 from ..._writer import InnerWriter, Lease
 from ...errors import MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
-from ..format.progress import Cause
 from ..format.records import is_run_id
 from ..store.logger import logger
+from .tally import LeaseEnd, NextAttempt
 
+SHARED_LABEL = "shared"
 _NAME = re.compile(r"([\w-]+)\.([0-9]{1,9}|new)", re.ASCII)
 
 
@@ -44,10 +46,10 @@ class LeaseFolder:
         self._mainstem = mainstem
         self._lease_seconds = lease_seconds
 
-    async def hold(self, ticket: Ticket, deadline_seconds: int) -> InnerWriter | None:
+    async def hold(self, ticket: Ticket, deadline_seconds: int, next: NextAttempt | None = None) -> InnerWriter | None:
         """Creates a lease stream, and renews it. Returns None if another server has created it."""
         name, local, own = self._name_of(ticket), self._mainstem._local, secrets.token_hex(8)
-        lease = Lease(self._lease_seconds, [], is_quiet=True)
+        lease = Lease(self._seconds_for(next.lost_in_row if next else 0, deadline_seconds), [], is_quiet=True)
         settings = {
             **JSON,
             **NO_RULES,
@@ -56,7 +58,9 @@ class LeaseFolder:
         }
         body = array_of([encode({"chat": ticket.chat, "answerId": ticket.answer_id})])
         take_within = min(math.ceil(deadline_seconds / 4), _times.TAKE_WITHIN_SECONDS_MAX)
-        labels = label_headers({"request": own, "take_within": str(take_within)})
+        # The label comes first, and goes when the attempt is alone. A crash between two requests then blames nobody.
+        shared = {SHARED_LABEL: "true"} if next and next.is_last else {}
+        labels = label_headers({"request": own, "take_within": str(take_within), **shared})
         headers, path = {**settings, **labels, "If-None-Match": "*"}, local.connection.path_of
         try:
             put = await local.connection.stream(Request("PUT", path(name), headers, body))
@@ -80,7 +84,7 @@ class LeaseFolder:
         streams = [stream async for stream in self._mainstem.list(f"{self.prefix}{key}.")]
         return bool(streams) and all(stream.closed for stream in streams)
 
-    async def read_closed(self, name: str) -> tuple[Ticket, Cause] | None:
+    async def read_closed(self, name: str) -> tuple[Ticket, LeaseEnd] | None:
         """Takes a result of `name_for`. Returns None unless this is a closed lease stream."""
         info = await self._mainstem.info(name)
         if not (info and info.closed):
@@ -92,7 +96,7 @@ class LeaseFolder:
             return None
         key, _, number = name.removeprefix(self.prefix).partition(".")
         ticket = Ticket(key, 0 if number == "new" else int(number), first["chat"], str(first["answerId"]))
-        return ticket, "handover" if info.close_reason == "request" else "lost"
+        return ticket, LeaseEnd("handover" if info.close_reason == "request" else "lost", SHARED_LABEL in info.labels)
 
     async def delete(self, ticket: Ticket) -> None:
         await self._mainstem.delete(self._name_of(ticket))
@@ -131,6 +135,11 @@ class LeaseFolder:
             remedy = f"Give the key the scopes read, append, create and delete for {self.prefix}**."
             text = f"Runs cannot {scope} in its folder. {remedy} {error}"
             raise DeniedError(text, status=error.status, reason=error.reason) from error
+
+    # After several crashes, the runs of a server return at different times. A harmless one misses some of the next.
+    def _seconds_for(self, lost_in_row: int, deadline_seconds: int) -> int:
+        longer = math.ceil(self._lease_seconds * (1 + random.random() * max(lost_in_row - 1, 0)))
+        return max(self._lease_seconds, min(longer, deadline_seconds // 2))
 
     def _name_of(self, ticket: Ticket) -> str:
         return f"{self.prefix}{ticket.key}.{ticket.number or 'new'}"

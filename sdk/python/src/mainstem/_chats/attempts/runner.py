@@ -21,6 +21,7 @@ from ..format.declared import DeclaredFormat
 from ..format.progress import Cause
 from ..routes import shutdown
 from ..routes.answering import stored_format
+from ..run.run import State
 from ..store.chat import Chat
 from ..store.logger import logger
 from .attempt import Attempt, Terms
@@ -30,6 +31,7 @@ from .giving_way import GivingWay
 from .leases import LeaseFolder
 from .reservation import Reservation
 from .steps import StepwiseCall
+from .suspects import NoTurnError, Suspects
 from .takeover import Takeover, Won
 
 _SENDINGS_MAX = 4
@@ -55,6 +57,7 @@ class Settings:
     on_start: Callable[[Cause, StepwiseCall], Awaitable[None]]
     max_runs: int | None
     queue: Queue | None
+    model_retry_seconds: float
 
 
 class Runner:
@@ -72,7 +75,10 @@ class Runner:
         # The backlog or the room has changed.
         self._changed = asyncio.Event()
         self._sendings = asyncio.Semaphore(_SENDINGS_MAX)
-        self._takeover = Takeover(settings.leases, settings.chat_of, settings.max_attempts, self.leaving)
+        self._suspects = Suspects(settings.mainstem, self._give_turn)
+        self._takeover = Takeover(
+            settings.leases, settings.chat_of, settings.max_attempts, self._suspects, self.leaving
+        )
         self._following: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
 
@@ -90,6 +96,7 @@ class Runner:
         """Includes an attempt in the hand-over, also if this has begun."""
         self._attempts.add(attempt)
         attempt.notice_shutdown = self._notice_shutdown
+        attempt.model_retry_seconds = self._settings.model_retry_seconds
         attempt.on_wait = GivingWay(self._settings.leases, lambda: bool(self._settings.queue) or not self.has_room)
         attempt.run.task.add_done_callback(lambda _: self._remove(attempt))
         self._track(attempt.run.task)
@@ -110,6 +117,8 @@ class Runner:
         taken: list[Attempt] = []
         try:
             await asyncio.shield(self._track(self._start(self._elect(name, taken.append))))
+        except NoTurnError:
+            return  # The run gets another task.
         except MainstemError:
             # Only the closed lease stream remains, and its next task deletes it.
             if not taken:
@@ -138,17 +147,24 @@ class Runner:
 
     async def serve_now(self, names: list[str]) -> bool:
         """Reports whether it had room for all these lease streams. It raises the first failure."""
+        has_turns = True
         while names and self.has_room:
             tasks = []
             while names and self.has_room:
                 tasks.append(self._track(self._start(self._serve(names.pop(0)))))
             for result in await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True)):
-                if isinstance(result, BaseException):
+                if isinstance(result, NoTurnError):
+                    has_turns = False
+                elif isinstance(result, BaseException):
                     raise result
-        return not names
+        return has_turns and not names
 
     def _remove(self, attempt: Attempt) -> None:
         self._attempts.discard(attempt)
+        self._changed.set()
+
+    def _give_turn(self) -> None:
+        self._backlog.give_turn()
         self._changed.set()
 
     def _hand_over(self, attempt: Attempt) -> None:
@@ -207,6 +223,8 @@ class Runner:
     async def _try(self, name: str, work: Awaitable[None]) -> None:
         try:
             await work
+        except NoTurnError:
+            self._backlog.end(name, has_failed=True, lacks_turn=True)
         except Exception as error:  # The token function of the application can raise anything.
             logger.error("This server cannot continue the run of %s, and tries again. %s", name, error)
             self._backlog.end(name, has_failed=True)
@@ -268,6 +286,8 @@ class Runner:
         format = own if own and stored_format(own) == stored_format(won.stored.job["format"]) else None
         attempt = Attempt.of_store(won.stored, Terms(won.number, won.kept, format=format), won.lease)
         self.add(attempt)
+        won.suspect.is_waiting = lambda: attempt.run.state is State.WAITING
+        attempt.run.task.add_done_callback(lambda _: self._suspects.remove(won.suspect))
         on_start = partial(self._settings.on_start, won.cause) if won.number > 1 else None
         self._settings.start_model(StepwiseCall(attempt, on_start))
         return attempt

@@ -59,7 +59,8 @@ class AttemptStart:
     attempt: int
     """The number of the attempt that begins. It is at least 2."""
     cause: str
-    """Is "handover" if the last server has left the run, and "lost" if it has died or lost the store."""
+    """Is "handover" if the last server has left the run, "lost" if it has died or lost the store, and "retry" after a
+    pause."""
     interrupted: list[InterruptedCall]
     """The calls whose outcome is unknown."""
 
@@ -77,6 +78,8 @@ class Runs:
         max_attempts: A run fails when this many attempts were lost, or when this many in a row have stored no step.
         deadline_seconds: A run is lost if no attempt has been alive for this time.
         on_attempt: A function, async or not, that gets an `AttemptStart` when this server continues a run.
+        model_retry_seconds: For how long a run outlasts errors of its model that may pass, such as status 429 and 529.
+            It pauses after each one. With 0, the first error fails the run.
         max_runs: The most attempts that this process makes at a time. Further requests are stored for other servers.
         job: A function such as `task.delay`. It gets a name, and its task passes this name to `take`. This object then
             makes attempts only in `take`.
@@ -93,6 +96,7 @@ class Runs:
         max_attempts: int = 10,
         deadline_seconds: int = 600,
         on_attempt: Callable[[AttemptStart], object] | None = None,
+        model_retry_seconds: float = 0,
         max_runs: int | None = None,
         job: Callable[[str], object] | None = None,
     ) -> None:
@@ -112,6 +116,9 @@ class Runs:
             raise InvalidRequestError(f"deadline_seconds is {deadline_seconds!r}. {remedy}")
         if not (on_attempt is None or callable(on_attempt)):
             raise InvalidRequestError("on_attempt is no function. Pass one that takes an AttemptStart.")
+        if type(model_retry_seconds) not in (int, float) or not model_retry_seconds >= 0:
+            remedy = "Pass a number of seconds, or 0 for no retry."
+            raise InvalidRequestError(f"model_retry_seconds is {model_retry_seconds!r}. {remedy}")
         if max_runs is not None and (type(max_runs) is not int or max_runs < 0):
             raise InvalidRequestError(f"max_runs is {max_runs!r}. Pass an int that is not negative, or None.")
         if not (job is None or callable(job)):
@@ -135,6 +142,7 @@ class Runs:
             self._report,
             max_runs,
             None if job is None else Queue(partial(call_outside_loop, job), Forks()),
+            model_retry_seconds,
         )
         # A forked process has another event loop.
         self._runners: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, Runner] = weakref.WeakKeyDictionary()
@@ -234,7 +242,7 @@ class Runs:
         if self._runner.leaving.is_set():
             return text_reply(503, "This server has handed over its runs. Try again.")
         if not has_room:
-            return text_reply(503, "This server has reached max_runs. Try again.")
+            return text_reply(503, "This server has no room for these runs. Try again.")
         return json_reply({"done": True})
 
     def _start_task(self, call: StepwiseCall) -> None:

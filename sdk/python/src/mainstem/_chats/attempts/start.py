@@ -1,6 +1,7 @@
 """The request that begins a run with attempts. It stores what the later ones need."""
 
 import secrets
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -9,7 +10,7 @@ from ..._connection import impatiently
 from ..._messages import decode, encode
 from ..._tasks import both
 from ..._writer import InnerWriter
-from ...errors import InvalidRequestError, MainstemError
+from ...errors import InvalidRequestError, LeaseExpiredError, MainstemError, UnavailableError
 from ..format.declared import DeclaredFormat
 from ..format.fields import Json, present
 from ..format.records import response_record
@@ -19,6 +20,14 @@ from .leases import LeaseFolder
 from .stored_run import is_superfluous
 
 _DATA_BYTES_MAX = 16 * 1024
+_CREATIONS_MAX = 3
+_STALLED = "The store has stalled for longer than lease_seconds. Run mainstem doctor."
+
+HoldLease = Callable[[], Awaitable[InnerWriter | None]]
+
+
+class _StalledError(UnavailableError):
+    pass
 
 
 @dataclass(frozen=True)
@@ -50,19 +59,38 @@ def job_of(turn: Turn, plan: Plan) -> Json:
     return job
 
 
-async def create_stream(turn: Turn, job: Json, hold_lease: Callable[[], Awaitable[None]]) -> InnerWriter | None:
+async def create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerWriter | None:
     """Like `Turn.create_stream`, but the stream begins with the description."""
-    writer = None
+    for _ in range(_CREATIONS_MAX - 1):
+        # Neither the log nor a model has the run yet, so it can begin again.
+        with suppress(_StalledError):
+            return await _create_stream(turn, job, hold_lease)
+        job["key"] = secrets.token_hex(16)
+    return await _create_stream(turn, job, hold_lease)
+
+
+async def _create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerWriter | None:
+    writer = lease = None
+    overdue_at = time.monotonic() + turn.chat.options.lease_seconds
 
     async def create() -> None:
         nonlocal writer
         writer = await turn.create_stream()
 
     try:
-        await both(create(), hold_lease())
+        _, lease = await both(create(), hold_lease())
+        if writer and lease and time.monotonic() > overdue_at:
+            info = await turn.chat.mainstem.info(lease.name)
+            if not info or info.closed:
+                raise _StalledError(_STALLED)
         if writer:
             await _describe(writer, turn, job)
+        if writer and lease and isinstance(writer.error, LeaseExpiredError):
+            raise _StalledError(_STALLED)
     except BaseException as error:
+        if lease and isinstance(error, _StalledError):
+            # The server that finds it closed deletes it, because no run has its key.
+            lease.end_heartbeats()
         if writer:
             writer.end_heartbeats()
             # A tab repeats a request that has failed, with the same ID.

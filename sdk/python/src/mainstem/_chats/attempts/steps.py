@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ... import _times
+from ..._connection import is_outage
 from ..._messages import encode
 from ...errors import ClosedError, InvalidRequestError
 from ..format.declared import Encoder, encoder_of
@@ -20,6 +21,7 @@ from ..format.progress import CALLS, ENDS, STARTS, Calls, has_end, is_complete, 
 from ..format.records import SAVED, Format, outcome_of_event
 from ..run.model_call import ModelCall
 from .attempt import Attempt
+from .model_errors import wait_after
 
 _LAST_EVENTS = (*ENDS, "finish-step", "message-metadata")
 _TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
@@ -82,7 +84,10 @@ class StepwiseCall(ModelCall):
             calls.running[id] = None
             if not run.tools.holds:
                 self._add_records(run.tools.start([id]))
-        if not await run.until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
+        while not await run.until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
+            # The call can follow an event that waits for the store.
+            if run.is_held:
+                continue
             remedy = "Yield each call of a tool, and let the tool wait with the same ID."
             raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
         await self._store()
@@ -112,6 +117,17 @@ class StepwiseCall(ModelCall):
         else:
             self._add_all([] if has_end(kept) else [{"type": "finish"}])
             self._complete()
+
+    async def _outlast(self, error: Exception) -> bool:
+        if not (self.attempt.lease and self.run.is_active):
+            return False
+        if is_outage(error):
+            self.attempt.leave(error)
+            return True
+        # While a tool runs, the error can be its own.
+        may_retry = self.attempt.model_retry_seconds and not (self.run.tools.running or self._has_end)
+        asked_seconds = wait_after(error) if may_retry else None
+        return asked_seconds is not None and await self.attempt.pause(asked_seconds, error)
 
     def _abandon(self) -> None:
         super()._abandon() if self.attempt.terms.is_last else self.attempt.leave()

@@ -5,7 +5,7 @@ import secrets
 from contextlib import aclosing, suppress
 from dataclasses import replace
 
-from ..._connection import NO_RULES, Response
+from ..._connection import NO_RULES, Request, Response
 from ..._labels import label_headers
 from ..._messages import encode
 from ..._reader import batches
@@ -23,6 +23,7 @@ from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import is_blocked, is_removed, lacks_room
+from .tally import Tally
 
 # The stream has this label from the failure of a job's model until the next attempt.
 RETRY_LABEL = "retry"
@@ -39,7 +40,8 @@ class StoredRun:
         self.name = chat.runs.name_of(id)
         self.job: Json = {}
         """The description in the first message. It is empty if the stream has none."""
-        self.progress = Progress()
+        self.tally = Tally()
+        self.progress = Progress(self.tally.add_step)
         self.notes = Notes()
         self.writer: InnerWriter | None = None
         """The writer of the last call of `append_attempt`."""
@@ -58,6 +60,7 @@ class StoredRun:
                     for head in batch.messages[: 0 if self._length else 1]:
                         self.job = job_in(head)
                     for record in batch.messages:
+                        self.tally.add(record)
                         self.progress.add(record)
                         self.notes.add(record)
                     self._offset, self._length = batch.offset, self._length + len(batch.messages)
@@ -90,7 +93,8 @@ class StoredRun:
             record["held"] = held
         headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
         if is_exact:
-            headers["If-Match"] = f'"{self._offset}"'
+            # A pause or `renew` has given the lease another duration.
+            headers |= {"If-Match": f'"{self._offset}"', **self._lease(self.job["deadline"]).headers()}
         try:
             for messages in _appends_of([record, *kept]):
                 await writer.add(messages, headers)
@@ -105,6 +109,16 @@ class StoredRun:
                 return False
             raise
         return True
+
+    async def renew(self, seconds: int) -> None:
+        """Keeps a run that waits for a server from being lost. The read renews the TTL of its log."""
+        mainstem, incarnation = self.chat.mainstem, self.job.get("incarnation")
+        headers = {
+            **self._lease(seconds).headers(),
+            **({"Stream-Incarnation": incarnation} if incarnation else NO_RULES),
+        }
+        await mainstem._connection.request(Request("POST", mainstem._connection.path_of(self.name), headers))
+        await mainstem.info(self.chat.log_name)
 
     def turn(self, kept: list[Json], *, has_model: bool, has_lease: bool) -> Turn:
         """Returns the turn of the first request, which the log has as a run or as a waiting request."""
@@ -134,10 +148,13 @@ class StoredRun:
         turn.take_over(taken)
         return turn
 
+    def _lease(self, seconds: int) -> Lease:
+        return Lease(seconds, [encode(WILL)], self.chat.options.ttl_seconds)
+
     # It continues with the lease and the binding that the first request has got.
     def _next_writer(self) -> InnerWriter:
         binding = {"Stream-Incarnation": self.job.get("incarnation", ""), "Stream-Next-Offset": self._offset}
-        lease = Lease(self.job["deadline"], [encode(WILL)], self.chat.options.ttl_seconds)
+        lease = self._lease(self.job["deadline"])
         writer = InnerWriter(self.chat.mainstem._local.sharing, self.name, lease, Response(self.name, 201, binding))
         writer.share_producer("attempt", self._length << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS))
         writer.label_rejection(outcome_label("failed"))

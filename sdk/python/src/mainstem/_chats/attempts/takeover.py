@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
+from ... import _times
 from ..._connection import impatiently
 from ..._writer import InnerWriter
 from ...errors import GoneError, InvalidRequestError, MainstemError
@@ -24,6 +25,8 @@ from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked
 from .leases import LeaseFolder, Ticket
 from .stored_run import StoredRun, is_superfluous, record_end
+from .suspects import NoTurnError, Suspect, Suspects
+from .tally import LeaseEnd, NextAttempt
 
 _TAKINGS_MAX = 8
 
@@ -37,38 +40,46 @@ class Won:
     cause: Cause
     kept: list[Json]
     lease: InnerWriter
+    suspect: Suspect
+    """Its receiver removes it from the suspects when the attempt has ended."""
 
 
 class Takeover:
     def __init__(
-        self, leases: LeaseFolder, chat_of: Callable[[str], Chat], max_attempts: int, leaving: asyncio.Event
+        self,
+        leases: LeaseFolder,
+        chat_of: Callable[[str], Chat],
+        max_attempts: int,
+        suspects: Suspects,
+        leaving: asyncio.Event,
     ) -> None:
         """Once `leaving` is set, this server takes no further run."""
         self._leases = leases
         self._chat_of = chat_of
         self._max_attempts = max_attempts
+        self._suspects = suspects
         self._leaving = leaving
         self._room = asyncio.Semaphore(_TAKINGS_MAX)
 
     async def take(self, name: str, start: Callable[[Won], None]) -> None:
-        """Calls `start` with the attempt after a closed lease stream, unless another server wins or none is needed."""
+        """Calls `start` with the attempt after a closed lease stream, unless another server wins or none is needed.
+
+        After `NoTurnError`, call it again.
+        """
         leases = self._leases
         # The reads precede the election, so a server that lacks a right keeps no other one from the run.
         async with self._room:
             if self._leaving.is_set() or not (found := await impatiently(leases.read_closed(name))):
                 return
-            ticket, cause = found
+            ticket, end = found
             stored = StoredRun(self._chat_of(ticket.chat), ticket.answer_id)
             with _naming_rights(ticket.chat):
                 is_open = await impatiently(self._is_open(stored, ticket))
             if is_open and stored.progress.number <= ticket.number:
                 if self._leaving.is_set():
                     return
-                if lease := await self._elect(stored, ticket.next):
-                    with _naming_rights(ticket.chat):
-                        won = await self._continue(stored, ticket.next, cause, lease)
-                    if won:
-                        start(won)
+                if won := await self._win(stored, ticket.next, end):
+                    start(won)
             await impatiently(leases.delete(ticket))
 
     # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
@@ -83,9 +94,24 @@ class Takeover:
             await record_end(stored.chat, stored.id)
         return is_open and stored.job.get("key") == ticket.key
 
-    async def _elect(self, stored: StoredRun, ticket: Ticket) -> InnerWriter | None:
+    async def _win(self, stored: StoredRun, ticket: Ticket, end: LeaseEnd) -> Won | None:
+        if not (suspect := self._suspects.add(stored.tally.next(end, self._max_attempts))):
+            await impatiently(stored.renew(max(stored.job["deadline"], _times.TURN_LEASE_SECONDS)))
+            raise NoTurnError(f"The answer {stored.chat.name} waits until another one that has met crashes has ended.")
+        won = None
         try:
-            return await self._leases.hold(ticket, stored.job["deadline"])
+            if lease := await self._elect(stored, ticket, suspect.next):
+                suspect.lease = lease.name
+                with _naming_rights(ticket.chat):
+                    won = await self._continue(stored, ticket, end, lease, suspect)
+        finally:
+            if not won:
+                self._suspects.remove(suspect)
+        return won
+
+    async def _elect(self, stored: StoredRun, ticket: Ticket, next: NextAttempt) -> InnerWriter | None:
+        try:
+            return await self._leases.hold(ticket, stored.job["deadline"], next)
         except MainstemError as error:
             if not is_blocked(error):
                 raise
@@ -93,9 +119,13 @@ class Takeover:
         await stored.chat.runs.close_as_lost(stored.id)
         return None
 
-    async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: InnerWriter) -> Won | None:
+    async def _continue(
+        self, stored: StoredRun, ticket: Ticket, end: LeaseEnd, lease: InnerWriter, suspect: Suspect
+    ) -> Won | None:
+        cause = suspect.next.cause or end.cause
         try:
-            kept = await self._begin(stored, ticket, cause)
+            if (kept := await self._begin(stored, ticket, end, cause)) is not None:
+                await self._suspects.mark()
         except BaseException:
             # The lease runs out, and a server tries again then.
             lease.end_heartbeats()
@@ -104,13 +134,13 @@ class Takeover:
             lease.end_heartbeats()
             await impatiently(self._leases.delete(ticket))
             return None
-        return Won(stored, ticket.number, cause, kept, lease)
+        return Won(stored, ticket.number, cause, kept, lease, suspect)
 
     # Returns the events that the attempt keeps, or None if the run has ended.
-    async def _begin(self, stored: StoredRun, ticket: Ticket, cause: Cause) -> list[Any] | None:
+    async def _begin(self, stored: StoredRun, ticket: Ticket, end: LeaseEnd, cause: Cause) -> list[Any] | None:
         limit = self._max_attempts
         try:
-            is_in_log = await impatiently(_is_in_log(stored))
+            is_in_log = await _is_in_log(stored)
         except DamagedError as error:
             # Each further election would meet it too.
             logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
@@ -121,7 +151,7 @@ class Takeover:
             return None
         while True:
             kept = stored.progress.finished_steps()
-            is_spent = max(stored.progress.number, 1) < ticket.number and stored.progress.spent_after(cause) >= limit
+            is_spent = stored.progress.number < ticket.number and stored.tally.next(end, limit).right == "none"
             if is_spent and not is_complete(kept):
                 text = f"The answer is incomplete, because its server has stopped {limit} times."
                 logger.error(

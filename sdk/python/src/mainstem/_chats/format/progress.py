@@ -1,11 +1,11 @@
 """What an attempt keeps of the earlier ones. sdk/attempt-cases.json has the rules as data."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, Literal
 
 from .fields import Json, present, type_of
-from .formats import chunks_of_events
+from .formats import chunks_of_events, has_effect
 from .kept_events import KeptEvents
 from .records import Copies, control_of, is_attempt, number_of
 from .starts import Starts
@@ -18,6 +18,8 @@ CALLS = ("tool-input-available", "TOOL_CALL_END")
 RESULTS = ("tool-output-available", "tool-output-error", "tool-output-denied", "tool-input-error", "TOOL_CALL_RESULT")
 _TOOL_EVENTS = (*CALLS, *RESULTS, "tool-approval-request", "tool-approval-response")
 _HALF_INPUTS = ("tool-input-start", "tool-input-delta", "TOOL_CALL_START", "TOOL_CALL_ARGS")
+_CONTENTS = ("text-delta", "file", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
+_BOUNDS = ("start-step", "finish-step", "message-metadata")
 _TEXT_BOUND = re.compile(r"(text-|reasoning-|(?:TEXT_MESSAGE|REASONING|THINKING)\w*_)(start|end|START|END)")
 
 
@@ -56,7 +58,8 @@ class Calls:
 class Progress:
     """Takes all messages of the stream of a run."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_step: Callable[[bool], object] = lambda _: None) -> None:
+        """`on_step` is called for each finished step, with whether it adds something to the answer."""
         self.number = 0
         """The number of the last attempt that has a message."""
         self.has_started = False
@@ -68,22 +71,21 @@ class Progress:
         self._kept = KeptEvents()
         # The events that an attempt would drop.
         self._rest: list[Json] = []
-        self._has_stored_step = False
-        # Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
-        self._failures = 0, 0
+        self._on_step = on_step
 
     @property
     def held(self) -> set[str]:
         """A kept call without a result has never started if it is one of these. Otherwise its outcome is unknown."""
         return self._starts.held
 
+    @property
+    def has_unfinished_content(self) -> bool:
+        """The next attempt drops something that a reader has shown."""
+        return any(event["type"] not in _BOUNDS for event in self._rest)
+
     def add(self, message: Any) -> None:
-        # A server repeats its attempt if it has got no response.
-        if is_attempt(message) and (number := number_of(message) or self.number + 1) > self.number:
-            # Only a reservation precedes the message of a first attempt, and it counts for no limit.
-            self._failures = self._failures_after(message.get("cause")) if number > 1 else self._failures
-            self.number = number
-            self._has_stored_step = False
+        if is_attempt(message):
+            self.number = max(self.number, number_of(message) or self.number + 1)
         records = self._copies.add(message)
         if records:
             self._starts.add(records[0])
@@ -92,10 +94,6 @@ class Progress:
             self._keep()
         elif records:
             self._add_event(message)
-
-    def spent_after(self, cause: Cause) -> int:
-        """Returns how many attempts count towards the limit, if the last one has ended for this cause."""
-        return max(self._failures_after(cause))
 
     def finished_steps(self) -> list[Json]:
         """Returns the events for an attempt that continues."""
@@ -116,10 +114,6 @@ class Progress:
             seen.add(event.get("toolCallId"))
         return [*(event for event in events[:1] if event["type"] in STARTS), *results] if results else []
 
-    def _failures_after(self, cause: object) -> tuple[int, int]:
-        lost, fruitless = self._failures
-        return lost + (cause == "lost"), 0 if self._has_stored_step else fruitless + 1
-
     def _add_event(self, record: Any) -> None:
         kind, is_saved = type_of(record), control_of(record) in ("saved", "started")
         if not is_saved and (not kind or "mainstem" in record or record.get("preliminary")):
@@ -128,13 +122,13 @@ class Progress:
         # The last finish-step of an answer must not count, or the model would be asked to continue a whole answer.
         follows_step = bool(self._rest) and self._rest[-1]["type"] == "finish-step"
         if follows_step or is_saved:
-            self._keep()
+            self._finish_step()
         if kind:
             self._rest.append(record)
-        is_step = kind in (*ENDS, "reset-step") or (kind in _TOOL_EVENTS and self._shows_effect(record))
-        if is_step or kind in STARTS:
+        if kind in (*ENDS, "reset-step") or (kind in _TOOL_EVENTS and self._shows_effect(record)):
+            self._finish_step()
+        elif kind in STARTS:
             self._keep()
-        self._has_stored_step |= follows_step or is_saved or is_step
 
     # Reports whether a tool of the application can have run. Until then, the call of the model can be dropped whole.
     def _shows_effect(self, event: Json) -> bool:
@@ -147,6 +141,11 @@ class Progress:
         if event.get("providerExecuted") or id in self._of_provider:
             return False
         return kind in ("tool-output-available", "TOOL_CALL_RESULT") or id not in self.held
+
+    def _finish_step(self) -> None:
+        is_reset = any(event["type"] == "reset-step" for event in self._rest[-1:])
+        self._on_step(not is_reset and any(event["type"] in _CONTENTS or has_effect(event) for event in self._rest))
+        self._keep()
 
     def _keep(self) -> None:
         for event in self._rest:

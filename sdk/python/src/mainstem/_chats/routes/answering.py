@@ -12,7 +12,8 @@ from ...errors import MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.fields import type_of
 from ..format.file_parts import files_of
-from ..format.records import ATTEMPT_LABEL, Format, control_of, is_attempt, placeholder_of
+from ..format.progress import Progress
+from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, Format, control_of, is_attempt, kept_of, placeholder_of
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
 from ..format.request import ChatRequest
 from ..run.model_call import ModelCall
@@ -21,7 +22,7 @@ from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import stated_outcome
-from . import ag_ui, resume, sse
+from . import ag_ui, resume, shutdown, sse
 from .answer_ids import Place, id_in_events
 from .delivery import Delivery, error_event
 from .errors import Failure, failure_of, refuse, reply_to_error
@@ -87,7 +88,13 @@ class Answering:
                 # The hook resumes a response that lacks [DONE]. `useChat` would take it for whole.
                 if delivery.format != "ai-sdk":
                     raise BrokenResponseError
-                if not delivery.can_resume:
+                if delivery.can_resume:
+                    return
+                if self.run.attempt.is_paused and not delivery.outbox.has_overflowed:
+                    async with aclosing(_after_pause(self.run.turn)) as chunks:
+                        async for last in chunks:
+                            yield last
+                if sse.DONE not in last.split(b"\n")[-5:]:
                     yield sse.text_of("ai-sdk", _MOVED) + b"\n\n"
                 return
             async with aclosing(delivery.chunks()) as chunks:
@@ -172,6 +179,37 @@ async def reply_from_stream(turn: Turn) -> Reply:
         return refuse(*failure_of(error))
     reply.headers.append((b"mainstem-answer", turn.id.encode()))
     return replace(reply, at_hand_over="break")
+
+
+# Returns the rest for a sender that cannot resume. It ends early if an attempt drops what the sender has shown.
+async def _after_pause(turn: Turn) -> AsyncGenerator[bytes, None]:
+    progress, first, copies = Progress(), 0, 0
+
+    def chunk_of(record: Any) -> Any:
+        nonlocal copies
+        if is_attempt(record) and progress.has_unfinished_content:
+            raise BrokenResponseError
+        progress.add(record)
+        is_new = not (copies or control_of(record))
+        copies = kept_of(record) if is_attempt(record) else max(copies - 1, 0)
+        return record if is_new else PLACEHOLDER
+
+    with suppress(MainstemError, BrokenResponseError):
+        async with aclosing(turn.chat.mainstem.messages(turn.chat.runs.name_of(turn.id), live=False)) as records:
+            async for record in records:
+                if control_of(record) == "pause":
+                    break
+                progress.add(record)
+                first += 1
+        reply = await resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, first, chunk_of)
+        if not isinstance(reply.body, bytes):
+            async with aclosing(reply.body) as chunks:
+                while (chunk := await shutdown.until_shutdown(_next_of(chunks))) is not None:
+                    yield chunk
+
+
+async def _next_of(chunks: AsyncGenerator[bytes, None]) -> bytes | None:
+    return await anext(chunks, None)
 
 
 def _misses_interrupts(run: Run) -> bool:

@@ -17,6 +17,10 @@ class Attempt(Protocol):
 
     state: AttemptState
 
+    @property
+    def is_paused(self) -> bool:
+        """It has left the run after a failure of the model, and the next attempt follows a pause."""
+
     async def open(self) -> InnerWriter | None:
         """Takes the place of `Turn.create_stream`. The request that begins a run also stores what attempts need."""
 

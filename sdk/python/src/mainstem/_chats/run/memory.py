@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
 
-from ..._connection import impatiently
 from ..._messages import decode, encode
 from ...errors import MainstemError
 from ..format.fields import Json, type_of
@@ -16,7 +15,7 @@ from ..format.records import Format
 from ..format.results import OPEN_STATES, tools_of
 from ..log.tree import last_nodes
 from ..store.logger import logger
-from .turn import Turn
+from .run import Run
 
 # Larger messages are a file of the chat, so that no reader of the history has to load them.
 _INLINE_BYTES_MAX = 32 * 1024
@@ -44,8 +43,9 @@ Messages = list[Any] | Callable[[], list[Any]]
 
 
 class Memory:
-    def __init__(self, turn: Turn, framework: str, format: Format, interrupted_ids: Sequence[str]) -> None:
-        self._turn = turn
+    def __init__(self, run: Run, framework: str, format: Format, interrupted_ids: Sequence[str]) -> None:
+        turn = self._turn = run.turn
+        self._from_store = run.from_store
         self._framework = framework
         calls = [call for message in turn.stored_prompt[-1:] for call in tools_of(message)]
         open_ids = [call["toolCallId"] for call in calls if call.get("state") in OPEN_STATES]
@@ -135,7 +135,8 @@ class Memory:
             if len(data) <= _INLINE_BYTES_MAX:
                 note["messages"] = decode(data)
             else:
-                note |= {"file": await impatiently(chat.files.add(data, "application/json")), "size": len(data)}
+                url = await self._from_store(chat.files.add(data, "application/json"), is_optional=True)
+                note |= {"file": url, "size": len(data)}
         except Exception as error:
             logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
             return None
@@ -150,8 +151,8 @@ class Memory:
         if turn.stored_notes is not None:
             return {**turn.stored_notes}
         try:
-            log = await impatiently(turn.chat.tail())
-            nodes = await impatiently(last_nodes(log, len(messages) + _SPARE_MESSAGES))
+            log = await self._from_store(turn.chat.tail(), is_optional=True)
+            nodes = await self._from_store(last_nodes(log, len(messages) + _SPARE_MESSAGES), is_optional=True)
         except MainstemError as error:
             logger.warning("The model of %s gets the earlier turns as the browser has them. %s", turn.chat.name, error)
             return {}
@@ -168,7 +169,7 @@ class Memory:
 
         async def read(url: str) -> bytes | None:
             async with turns:
-                return await impatiently(files.data_of(hash_of(url) or ""))
+                return await self._from_store(files.data_of(hash_of(url) or ""))
 
         loaded = dict(zip(wanted, await asyncio.gather(*map(read, wanted)), strict=True))
 

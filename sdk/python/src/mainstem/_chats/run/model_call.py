@@ -18,7 +18,6 @@ from functools import partial
 from typing import Any, Literal, Protocol, TypeVar, cast
 
 from ... import _times
-from ..._connection import impatiently
 from ..._messages import is_one
 from ..._sources import close, pull, values_of
 from ..._tasks import is_set_within
@@ -119,7 +118,7 @@ class ModelRun:
         """Adds this number of older user messages with their answers to `messages`, and returns all messages."""
 
         async def load() -> list[Message]:
-            await impatiently(self._call.run.turn.load_older(limit))
+            await self._call.run.from_store(self._call.run.turn.load_older(limit))
             self._reload()
             return self.messages
 
@@ -200,6 +199,9 @@ class ModelCall:
                 if (source := call() if _is_async_model(model) else await self._in_thread(call)) is not None:
                     await self._pull(source)
                 self._finish()
+        except Exception as error:
+            if not await self._outlast(error):
+                raise
         finally:
             self._leave()
 
@@ -222,6 +224,11 @@ class ModelCall:
                 if (source := self._call(model, argument)) is not None:
                     bridge.run(self._pull(source))
                 bridge.defer(self._finish)
+        except Exception as error:
+            with suppress(MainstemError):
+                if bridge.run(self._outlast(error)):
+                    return
+            raise
         finally:
             # The client can be closed. No error may replace that of the model.
             with suppress(MainstemError):
@@ -241,7 +248,7 @@ class ModelCall:
         if not self.run.is_active or (self._encoder.format == "ag-ui" and not self._has_events):
             return []
         try:
-            messages = await impatiently(self.run.steering.take())
+            messages = await self.run.from_store(self.run.steering.take(), is_optional=True)
         except MainstemError as error:
             logger.error("The answer %s cannot read new user messages. %s", self.run.turn.chat.name, error)
             return []
@@ -264,7 +271,7 @@ class ModelCall:
     @contextmanager
     def following(self, framework: str, *, starts_tools: bool) -> Iterator[None]:
         outer, ids = self._memory, [call.id for call in self.interrupted]
-        self._memory = Memory(self.run.turn, framework, self._encoder.format, ids)
+        self._memory = Memory(self.run, framework, self._encoder.format, ids)
         # A second agent of the same answer lacks the steps of the first one, so its messages would not fit to them.
         self._memory.is_exact, self._has_had_loop = not self._has_had_loop, True
         tools = self.run.tools
@@ -365,6 +372,10 @@ class ModelCall:
             self.run.add(COMPLETE)
         self.run.end("finished")
 
+    async def _outlast(self, error: Exception) -> bool:
+        """Takes an exception of the model, and reports whether another attempt continues the run."""
+        return False
+
     def _abandon(self) -> None:
         """Ends a run whose model has raised an exception or was cancelled."""
         if self.sender:
@@ -380,13 +391,13 @@ class ModelCall:
         if self.run.is_active and self.run.turn.chat.options.max_context_bytes:
             await self._take_memory()
         if self.run.is_active:
-            await self.run.turn.load_files()
+            await self.run.from_store(self.run.turn.load_files())
         self._argument = ModelRun(self) if self.run.is_active else None
         return self._argument
 
     async def _take_memory(self) -> None:
         run, chat, messages = self.run, self.run.turn.chat, self.run.turn.stored_prompt
-        size = size_in_turns(json_for_size(messages)) + await impatiently(chat.files.bytes_for(messages))
+        size = size_in_turns(json_for_size(messages)) + await run.from_store(chat.files.bytes_for(messages))
         claim = Claim(chat.mainstem, chat.prefix, chat.options, "prompt")
         run.task.add_done_callback(lambda _: claim.release())
         with run.held():
@@ -445,7 +456,7 @@ class ModelCall:
         for record in records:
             if self.run.is_active and self._has_file([record]):
                 try:
-                    record = await impatiently(chat.files.extract(record))
+                    record = await self.run.from_store(chat.files.extract(record), is_optional=True)
                 except MainstemError as error:
                     logger.error("The answer %s keeps a file in its message. %s", chat.name, error)
             self._add_all([record])

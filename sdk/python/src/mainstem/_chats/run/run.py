@@ -17,9 +17,9 @@ import asyncio
 import enum
 import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
-from typing import Protocol
+from typing import Any, Protocol, TypeVar
 
 from ... import _connection, _times
 from ..._tasks import both, is_set_within, keep
@@ -38,6 +38,8 @@ from .recording import Recording
 from .steering import Steering
 from .tools import Tools
 from .turn import Turn
+
+T = TypeVar("T")
 
 NO_RESPONSE = "The store does not respond."
 
@@ -103,7 +105,8 @@ class Run:
         self.tools = Tools()
         self.recording = Recording(turn.chat.options.history)
         self._heard_at = 0.0
-        self._is_held = False
+        # The waits of the model that are no silence, and since when it has any.
+        self._holds, self._held_at = 0, 0.0
         self._local = local
         self._changed = asyncio.Event()
         self._entering: asyncio.Task[None] | None = None
@@ -130,6 +133,10 @@ class Run:
     def is_full(self) -> bool:
         """The model has to wait for `room`."""
         return self.recording.is_full
+
+    @property
+    def is_held(self) -> bool:
+        return self._holds > 0
 
     def begin(self) -> None:
         """Begins to enter the log. From now on, the run can call `on_stop`."""
@@ -173,13 +180,22 @@ class Run:
 
     @contextmanager
     def held(self) -> Iterator[None]:
-        """The model cannot begin in this time, so it is not silent."""
-        self._is_held = True
+        """The model has to wait in this time, as for the store, so the time is no silence."""
+        self._held_at = self._held_at if self._holds else time.monotonic()
+        self._holds += 1
         try:
             yield
         finally:
-            self._is_held = False
-            self.hear()
+            self._holds -= 1
+            if not self._holds:
+                now = time.monotonic()
+                self._heard_at = min(now, self._heard_at + now - self._held_at)
+
+    async def from_store(self, work: Coroutine[Any, Any, T], *, is_optional: bool = False) -> T:
+        """Makes a request for the model. Only a run without attempts can go on without the store, and so without an
+        optional result."""
+        with self.held():
+            return await (_connection.impatiently(work) if is_optional and not self.attempt else work)
 
     async def room(self) -> None:
         """Waits while the buffer is full. If the store stalls, a run without attempts continues without it."""
@@ -190,7 +206,7 @@ class Run:
             seconds = _times.STALL_SECONDS if self.is_stored else 0
             if not await self.until(lambda: recording.writer or not self.is_active, seconds):
                 self._cancel_entering()
-            elif not self.is_active or await recording.drain(seconds):
+            elif not self.is_active or await self.from_store(recording.drain(seconds)):
                 continue
             self._fail("The store is slower than the answer.")
             recording.give_up()
@@ -198,7 +214,8 @@ class Run:
 
     async def flush(self) -> None:
         """Returns when the stream has all events, or when its writer has failed."""
-        await self.recording.drain(None)
+        with self.held():
+            await self.recording.drain(None)
 
     def end(self, outcome: Outcome) -> None:
         """Ends the run. An `error` or `abort` among the events of a finished one takes the place of this outcome."""
@@ -308,11 +325,9 @@ class Run:
         await self.until(lambda: self.state not in (State.ENTERING, State.WAITING))
         self._heard_at = time.monotonic()
         while self.is_active:
-            if self._is_held:
-                self.hear()
             rest = self._heard_at + limit - time.monotonic() if limit else None
-            if rest is None or rest > 0:
-                await self.until(lambda: not self.is_active, rest)
+            if rest is None or rest > 0 or self.is_held:
+                await self.until(lambda: not self.is_active, _times.WATCH_SECONDS if self.is_held else rest)
                 continue
             text = f"The model has sent nothing for {limit:g} seconds."
             logger.error(
@@ -324,7 +339,11 @@ class Run:
 
     # No request waits for an attempt that has found its run in the store.
     def _patience(self) -> float | None:
-        return None if self.turn.taken else patience_of(self.turn.chat)
+        if self.turn.taken:
+            return None
+        # A tab that names its run repeats its request. Any other sender would lose its message.
+        is_only_try = self.attempt and not self.turn.request.answer_id
+        return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try else 0)
 
     async def _enter(self) -> None:
         if not await self._try_to_enter():

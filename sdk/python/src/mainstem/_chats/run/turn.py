@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable
 from typing import Literal, TypeVar
 
 from ... import _times
-from ..._connection import impatiently
 from ..._tasks import both
 from ..._writer import InnerWriter
 from ...errors import ConflictError
@@ -162,7 +161,7 @@ class Turn:
 
     async def load_files(self) -> None:
         if files_of(messages := self.stored_prompt):
-            self._files = await impatiently(self.chat.files.load(messages, self._files, are_logged=self.is_logged))
+            self._files = await self.chat.files.load(messages, self._files, are_logged=self.is_logged)
 
     async def load_older(self, limit: int = 50) -> None:
         """Adds this number of older user messages with their answers to `prompt`."""
