@@ -9,12 +9,13 @@ import { type Package, today, withSite, Worker } from "./public/attempts.ts"
 import { Device } from "./public/devices.ts"
 import { message, summary } from "./public/pages.ts"
 import { type Script, ScriptedAgent } from "./public/scripts.ts"
-import { timeout } from "./public/support.ts"
+import { timeout, until } from "./public/support.ts"
 
 const release = "82e47314"
 const root = join(import.meta.dirname, "../../..")
 // The release restores neither the number of a step nor a call that has not started.
 const script: Script = { steps: [["reasoning", "look"], ["text", "pay"], ["refund"], ["text"]] }
+const whole = "step 1 output-available step 2 output-available done"
 const cases = [
   ["hand-over", "tool call_1_1_1"],
   ["crash", "tool call_1_0_1"],
@@ -104,4 +105,47 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
       )
     }
   }
+
+  it(
+    "let 0.3.0 continue a run after its pause",
+    withSite(async (site) => {
+      const worker = new Worker()
+      const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
+      worker.onStep = () => (worker.prompts.length === 2 ? Promise.reject(overloaded) : Promise.resolve())
+      const first = site.add(worker.generate, {}, { modelRetrySeconds: 600 })
+      const second = await site.start(worker.generate, {}, {}, old)
+      await site.ask(first)
+      await site.stores('"mainstem":"pause"')
+      const { outcomes, texts, messages } = await site.ended()
+      assert.deepEqual([outcomes, texts, worker.calls], [undefined, ["q", whole], ["c1", "c2"]])
+      assert.deepEqual([site.attempts.map(({ attempt }) => attempt), second.errors], [[2], []])
+      assert.deepEqual((await second.chats.history(site.id)).messages, messages)
+    }),
+  )
+
+  it(
+    "leave a reservation to a server of today, whose run 0.3.0 continues",
+    withSite(async (site) => {
+      const [worker, attempts] = [new Worker(), [] as string[]]
+      function on(server: string): typeof worker.generate {
+        return (signal, messages, run) => (
+          attempts.push(`${run.attempt} ${server}`),
+          worker.generate(signal, messages, run)
+        )
+      }
+      const former = await site.start(on("0.3.0"), {}, {}, old)
+      await site.ask(site.add(on("web"), {}, { maxRuns: 0 }))
+      await until("the reservation", async () => (await site.leases())[0]?.closed)
+      assert.equal((await former.chats.history(site.id)).isAnswering, true)
+      const gate = worker.at("tool 1")
+      const current = await site.start(on("today"))
+      await gate.reached
+      const left = current.handOver(600)
+      gate.open()
+      await left
+      const { outcomes, texts } = await site.ended()
+      assert.deepEqual([outcomes, texts, worker.calls], [undefined, ["q", whole], ["c1", "c2"]])
+      assert.deepEqual([attempts, former.errors, current.errors], [["1 today", "2 0.3.0"], [], []])
+    }),
+  )
 })
