@@ -13,16 +13,17 @@ import (
 )
 
 // TestRunsSurviveDeploysAndCrashes runs the servers of docs/guides/deploys.md. With -soak, it has more runs and faults at
-// other times, and also tries each language alone.
+// other times, and also tries each language alone, and Next.js.
 func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	fleets, runs, deploys, kills, seed := []string{"javascript,python"}, "8", "1", "1", int64(1)
 	if harness.Soak() {
-		fleets = append(fleets, "javascript,javascript", "python,python")
+		fleets = append(fleets, "javascript,javascript", "python,python", "nextjs,python")
 		runs, deploys, kills, seed = "20", "3", "5", time.Now().Unix()
 	}
 	harness.Parallel(t, harness.Busy)
 	harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.Need(t, "examples/chat/node_modules")
+	harness.Need(t, "examples/nextjs/node_modules")
 	for _, kinds := range fleets {
 		t.Run(kinds, func(t *testing.T) {
 			c := harness.StartCluster(t, 3)
@@ -34,6 +35,37 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 			c.Leader().Kill()
 			p.waitOutput(t, "all checks passed")
 			t.Logf("seed %d: %s", seed, harness.LogTail(p.logPath, 1))
+		})
+	}
+}
+
+// TestRunsSurviveTheirSurroundings runs the other hosts of the guide through their orderly ends, a stalled store, outages
+// of the model, and a run that always crashes its server. With -soak, the faults last longer, and it tries all hosts.
+func TestRunsSurviveTheirSurroundings(t *testing.T) {
+	fleets, stallSeconds, maxAttempts := []string{"nextjs,gunicorn"}, "5", "2"
+	if harness.Soak() {
+		fleets, stallSeconds, maxAttempts = append(fleets, "javascript,python"), "15", "4"
+	}
+	harness.Parallel(t, harness.Busy)
+	harness.Need(t, "sdk/python/.venv/bin/python")
+	harness.Need(t, "examples/chat/node_modules")
+	harness.Need(t, "examples/nextjs/node_modules")
+	for _, kinds := range fleets {
+		t.Run(kinds, func(t *testing.T) {
+			node := harness.NewNode(t, harness.Dir(t), "n1")
+			node.Start()
+			node.WaitReady()
+			env := []string{"DS_URL=" + node.URL()}
+			p := startProgram(t, env, "node", "deploys/surroundings.mjs", kinds, stallSeconds, maxAttempts, freePorts(t, 16))
+			if strings.Contains(kinds, "nextjs") {
+				p.waitOutput(t, "Compiled successfully") // On a busy machine, the whole build is too long for one step.
+			}
+			for _, step := range []string{
+				"the guide is built", "the servers have started", "each orderly end has handed over",
+				"the runs have outlasted the store", "the runs have outlasted the model", "all checks passed",
+			} {
+				p.waitOutput(t, step)
+			}
 		})
 	}
 }

@@ -126,8 +126,8 @@ export class Fleet {
   }
 
   // Sends the first message of a chat. Its text is the ID of the chat.
-  ask(id, server) {
-    const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
+  ask(id, server, fields) {
+    const body = JSON.stringify({ ...fields, id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
     return fetch(`${server ? `http://127.0.0.1:${server.port}` : this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
   }
 
