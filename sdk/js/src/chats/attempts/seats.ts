@@ -34,7 +34,8 @@ export class Seats {
       claimFurther: () => {
         if (this.#hasFurther()) return false
         this.#suspects.add(seat)
-        return (seat.isFurther = true)
+        seat.isFurther = true
+        return true
       },
       hold: (lease, { cause, isLast }) => {
         if (cause === "lost") this.#suspects.add(seat)

@@ -50,7 +50,8 @@ export class Tally {
     if (!isAttempt(record) || record.number === this.number) return
     this.#counts = this.#countsAfter(record.cause)
     this.number = record.number ?? this.number + 1
-    this.#hasAdvanced = this.#isPaused = false
+    this.#hasAdvanced = false
+    this.#isPaused = false
   }
 
   /** A loop can save nothing, or reset its step, before each failure. Its pauses must still add up. */
