@@ -48,6 +48,7 @@ const components = [
   "guides/chats.md: Show the chat in the browser",
   "guides/chats.md: List and rename chats",
   "guides/chats.md: Edit a message, and switch between versions",
+  "guides/chats.md: Continue an incomplete answer",
   "guides/chats.md: Ask before a tool runs",
   "guides/chats.md: Run a tool in the browser",
   "guides/chats.md: What happens after a failure",

@@ -5,7 +5,7 @@ import uuid
 import pytest
 from calls import Call
 from test_agent_attempts import Deploy, deploy, slow_payment, then
-from test_agents import INTERRUPTED, PAY, RAINS, SEARCH, Open, Page, open_page
+from test_agents import INTERRUPTED, PAY, RAINS, SEARCH, Open, Page, fail_once, open_page
 from workers import eventually
 
 __all__ = ["deploy", "open_page"]
@@ -53,6 +53,19 @@ async def test_approved_call_does_not_run_again_also_after_a_crash(deploy: Deplo
     await servers.kill()
     assert (await servers.finish(), servers.effects) == ([*PAY, INTERRUPTED], ["pay 90"])
     assert (await page.texts())[1] == "Wait. output-error It rains."
+
+
+async def test_job_continues_after_its_last_attempt_has_failed(open_page: Open) -> None:
+    page = open_page("pydantic-ai")
+    chats, model = page.chats, page.names["model"]
+    fail_once(page.script, "result: found")
+    id = await chats.reserve(page.name, "use search", format="ai-sdk")
+    with pytest.raises(ConnectionError, match="overloaded"):
+        await chats.write(page.name, id, model, is_last=True)
+    id = await chats.reserve(page.name, await request_of(page), format="ai-sdk")
+    assert await chats.write(page.name, id, model) == "finished"
+    assert (await page.texts())[1] == "Wait. output-available It rains."
+    assert (page.script.prompts[-1], page.script.effects) == ([*SEARCH, "result: found"], ["search Oslo"])
 
 
 REVIEW = """
