@@ -11,7 +11,6 @@ import type { ResumableStreamContext } from "assistant-stream/resumable"
 import {
   type Chats,
   createChats,
-  type GenerateRun,
   type Runs,
   SharedChat,
   type SharedChatTransport,
@@ -29,7 +28,6 @@ import {
   PermissionError,
 } from "../../src/index.ts"
 import { type Reader, UnavailableError } from "../../src/browser.ts"
-import { withSite, Worker } from "./attempts.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
 import { handlerOf } from "./devices.ts"
@@ -53,6 +51,7 @@ const components = [
   "guides/chats.md: Run a tool in the browser",
   "guides/chats.md: What happens after a failure",
   "guides/ai.md: Show a stream in the browser",
+  "older-interfaces.md: With useChat",
 ]
 
 type Run = <T>(given: Record<string, unknown>) => Promise<T>
@@ -357,67 +356,27 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/chats.md: Refuse a message", async (run) => {
-    const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
+    const [id, { chats, idle }, agent, count] = [unique(), openServer(), new Agent(), { checks: 0, models: 0 }]
     const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
-    const paid = new Set<string>()
-    const takeCredit = (user: string, id: string) =>
-      paid.has(user + id) || (count.credits > 0 && !!paid.add(user + id) && count.credits-- > 0)
-    const ask = async (body: object, hasCredit = () => count.credits > 0) => {
+    const hasCredit = (user: string) => (count.checks++, Promise.resolve(user === "ada"))
+    const ask = async (user: string, body: object) => {
       const { response } = await run<{ response: Response }>({
         chats,
         request: requestOf(body),
         generate,
-        user: "ada",
+        user,
         hasCredit,
-        takeCredit,
       })
       await response.text().then(idle)
       return response.status
     }
-    const [id, mainstem] = [unique(), { answerId: "the-same-id-for-all" }]
-    const repeated = { ...question(id, "one"), mainstem }
-    assert.deepEqual([await ask(repeated), await ask(repeated), count], [200, 200, { credits: 2, models: 1 }])
-    await ask({ ...question(unique(), "two"), mainstem })
-    await ask(question(unique(), "three"))
-    assert.deepEqual(count, { credits: 0, models: 3 })
-    // This request has passed the check before another one took the last credit.
-    await ask(question(unique(), "four"), () => true)
-    assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
-    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
-
-    // With runs, the second attempt needs no second credit.
-    count.credits = 1
-    await withSite(async (site) => {
-      const worker = new Worker()
-      const gate = worker.at("text 2")
-      const handle = (request: Request, paying: GenerateRun, options: object) =>
-        site.add(paying).runs.handle(request, { ...options, prefix: site.prefix })
-      const request = requestOf(question(site.id, "six"))
-      const given = { request, generate: worker.generate, user: "ada", hasCredit: () => true, takeCredit }
-      const { paying } = await run<{ paying: GenerateRun }>({ ...given, chats: { handle } })
-      await gate.reached
-      await site.start(paying)
-      await site.servers[0]!.handOver(0)
-      assert.deepEqual([(await site.ended()).outcomes, site.attempts.length, count.credits], [undefined, 1, 0])
-    })()
-  })
-
-  example("guides/chats.md: Let the server own the history", async (run) => {
-    const [id, model, { chats, idle }] = [
-      unique(),
-      languageModel(greeting),
-      openServer({ context: "store", contextTurns: 1 }),
-    ]
-    await chats.addMessages(id, [message("q1"), message("a1", "assistant")])
-    await (
-      await run<{ response: Response }>({ chats, request: requestOf(question(id, "q2")), model })
-    ).response
-      .text()
-      .then(idle)
+    const repeated = { ...question(id, "one"), mainstem: { answerId: "the-same-id-for-all" } }
     assert.deepEqual(
-      model.doStreamCalls[0]!.prompt.map(({ role }) => role),
-      ["user", "assistant", "user"],
+      [await ask("ada", repeated), await ask("ada", repeated), count],
+      [200, 200, { checks: 2, models: 1 }],
     )
+    assert.deepEqual([await ask("bob", question(id, "two")), count], [429, { checks: 3, models: 1 }])
+    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
   })
 
   example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
@@ -440,12 +399,6 @@ describe("the examples of the manual", () => {
     assert.deepEqual(sent, [["one"], ["two"], ["two"], ["edit"]])
     assert.deepEqual(agent.questions, ["one", "edit"])
     assert.deepEqual(await historyOf(chats, id), ["one", "re one", "edit", "re edit"])
-  })
-
-  example("guides/chats.md: Let the server own the history (2)", async (run) => {
-    const [id, { chats }] = [unique(), openServer()]
-    await run({ chats, id, messages: [message("a"), message("b", "assistant"), message("c")], messageId: "b" })
-    assert.deepEqual(await historyOf(chats, id), ["a", "c"])
   })
 
   example("javascript-chats.md: `chats.branches`", async (run) => {
@@ -502,7 +455,7 @@ describe("the examples of the manual", () => {
   example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
   example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)
 
-  example("guides/ai.md: Resume and stop an answer", async (run) => {
+  example("older-interfaces.md: Resume and stop an answer", async (run) => {
     const [id, model] = [unique(), languageModel(pausing())]
     const [routes, url] = [fetchOf(await run({ model })), `/api/chat/${id}/stream`]
     for (const body of ["", "null", '{"messages":[]}', '{"id":"c"}', '{"id":"..","messages":[]}', "[".repeat(9999)]) {

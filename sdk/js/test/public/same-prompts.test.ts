@@ -1,5 +1,6 @@
-// Each call of the model gets what the AI SDK alone would give it, whatever happens to the server. docs/guides/deploys.md
-// lists the exceptions. SOAK_SEEDS adds random scripts, and tries each fault at each point.
+// Each call of the model gets what the AI SDK alone would give it, whatever happens to the server.
+// docs/chat-behaviour.md links to the exceptions.
+// SOAK_SEEDS adds random scripts, and tries each fault at each point.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { setTimes } from "../times.ts"

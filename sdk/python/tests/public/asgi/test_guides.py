@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from calls import SSE, Call, streaming
+from calls import Call, streaming
 from celery import Celery
 from chats import summary
 from fastapi import FastAPI, Request
@@ -158,15 +158,6 @@ async def test_model_takes_a_message_during_its_answer(client: Mainstem) -> None
     assert (text_of(await asked), text_of(await steered)) == ("about oneabout two", "")
     await server.until_stored(["one", "about one (two) about two"])
     assert prompts == [["one"], ["two"]]
-
-
-async def test_one_line_resumes_an_unchanged_route(client: Mainstem) -> None:
-    app = FastAPI()
-    app.post("/chat")(lambda: StreamingResponse(iter(["data: Hi\n\n"]), media_type=SSE))
-    exec(re.sub("mainstem = .*", "mainstem = client", block_with("Resumable")), {"app": app, "client": client})
-    user = {"authorization": uuid.uuid4().hex}
-    asked = await Call(app, "POST /chat", user)
-    assert b"data: Hi" in (await Call(app, f"GET /chat/{asked.headers['answer-id']}/stream", user)).body
 
 
 async def test_route_of_the_readme(client: Mainstem) -> None:
