@@ -43,7 +43,7 @@ chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a no
 	@examples/setup.sh chat
 	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec env -u DS_URL -u STREAMS_URL npm start --silent
 
-docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.md, the tables of docs/errors.md and docs/chat-routes.md, the differences in docs/releases.md and the pages of the Helm chart
+docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.md, the references of the packages, the tables of docs/errors.md and docs/chat-routes.md, the differences in docs/releases.md and the pages of the Helm chart
 	@for page in command-line configuration errors; do \
 	  $(GO) run ./cmd/mainstem docs $$page > docs/$$page.md.new && mv docs/$$page.md.new docs/$$page.md || exit 1; \
 	done
@@ -51,6 +51,7 @@ docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.m
 	$(GO) test ./internal/conditions -run Reference -update
 	$(GO) test ./test/previous -run '^TestNotes' -update
 	$(GO) test ./test/manual -run '^TestTablesOfChatRoutes' -update
+	sdk/python/run.sh python tests/reference.py
 
 VULNERABILITIES := https://vuln.go.dev
 .PHONY: check-go check-js check-python

@@ -46,35 +46,93 @@ from .errors import ConflictError, InvalidRequestError
 
 
 class Chats:
-    """Answers user messages in routes and jobs, serves the requests of tabs, and reads and changes histories.
+    """Answers user messages, serves the requests of tabs, and reads and changes histories.
 
-    `chat` is the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`. The name decides who can
-    read and stop an answer, so build it from the user of the request.
+    It takes a [client](python.md#connect). Create one object, and use it for all users. `mainstem.blocking.Chats`
+    takes the blocking client, and has the same methods without `await`:
+
+    ```python
+    from mainstem.blocking import Chats, Mainstem
+
+    chats = Chats(Mainstem("http://127.0.0.1:4437"))
+    name = "users/ada/chats/1"
+    answer = {"role": "assistant", "content": "In Norway."}
+    chats.add_messages(name, ["Where is Oslo?", answer])
+    print([message["parts"][0]["text"] for message in chats.history(name).messages])
+    page = chats.list("users/ada/chats/")
+    print([(chat.id, chat.title, chat.state) for chat in page.chats])
+    ```
+
+    ```text
+    ['Where is Oslo?', 'In Norway.']
+    [('1', 'Where is Oslo?', 'idle')]
+    ```
+
+    Most methods take the whole name of a chat as their first argument. The methods do not check who owns a chat. So
+    always build the name from the user of the request: `path("users/{}/chats/{}", user.id, id)`.
+
+    The JavaScript package and the middleware [`Resumable`](resumable.md) store chats in the same format, so all
+    three can share them.
+
+    If no node is reachable, a method raises an error after five seconds, or returns a response with status 503. If
+    you have set `retry_seconds` on the client, it tries for that time instead. `write` and `follow` do not have the
+    limit of five seconds. Neither does a run that reads its files or older messages.
+
+    With [`Runs`](#runs-that-continue), no request of a run has this limit. Only the sender can still get status 503,
+    before its message is stored: the hook after five seconds, because it asks again, and other clients after 25.
 
     Args:
-        context: With "page", a model gets the messages of the request, if the browser sends them all. A browser can
-            then invent a history. Default: they come from the store.
-        context_turns: The largest number of user messages, each with its answer, that a model gets from the store.
-        max_context_bytes: The most bytes of messages that a model gets from the store, and that a page of the history
-            has. Both have at least one turn. A larger user message is refused. Default: no limit for a model, and
-            32 MiB for the page of a tab.
-        page_tools: The names of all tools that run in the browser. A browser can supply only their results. Default:
-            the tools that a finished answer could have run, and has left without a result.
-        silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
-        poll_seconds: For how long the request of a tab waits for a change, at most 25.
-        max_live_reads: The most live reads that the waiting tabs of one folder of chats hold in this process. Further
-            chats are checked each second. Default: 32, or no limit as long as the client has served only one folder.
-        max_body_bytes: The size of the largest JSON body that the package reads from a request.
-        max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
-        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB,
-            or twice `max_context_bytes` if that is less.
-        file_urls: The prefixes of the URLs that a file in a message may have. Your server or the provider downloads
-            such a file. `[]` permits only uploads and data URLs. Default: "http://", "https://" and "/".
-        lease_seconds: After this time, the readers of an answer whose server has died get its end.
-        deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
-            wait in the queue and the pause before a retry.
-        ttl_seconds: For how long the stream of an answer remains after its last read or write.
-        history_ttl_seconds: The same for a history that this object creates. Default: no limit.
+        context: Where the model gets the earlier messages of the chat. With `"store"`, they come from the stored
+            history. This limits [what a browser can add](chat-behaviour.md#what-a-browser-can-add).
+
+            With `"page"`, the model gets the messages of the request if the browser sends them all, as a plain
+            `useChat` does. **A browser can then [invent a history](older-interfaces.md#messages-from-the-browser),
+            including approvals of tools.**
+        context_turns: The largest number of user messages, each with its answer, that
+            [a model gets](chat-behaviour.md#what-a-model-gets) from the history. [`load_older`](#modelrunload_older)
+            loads more.
+        max_context_bytes: The most [bytes](limits.md#chats) of messages that a model gets from the history, and that
+            one call of `load_older` adds. A page of the history has the same limit, and a larger user message gets
+            status 413. A model and a page always get at least one turn.
+
+            With `None`, a model has no limit, and the page that a tab gets has 32 MiB. Set it if you do not trust
+            your users, because each request holds these bytes in memory. 8 MiB hold a long book. With this option,
+            the large requests of one folder [take turns](limits.md#large-requests-at-once).
+        page_tools: The names of all tools that run in the browser. The server accepts a result from a browser only
+            for these tools.
+
+            With `None`, a tool counts as a tool of the browser if a finished answer could have run it, but has left
+            it without a result. Name the tools if one of them needs an approval.
+        silence_seconds: An answer fails if its model yields nothing for this time. The time during which a tool runs
+            counts too, so raise the value if a tool can take longer. A wait for the store does not count. 0 means no
+            limit.
+        lease_seconds: If the server that writes an answer dies, the answer ends as `lost` after this time. With
+            [`Runs`](#runs-that-continue), another server continues it instead. A blocked event loop looks like a
+            dead server, so raise the value if your code can block the loop for seconds.
+        deadline_seconds: The answer of a [job](#jobs) ends as `lost` if no worker has worked on it for this time.
+            The value [must cover the wait in your queue](older-interfaces.md#choose-the-deadline), and can be at
+            most 86400.
+        ttl_seconds: Each answer has a stream with its events, from which browsers resume it. The server deletes this
+            stream after this time without use. The message in the history stays. The value must be at least
+            `deadline_seconds`.
+        history_ttl_seconds: The server deletes the history of a chat after this time without a read or a write. The
+            value applies to the chats that this object creates. With `None`, the package sets no TTL.
+        poll_seconds: An open tab follows its chat with requests that wait for a change. This is the longest time
+            that one request waits, and it can be at most 25. Lower it if your host ends requests earlier.
+        max_live_reads: The most [live reads](limits.md#live-reads-of-tabs) that the open tabs of one folder of chats
+            hold in this process. Further chats are checked each second. `None` means 32, or no limit as long as the
+            client has served only one folder. Raise it if hundreds of users share each of several folders.
+        max_body_bytes: The size of the largest JSON body that `answer` and `serve` read from a request. A larger one
+            gets status 413 before it is parsed. The default is high because `useChat` sends all messages with their
+            files in each request. If your route parses the body itself, set the limit of your framework instead.
+        max_file_bytes: The size of the largest [file](guides/attachments.md) that a chat accepts. For more than 10
+            MiB, also raise the setting `limits.max_body_bytes` of the nodes.
+        max_context_file_bytes: The total size of the files that one call of a model gets. `None` means 32 MiB, or
+            twice `max_context_bytes` if that is less. The model gets the newest files, and a short note in place of
+            each older one.
+        file_urls: The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your
+            server or the provider downloads such a file. `None` means `http://`, `https://` and `/`. **Pass `[]`,**
+            unless you keep [files in your own storage](guides/attachments.md#files-with-a-url).
     """
 
     def __init__(
@@ -119,23 +177,66 @@ class Chats:
         overlap: Overlap = "replace",
         data: object = None,
     ) -> Any:
-        """Stores a user message and answers it. Call it after the checks of a route, and return its result.
+        """Stores a user message, starts the model, and returns a response that streams the answer.
 
-        The result is a response of FastAPI, Starlette or Django, or else an ASGI application. A bad request, a refusal
-        and a failure of the store become its status. The answer goes on if the tab leaves.
+        Call it after the checks of your route. The answer continues if the browser disconnects.
+
+        ```python
+        @app.post("/api/chat")
+        async def ask(request: Request, user=Depends(current_user)):
+            folder = path("users/{}/chats/", user.id)
+            return await chats.answer(folder, request, model)
+        ```
+
+        `chat` is the name of the chat, or a folder that ends with a slash. The package adds the `id` in the body to
+        a folder, or the `threadId` of AG-UI.
+
+        `question` is usually the request of the hook, `useChat` or a client of AG-UI. The package then reads and
+        checks its body, and the model gets it as `run.body`. If your route needs the body itself, pass it as a dict,
+        a Pydantic model with `extra="allow"`, or bytes. `question` can also be a text, or one message of your
+        server, whose [files are not checked](chat-routes.md#the-parts-of-a-user-message). A browser can post a dict
+        that looks like such a message, so prefer the request or its bytes.
+
+        The response has the ID of the answer in its header `Mainstem-Answer`. An invalid body, a conflict and a
+        failure of the store get [a status, a reason and a text](chat-routes.md#refusals).
+
+        The sender gets each event at once. For the store, the server collects events for 200 ms, so other tabs are
+        about 100 ms behind. If a message at another server replaces the answer, the history can lack the last 200 ms
+        of its text. Complete tool calls, their final results, approvals and steering messages are stored without
+        this delay.
 
         Args:
-            chat: The name of the chat. Or a folder that ends with a slash, to which the `id` in the body is added.
-            question: The request of the framework, or its body as a dict, a pydantic model or bytes. Or a text, or a
-                message.
-            model: A generator function, async or not, that gets a `ModelRun`. It is called only if the request needs
-                an answer of its own. With `Runs` in its place, another server continues the answer if this one stops.
-            job: In place of `model`: a function such as `task.delay`, which gets `chat` and the ID of the answer. Its
-                task passes them to `write`.
-            format: What the model yields. Default: the format of `Runs`, or else "text".
-            overlap: The user message stops the running answer of the chat, waits for its end, or enters it.
-            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No browser can set it.
-                Put no secret into it: a token that can read the streams of the chat can read it.
+            model: The [function that yields the answer](#models). Pass a [`Runs`](#runs-that-continue) object in its
+                place if the answer must survive this server. You must pass either `model` or `job`.
+
+                The model is called only if the message needs an answer of its own. For example, it is not called if
+                a running answer takes the message.
+
+                ```python
+                await chats.answer(name, body, lambda run: llm.stream(run.messages))
+                ```
+            job: A function that sends a task to your queue, in the
+                [older interface for jobs](older-interfaces.md#jobs). It gets the name of the chat and the ID of the
+                answer. `answer` calls it once, and only if the chat has accepted the message.
+
+                If the function raises an exception, the answer ends as `failed`. If the request was an approval and
+                no worker has seen it, the user can approve again.
+            format: [What the model yields](#formats). `None` means `"text"`, unless you pass a `Runs` object that
+                has a format.
+            overlap: What a [message during an answer](chat-behaviour.md#a-message-during-an-answer) does: it stops
+                this answer, waits for its end, or steers it. To be steered, your model must call
+                [`run.steering()`](#modelrunsteering).
+
+                The response to a queued message sends its headers at once. It then sends a comment every three
+                seconds, so that proxies keep the connection open.
+            data: A JSON value of at most 16 KiB, which the model gets as `run.data`. A browser cannot set it, so use
+                it for what the model must trust, such as the ID of the user.
+
+                Put no secret into it. A token that can read the streams of the chat can read this value too.
+
+                ```python
+                await chats.answer(name, body, model, data={"user": user.id})
+                ```
         """
         framework = frameworks.calling_framework()
         await frameworks.prepare(framework)
@@ -153,21 +254,56 @@ class Chats:
         return frameworks.response_for(framework, response_of(call))
 
     async def serve(self, chat: str, request: object) -> Any:
-        """Responds to each method at `API/ID/stream`: the history, the running answer, the stop and the files.
+        """Responds to all other requests for one chat.
 
-        `request` is that of FastAPI, Starlette or Django, and the result is their response. If `chat` is a folder
-        that ends with a slash, the parameter `id` of the route is added to it.
+        With them, a browser loads the history, resumes and stops an answer, and uploads and downloads files.
+
+        ```python
+        METHODS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"]
+
+        @app.api_route("/api/chat/{id:path}/stream", methods=METHODS)
+        async def chat(id: str, request: Request, user=Depends(current_user)):
+            return await chats.serve(path("users/{}/chats/", user.id), request)
+        ```
+
+        The first argument is the name of the chat, or a folder. The package adds the parameter `id` of the route to
+        a folder. The framework decodes the path first, so this parameter must match each character that your IDs
+        have. `{id:path}` and `<path:id>` also match slashes, but no line breaks. The examples for
+        [FastAPI](guides/fastapi.md#write-the-server) and [Django](guides/jobs.md) match all characters. In Flask,
+        use a converter with `regex = "(?s:.+)"` and `part_isolating = False`.
         """
         return await self._respond(request, lambda plain: self._serve(chat, plain))
 
     async def serve_list(self, prefix: str, request: object) -> Any:
-        """Responds to GET, PATCH and DELETE at `API`: the list of the chats in a folder, a rename and a deletion."""
+        """Responds to the requests that list, rename and delete the chats in a folder.
+
+        The name of the folder must end with a slash.
+
+        ```python
+        @app.api_route("/api/chat", methods=["GET", "PATCH", "DELETE"])
+        async def chat_list(request: Request, user=Depends(current_user)):
+            return await chats.serve_list(path("users/{}/chats/", user.id), request)
+        ```
+        """
         return await self._respond(request, lambda plain: self._serve_list(prefix, plain))
 
     async def history(
         self, chat: str, *, before: str | None = None, limit: int = 25, branch: str | None = None
     ) -> History:
-        """Returns the last `limit` user messages with their answers, or those before an earlier page or of a branch."""
+        """Returns the last messages of a chat as a `History`, oldest first.
+
+        An answer that is still running is not among them.
+
+        ```python
+        history = await chats.history(name)
+        texts = [parts.text_of(message) for message in history.messages]
+        ```
+
+        Args:
+            limit: How many user messages the page has, each with its answer.
+            before: Selects an older page. Pass the field `before` of the page that you have.
+            branch: Reads another [branch](#chatsbranches) of the chat, without making it the current one.
+        """
         size = self._options.max_context_bytes
         page, _ = await impatiently(history.read_page(self._chat(chat), before or branch, limit, size=size))
         # A resumed response has the earlier part of a continued answer.
@@ -176,27 +312,67 @@ class Chats:
         return page
 
     async def branches(self, chat: str, *, limit: int = 25) -> list[Branch]:
-        """Returns the other branches, the one that was left last first."""
+        """Returns the branches other than the current one, beginning with the one that was left last.
+
+        [An edit or a regeneration](chat-behaviour.md#edits-and-stale-tabs) starts a new branch.
+
+        Args:
+            limit: The largest number of branches to return.
+        """
         return await impatiently(self._chat(chat).read(lambda log: history.list_branches(log, limit)))
 
     async def open_branch(self, chat: str, id: str) -> None:
-        """Makes another branch the current one. It also takes an ID from `History.versions`."""
+        """Makes another branch the current one. It takes an ID from `branches` or from `history.versions`.
+
+        ```python
+        await chats.open_branch(name, branches[0].id)
+        ```
+        """
         one = self._chat(chat)
         await impatiently(one.change(lambda log: history.open_branch(one, log, id)))
 
     async def add_messages(self, chat: str, messages: Iterable[object]) -> None:
-        """Adds messages to the end of a chat, or imports a chat. It starts no model, and skips known IDs."""
+        """Adds messages to the end of a chat, and starts no model.
+
+        It creates the chat if necessary, so you can import chats with it. A string becomes a user message. If an
+        answer is running, the messages wait for its end.
+
+        A message is skipped if one of the last messages of the chat has the same `id`. So if your messages have IDs,
+        you can safely repeat a call that has failed.
+
+        ```python
+        await chats.add_messages(name, [{"role": "system", "content": "Answer in French."}])
+        ```
+        """
         one, checked = self._chat(chat), [message_of(message) for message in listed(messages)]
         await impatiently(one.files.check(checked))
         await impatiently(one.change(lambda log: history.add_messages(one, log, checked)))
 
     async def delete_messages(self, chat: str, ids: Iterable[str]) -> None:
-        """Hides messages in all branches. Their bytes stay until the chat is deleted."""
+        """Hides the messages with these IDs in all branches.
+
+        Their bytes stay in the store until the chat is deleted.
+
+        ```python
+        await chats.delete_messages(name, [message["id"]])
+        ```
+        """
         checked = [str(id) for id in listed(ids)]
         await impatiently(self._chat(chat).change(lambda log: history.delete_messages(log, checked)))
 
     async def add_file(self, chat: str, data: bytes, media_type: str, *, filename: str | None = None) -> dict[str, Any]:
-        """Stores a file in a chat, and returns the part for a message. Without such a message, the file expires."""
+        """[Stores a file](guides/attachments.md) in a chat, and returns a part that refers to it.
+
+        Put this part into a message, because a file without a message expires.
+
+        ```python
+        part = await chats.add_file(name, b"a,b", "text/csv", filename="report.csv")
+        await chats.add_messages(name, [{"role": "assistant", "parts": [part]}])
+        ```
+
+        Args:
+            filename: The name that the part shows to the user.
+        """
         if not (isinstance(data, bytes) and isinstance(media_type, str)):
             raise InvalidRequestError('The file is invalid. Pass bytes, and a media type such as "image/png".')
         url = await impatiently(self._chat(chat).files.add(data, media_type))
@@ -204,26 +380,65 @@ class Chats:
         return {"type": "file", "mediaType": media_type_of(media_type), **name, "url": url}
 
     async def read_file(self, chat: str, url: str) -> StoredFile | None:
-        """Returns the file that the `url` of a part refers to, or None if the chat lacks it."""
+        """Returns the file to which the `url` of a part refers, or `None` if the chat does not have it.
+
+        ```python
+        file = await chats.read_file(name, part["url"])
+        ```
+        """
         return await impatiently(self._chat(chat).files.read(url))
 
     async def inline_files(self, chat: str, messages: Sequence[object]) -> list[dict[str, Any]]:
-        """Returns messages of the history with their files as data URLs, within the limits for a model."""
+        """Returns messages with their files as data URLs, as a model gets them.
+
+        The messages of `history` contain only references to their files. The limit `max_context_file_bytes` applies,
+        and the result omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). Call it before you
+        convert a history yourself.
+
+        ```python
+        messages = await chats.inline_files(name, history.messages)
+        ```
+        """
         return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
 
     async def rename(self, chat: str, title: str) -> None:
-        """Replaces the title, which is at first the beginning of the first user message."""
+        """Sets the title of a chat, which can have up to 256 bytes.
+
+        Until then, the title is the beginning of the first user message.
+
+        ```python
+        await chats.rename(name, "Trip to Oslo")
+        ```
+        """
         await impatiently(self._chat(chat).change(lambda log: summary.rename(log, title)))
 
     async def set_metadata(self, chat: str, values: Mapping[str, object], *, message_id: str | None = None) -> None:
-        """Merges values into the metadata of a chat, or of one of its messages. None removes a key.
+        """Merges your own values into the metadata of a chat.
 
-        As JSON, a chat can have 256 bytes, and a message 1,024.
+        The value `None` removes a key. As JSON, the metadata of a chat can have 256 bytes.
+
+        ```python
+        await chats.set_metadata(name, {"pinned": True})
+        ```
+
+        Args:
+            message_id: Changes the metadata of this message instead, which can have 1,024 bytes.
+
+                ```python
+                await chats.set_metadata(name, {"vote": "up"}, message_id=message["id"])
+                ```
         """
         await impatiently(self._chat(chat).change(lambda log: metadata.set_metadata(log, values, message_id)))
 
     async def stop(self, chat: str, answer_id: str | None = None) -> bool:
-        """Stops the current answer or the one with this ID, wherever it runs or waits. Returns whether it was open."""
+        """Stops the running answer of a chat, on whichever server it runs.
+
+        It returns whether there was an answer to stop.
+
+        Args:
+            answer_id: Stops only the answer with this ID, also if it is still queued. Pass it so that a late call
+                cannot stop a newer answer.
+        """
         one = self._chat(chat)
         was_open = await impatiently(self._runs.stop(one, answer_id, _times.LOCAL_RUN_SECONDS))
         if was_open:
@@ -232,20 +447,45 @@ class Chats:
         return was_open
 
     async def delete(self, chat: str, *, erase: bool = False, block_seconds: int | None = None) -> None:
-        """Stops the current answer, and deletes all streams of the chat.
+        """Stops the running answer, and deletes the chat with all its streams.
 
-        `block_seconds` refuses user messages for this chat for a time, so that none that is on its way brings it back.
+        Args:
+            erase: With `True`, the cluster also [removes the bytes](python.md#erase) of the chat from forks, from
+                all disks and from the tier.
+            block_seconds: Refuses user messages for this chat for this time. Without it, a message that arrives just
+                after the deletion creates the chat again.
         """
         await impatiently(self._runs.delete(self._chat(chat), erase=erase, block_seconds=block_seconds))
 
     async def list(self, prefix: str, *, before: str | None = None, limit: int = 50) -> ChatList:
-        """Returns a page of the chats in a folder."""
+        """Returns the chats in a folder as a `ChatList`.
+
+        The method reads the names of all streams in the folder, so give each user a folder of their own.
+
+        ```python
+        page = await chats.list(path("users/{}/chats/", user.id))
+        ```
+
+        Args:
+            limit: How many chats the page has.
+            before: Selects the next page. Pass the field `before` of the page that you have. This field is `None` on
+                the last page.
+        """
         return await impatiently(Lister(self._mainstem, self._options, prefix, before, limit).page())
 
     async def follow(
         self, prefix: str, *, before: str | None = None, limit: int = 50
     ) -> AsyncGenerator[ChatList, None]:
-        """Returns the result of `list` at first and after each change, without an end."""
+        """Yields the result of [`list`](#chatslist) at once, and again after each change. It never ends by itself.
+
+        ```python
+        async for page in chats.follow(folder):
+            print([chat.title for chat in page.chats if chat.state == "running"])
+        ```
+
+        Args:
+            before, limit: As in [`list`](#chatslist).
+        """
         async with aclosing(Lister(self._mainstem, self._options, prefix, before, limit).pages()) as pages:
             async for page in pages:
                 yield page
@@ -259,10 +499,28 @@ class Chats:
         overlap: Overlap = "replace",
         data: object = None,
     ) -> str:
-        """Begins an answer for a job, and returns its ID. Clients can read and stop it at once.
+        """Stores a user message like `answer`, but returns the ID of the answer in place of a response.
 
-        The arguments are those of `answer`. Without a user message, the history gets nothing. Without `format`, the
-        model of a text or a message can yield any JSON values, and that of a body yields text.
+        You then send the job yourself. Use it if no browser has sent the message, or if the browser reads with
+        [`EventSource`](#chatsresponse).
+
+        ```python
+        answer_id = chats.reserve(name, "Write the report for today.", format="text")
+        write_answer.delay(name, answer_id)
+        ```
+
+        Clients can read and stop the answer at once. If the store or the user's quota is full, it raises an
+        [error](python.md#errors) whose `status` is 413.
+
+        The default format differs from that of `answer`. If you pass a text or a message without `format`, the model
+        can yield any JSON values. The history then shows
+        [the text that it finds in them](chat-format.md#other-formats). For the body of a request, the default is
+        `"text"`.
+
+        Args:
+            question: The user message, in any form that `answer` accepts. With `None`, neither a user message nor
+                the answer is added to the history.
+            format, overlap, data: As in [`answer`](#chatsanswer).
         """
         format = format or ("text" if is_body(question) else None)
         if format:
@@ -293,13 +551,42 @@ class Chats:
     async def write(
         self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False
     ) -> str:
-        """Replaces all earlier attempts of a job with the values of a model, unless the answer has ended.
+        """Runs the model in a worker.
 
-        `source` is the `model` of `answer`. The result is the outcome of the answer, or "replaced" if another attempt
-        has taken over or has finished it. An exception of the model is raised again. The answer then waits for the next
-        attempt, unless `is_last` is true. With `continues`, an attempt keeps the finished steps of the earlier ones.
+        Pass the two values that `job` has received, and the model as `source`. Each call is an *attempt*, and
+        replaces all earlier attempts for this answer.
 
-        `source` can also be the values themselves. The result then has the words of version 0.2.0.
+        ```python
+        @celery.task
+        def write_answer(name, answer_id):
+            return chats.write(name, answer_id, model, is_last=True)
+        ```
+
+        The result is the [outcome of the answer](chat-behaviour.md#how-an-answer-ends). It is `"replaced"` if
+        another attempt has taken over, or if a running answer has taken the message by steering. If the model raises
+        an exception, `write` raises it too.
+
+        If the message is [queued](older-interfaces.md#queue-messages-during-an-answer) behind an answer that needs a
+        retry, `write` can raise `UnavailableError` to free its worker.
+
+        `source` can also be the values themselves, [as in version 0.2.0](older-interfaces.md#jobs-from-version-020).
+
+        The blocking `write` runs an async model in the event loop of the client, so such a model must not block.
+
+        Args:
+            is_last: Whether this is the last attempt that your queue will make. With `True`, an exception ends the
+                answer as `failed`. With `False`, the answer stays open and waits for the next attempt.
+
+                ```python
+                is_last = task.request.retries == task.max_retries
+                chats.write(name, answer_id, model, is_last=is_last)
+                ```
+            continues: With `True`, an attempt keeps the finished steps of the earlier ones, as in
+                [a run that continues](#tools-in-a-run-that-continues).
+
+                With `False`, the model starts from its beginning, so its tools run again. The exception is an
+                approved call whose result is stored: `run.messages` has this result. If the result was not stored,
+                the call is repeated with the same ID, so use this ID as the idempotency key.
         """
         job = Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
@@ -318,9 +605,37 @@ class Chats:
     async def response(
         self, chat: str, answer_id: str, last_event_id: str | None = None, *, request: object = None
     ) -> Any:
-        """Returns the answer of a job for `EventSource`, after the event in the header `Last-Event-ID`.
+        """Returns the answer of a job as server-sent events, for a browser that uses `EventSource` in place of the
+        hook.
 
-        With `request`, it reads this header itself, and the result is the response of the framework.
+        An invalid request gets status 400, and an unknown answer gets 404.
+
+        | event | meaning |
+        |---|---|
+        | `message` | a value of the model, as JSON |
+        | `reset` | the start of another attempt |
+        | `complete` | the outcome `finished` |
+        | `stopped` | a stop or a deletion |
+        | `incomplete` | the outcome `failed` or `lost` |
+
+        After `reset`, remove what the browser shows of the answer. After one of the last three events, close the
+        `EventSource`.
+
+        `EventSource` resumes a broken response by itself, but it gives up after any status other than 200. So while
+        the store is unreachable, `response` has status 200 and waits. During a silent answer, it repeats the last
+        event ID with a comment every three seconds.
+
+        Args:
+            request: The request of your framework. The events then begin after its header `Last-Event-ID`, and the
+                result is a response of the same framework.
+
+                ```python
+                def events(request, id, answer_id):
+                    name = path("users/{}/chats/{}", request.user.id, id)
+                    return chats.response(name, answer_id, request=request)
+                ```
+            last_event_id: The value of the header `Last-Event-ID`, if you do not pass `request`. The result is then
+                an [`AnswerResponse`](#answerresponse).
         """
         if request is not None:
             return await self._respond(request, lambda plain: self._events(chat, answer_id, plain))

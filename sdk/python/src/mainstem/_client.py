@@ -32,10 +32,12 @@ W = TypeVar("W", bound=Writer)
 
 @dataclass(frozen=True)
 class Deletion:
-    """The numbers omit the streams of a request whose response was lost."""
+    """The result of `delete_prefix`. Its numbers omit the streams of a request whose response was lost."""
 
     deleted: int
+    """The number of streams."""
     size_bytes: int
+    """Their size."""
     with_forks: int
     """The number of streams whose data forks use. Only `erase` removes this data."""
     erase_id: int | None
@@ -70,18 +72,50 @@ class _Local:
 
 
 class Mainstem:
-    """Reads, writes and deletes JSON streams. Create one and share it, also between event loops.
+    """The client for JSON streams. Create one, and share it in your application, also between event loops.
+
+    `url` is the address of a node or of a load balancer. It can also be a list with the addresses of several nodes.
+    The client uses one address until a request fails, or until the node is silent for 15 seconds. It then moves to
+    the next address. A slow upload does not count as silence while it makes progress.
+
+    ```python
+    urls = os.environ["DS_URL"].split(",")
+    mainstem = Mainstem(urls, token=os.environ.get("DS_TOKEN"))
+    ```
+
+    The client connects directly, and ignores the proxy variables of the environment.
 
     Args:
-        url: The address of a node or load balancer, or a list with those of several nodes.
-        token: An API key or token, or a function that returns one. The function is also called after status 401 and
-            403. An `AuthenticationError` of it ends the operation.
-        token_seconds: For how long a result of the token function is used. A new user takes effect after this time.
-            Raise it if the function is slow or costs money, and its user never changes.
-        headers: Further headers of all requests, for example for an authorisation service.
-        base_path: The setting `http.stream_base_path` of the nodes.
-        retry_seconds: For how long a failed request is repeated. Default: 60, and 2 until a node has responded.
-        ssl: The context for HTTPS, for example with a private CA.
+        token: An API key or a token, without the word `Bearer`. For a token that expires, pass a function that
+            returns the current one. The function can be async.
+
+            The client reuses the result for `token_seconds`, and calls the function again after status 401 or 403.
+            All requests of the client share this result, so do not return the tokens of different users from one
+            function.
+
+            If the function raises `AuthenticationError`, the operation ends with this error. After any other
+            exception, the client keeps using the previous token.
+
+            ```python
+            mainstem = Mainstem(url, token=lambda: Path("/run/secrets/token").read_text())
+            ```
+        token_seconds: For how long the client reuses a result of the token function. A change of the user takes
+            effect only after this time. Raise it if the function is slow or costs money, and always returns a token
+            for the same user.
+        retry_seconds: For how long the client repeats a failed request. It repeats a request after a network error,
+            after status 408 or 429, and after each 5xx status except 501 and 507.
+
+            With `None`, this time is 60 seconds. Until a node has responded for the first time, it is only 2
+            seconds, so that you notice a wrong address quickly. With `math.inf`, the client never gives up.
+        headers: Further headers for all requests, for example for a proxy in front of the nodes or for an
+            authorisation service.
+        base_path: The path below which the nodes serve streams. Set it if you have changed the setting
+            `http.stream_base_path`.
+        ssl: The context for HTTPS connections. Pass one if a private CA has signed the certificates of the nodes.
+
+            ```python
+            mainstem = Mainstem(url, ssl=ssl.create_default_context(cafile="ca.pem"))
+            ```
     """
 
     def __init__(
@@ -105,12 +139,21 @@ class Mainstem:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Ends the operations, tasks and connections in the running event loop. A later call opens new ones."""
+        """Ends the client's operations and connections in the current event loop.
+
+        A later call opens new connections. The end of an `async with` block calls this method for you. In the
+        blocking client, its name is `close`.
+        """
         if local := self._locals.pop(asyncio.get_running_loop(), None):
             await local.connection.close()
 
     def url(self, name: str) -> str:
-        """Returns the URL of a stream at the first node."""
+        """Returns the URL of a stream at the first address of the client. It sends no request.
+
+        ```python
+        mainstem.url("answers/1")  # http://127.0.0.1:4437/v1/stream/answers/1
+        ```
+        """
         return self._cluster.nodes[0] + self._cluster.base_path + escape_name(name)
 
     async def create(
@@ -121,10 +164,19 @@ class Mainstem:
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> StreamInfo:
-        """Creates a stream. It also succeeds if an open stream with this configuration exists.
+        """Creates an empty stream, and returns its `StreamInfo`.
 
-        The server deletes the stream after `ttl_seconds` without a read or write. `headers` are further headers of
-        the PUT, such as `Stream-Retention-Age`. Only a new stream gets the `labels`.
+        It also succeeds if an open stream with the same configuration exists. A closed stream or another
+        configuration raises `ConflictError`.
+
+        A stream that already exists keeps its labels.
+
+        ```python
+        await mainstem.create("events/orders", ttl_seconds=86400)
+        ```
+
+        Args:
+            ttl_seconds, labels, headers: As in [`writer`](#mainstemwriter).
         """
         return _reader.info_of(await _put(self._connection, name, _settings(ttl_seconds, headers, labels)))
 
@@ -138,11 +190,38 @@ class Mainstem:
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> WriterContext:
-        """Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it.
+        """Creates a stream, and returns a `Writer` for it.
 
-        The server appends `will` and closes the stream if the writer is dead for `lease_seconds`. Use 0 for a stream
-        that outlives its writer; only a write then notices a stop. The end of an `async with` block closes the
-        stream, after an exception with the will.
+        If the stream exists and is open, the writer continues it.
+
+        ```python
+        async with mainstem.writer("answers/1", will={"error": "incomplete"}) as writer:
+            async for token in model():
+                writer.write({"text": token})
+        ```
+
+        The end of the block closes the stream. If the block raises an exception, the stream ends with the `will`.
+        The same happens if the server rejects a message. You can also `await mainstem.writer(…)`, and end the writer
+        yourself.
+
+        Args:
+            will: The final message that the server appends if the writer dies. Readers can tell by it that the
+                stream is incomplete. With `None`, the server closes the stream without a message. The will can have
+                at most 4,096 bytes.
+            lease_seconds: How long the server waits for a sign of life from the writer. This is the writer's
+                [lease](guides/leases.md), and the writer renews it in the background. When the lease expires, the
+                server appends the will and closes the stream.
+
+                A blocked event loop cannot renew the lease. For example, a tool that calls `time.sleep(15)` ends the
+                stream. Run such code with `asyncio.to_thread`.
+
+                With 0, the stream has no lease, and stays open if the writer dies. The writer then notices a stop
+                only at its next write.
+            ttl_seconds: The server deletes the stream after this time without a read or a write. With `None`, the
+                stream stays, unless a [rule](guides/rules.md) gives it a TTL.
+            labels: The [labels](http-api.md#labels) of the new stream. Labels are short values that `list` returns
+                and filters by.
+            headers: Further headers for the request that creates the stream, such as `Stream-Retention-Age`.
         """
         return WriterContext(self._prepare_writer(Writer, name, will, lease_seconds, ttl_seconds, labels, headers))
 
@@ -157,17 +236,27 @@ class Mainstem:
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> int | None:
-        """Appends a message exactly once, and returns its number. After a lost response, the number is None.
+        """Appends one message exactly once, and leaves the stream open. It holds no lease.
 
-        Concurrent calls for one stream keep their order and share requests. If one fails, those that wait behind it
-        fail too. A cancelled call can still store its message.
+        ```python
+        index = await mainstem.append("events/orders", {"order": 7}, create=True)
+        ```
+
+        The result is the index of the message. It is `None` if a response was lost and the client had to repeat the
+        request. The message is then stored too, but its index is unknown.
+
+        Concurrent calls for one stream keep their order, and share requests. If one of them fails, those that wait
+        behind it fail too. A call that you cancel can still store its message.
 
         Args:
-            create: True creates a missing stream. With False, a rule with `create_on_append` does not create it.
-            ttl_seconds: The TTL of a stream that `create=True` creates.
-            checkpoint: A name for the position of the message.
-            labels: Change together with the append. Nodes before feature level 8 ignore them.
-            headers: Further headers of the POST, such as `Stream-Seq`. They apply only to this call.
+            create: With `True`, the client creates the stream if it is missing. With `None`, a missing stream raises
+                `NotFoundError`, unless a [rule](guides/rules.md) with `create_on_append` creates it. With `False`,
+                it raises this error in spite of such a rule.
+            ttl_seconds: The TTL of the stream if this call creates it. It needs `create=True`.
+            checkpoint: A name for the position of this message, at which a
+                [read can begin](#checkpoint-of-messages).
+            labels: Labels that change together with the append. Nodes before feature level 8 ignore them.
+            headers: Further headers for the request of this call, such as `Stream-Seq`.
         """
         return await self.append_all(
             name,
@@ -190,7 +279,15 @@ class Mainstem:
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> int | None:
-        """Appends all messages or none, and returns the number of the first one. The options are those of `append`."""
+        """Appends several messages, which are stored together or not at all. It returns the index of the first one.
+
+        ```python
+        await mainstem.append_all(name, [{"debit": 5}, {"credit": 5}], create=True)
+        ```
+
+        Args:
+            create, ttl_seconds, checkpoint, labels, headers: As in [`append`](#mainstemappend).
+        """
         if not isinstance(create, bool | None) or (ttl_seconds is not None and not create):
             raise InvalidRequestError("To create a missing stream, pass create=True, and optionally ttl_seconds.")
         settings = _settings(ttl_seconds, None)
@@ -213,7 +310,14 @@ class Mainstem:
         return await local.producer(name).add(texts, all_headers, create=put if create else None, alone=bool(headers))
 
     async def set_labels(self, name: str, labels: Labels) -> None:
-        """Changes labels, also those of a closed stream. An empty value removes its key, and other keys stay."""
+        """Changes [labels](http-api.md#labels) of a stream, also of a closed one.
+
+        An empty value removes its key. Keys that you do not name stay as they are.
+
+        ```python
+        await mainstem.set_labels(name, {"title": "Trip to Oslo", "draft": ""})
+        ```
+        """
         path, headers = self._connection.path_of(name), label_headers(labels)
         if not headers:
             return
@@ -226,7 +330,18 @@ class Mainstem:
             raise
 
     async def stop(self, name: str, last: object = None) -> bool:
-        """Closes a stream with the message `last`, which aborts its writer. Returns False if it was already closed."""
+        """Closes a stream that another process is writing, as a stop button does.
+
+        That writer notices the close, and its `pipe` cancels the model. The result is `False` if the stream was
+        already closed.
+
+        ```python
+        was_running = await mainstem.stop("answers/1", {"stopped": True})
+        ```
+
+        Args:
+            last: A final message, which tells readers why the stream has ended.
+        """
         # With producer headers, a repetition gets the same result.
         producer = {"Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", "Producer-Seq": "0"}
         headers = {**JSON, **NO_RULES, **producer, "Stream-Closed": "true"}
@@ -240,10 +355,33 @@ class Mainstem:
     async def messages(
         self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
     ) -> AsyncGenerator[Any, None]:
-        """Returns each message once and in order, until the stream is closed. `live=False` ends at the current end.
+        """Yields each message of a stream once and in order.
 
-        One of `offset`, `index`, `tail`, `time` and `checkpoint` selects the position. The default is the start.
-        After `timeout_seconds` without a message, it raises `ReadTimeoutError`.
+        When it has reached the end of an open stream, it waits for new messages. It ends when the stream is closed.
+
+        ```python
+        async for message in mainstem.messages("answers/1"):
+            print(message)
+        ```
+
+        A `break` or a cancellation ends the read and its connection. If the node loses contact with the leader of
+        its cluster, the read moves to another node. If no node can serve it for `retry_seconds`, it raises
+        `UnavailableError`.
+
+        By default, the read begins at the start of the stream. To begin elsewhere, pass one of `offset`, `index`,
+        `tail`, `time` and `checkpoint`.
+
+        Args:
+            live: With `False`, the read ends at the current end of the stream, and does not wait for new messages.
+
+                ```python
+                so_far = [message async for message in mainstem.messages(name, live=False)]
+                ```
+            timeout_seconds: Raises `ReadTimeoutError` if nothing new arrives for this time. By default, a live read
+                waits without a limit.
+
+                Set it in the views of a WSGI server. Such a server notices that a browser has left only when it
+                sends something, so a read of a silent stream would hold its thread for ever.
         """
         async with aclosing(self.read(name, live=live, timeout_seconds=timeout_seconds, **position)) as batches:
             async for batch in batches:
@@ -253,7 +391,19 @@ class Mainstem:
     async def read(
         self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
     ) -> AsyncGenerator[Batch, None]:
-        """Returns the messages in batches, which can be empty. The arguments are those of `messages`."""
+        """Reads like `messages`, but yields a [`Batch`](#batch) of messages at a time.
+
+        Use it if you want to save your position, and continue there after a restart. A batch can be empty.
+
+        ```python
+        async for batch in mainstem.read(name, offset=saved_offset):
+            await handle(batch.messages)
+            saved_offset = batch.offset
+        ```
+
+        Args:
+            live, timeout_seconds, offset, index, tail, time, checkpoint: As in [`messages`](#mainstemmessages).
+        """
         first = position.get("index") or 0
         source = _reader.batches(self._connection, name, position, live)
         async with aclosing(_reader.in_time(source, timeout_seconds)) as batches:
@@ -265,7 +415,27 @@ class Mainstem:
                     yield replace(batch, messages=batch.messages[skipped:], index=batch.index + skipped)
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
-        """Returns the whole appends with the last `limit` messages before `before` (the end), oldest first."""
+        """Returns the newest messages of a stream as a `Page`, with the oldest of them first.
+
+        Use it to show the end of a long stream, and then continue live from its `offset`:
+
+        ```python
+        page = await mainstem.page(name)
+        show(page.messages)
+        async for message in mainstem.messages(name, offset=page.offset):
+            show([message])
+        ```
+
+        Args:
+            before: Selects an older page. Pass the field `before` of the page that you have. This field is `None` on
+                the oldest page.
+
+                ```python
+                if page.before:
+                    older = await mainstem.page(name, before=page.before)
+                ```
+            limit: How many messages you want. A page consists of whole appends, so it can have more.
+        """
         query = urlencode({"before": before or "now", "limit": limit}, errors="replace")
         if before and ":" in before:
             # Unlike an offset, a position also fits a deleted stream of this name, whose page a cache can still have.
@@ -274,7 +444,15 @@ class Mainstem:
         return _reader.page_of(await self._connection.stream(Request("GET", path)), name)
 
     async def info(self, name: str) -> StreamInfo | None:
-        """Returns the end and the labels of a stream, or None if it does not exist. It renews the TTL."""
+        """Returns the state of a stream as a `StreamInfo`, or `None` if the stream does not exist.
+
+        The call counts as a read, so it renews the TTL of the stream.
+
+        ```python
+        info = await mainstem.info("answers/1")
+        is_running = info is not None and not info.closed
+        ```
+        """
         # The response to HEAD would not contain the reason of an error.
         request = Request("GET", f"{self._connection.path_of(name)}?offset=now", NO_RULES)
         try:
@@ -285,10 +463,23 @@ class Mainstem:
     async def list(
         self, prefix: str, *, shallow: bool = False, labels: LabelFilter | None = None, without_label: str | None = None
     ) -> AsyncGenerator[StreamEntry, None]:
-        """Returns the streams that begin with `prefix` and that the token can read, sorted by name.
+        """Yields the streams whose names begin with a prefix, sorted by name.
 
-        `shallow` omits the streams whose name has a slash after the prefix. `labels` selects the streams that have
-        all these labels, and True stands for each value. `without_label` omits the streams that have this key.
+        It omits streams that the token cannot read.
+
+        ```python
+        async for entry in mainstem.list("answers/"):
+            print(entry.name, entry.size_bytes)
+        ```
+
+        Args:
+            shallow: With `True`, the list omits the streams in subfolders.
+            labels: Lists only the streams that have all these labels. `True` matches any value.
+
+                ```python
+                entries = mainstem.list("answers/", labels={"state": "running", "title": True})
+                ```
+            without_label: Omits the streams that have a label with this key.
         """
         path = _reader.list_path(prefix, shallow, labels, without_label)
         async with aclosing(_reader.listings(self._connection, path)) as pages:
@@ -307,7 +498,19 @@ class Mainstem:
         without_label: str | None = None,
         timeout_seconds: float | None = None,
     ) -> AsyncGenerator[Folder, None]:
-        """Returns the whole list at first and after each change, without an end. It needs one connection."""
+        """Yields the whole list of a folder at once, and again after each change.
+
+        It never ends by itself. It needs one connection.
+
+        ```python
+        async for folder in mainstem.follow("answers/", labels={"state": "running"}):
+            print(len(folder.streams), "answers are running")
+        ```
+
+        Args:
+            shallow, labels, without_label: As in [`list`](#mainstemlist).
+            timeout_seconds: As in [`messages`](#mainstemmessages).
+        """
         source = _reader.folder_states(self._connection, _reader.list_path(prefix, shallow, labels, without_label))
         async with aclosing(_reader.in_time(source, timeout_seconds)) as folders:
             async for folder in folders:
@@ -325,12 +528,29 @@ class Mainstem:
     async def delete_prefix(
         self, prefix: str, *, erase: bool = False, dry_run: bool = False, block_seconds: int | None = None
     ) -> Deletion:
-        """Deletes all streams of a folder. The prefix must end with a slash. After a failure, call it again.
+        """[Deletes all streams of a folder](http-api.md#delete-a-folder).
 
-        `erase` also removes the data that forks use, and the bytes on the disks and in the tier. `dry_run` only counts
-        the streams. `block_seconds` refuses new streams in the folder for this time, at most seven days: they get a
-        `ConflictError` with the reason `FOLDER_BLOCKED`. Without it, a stream that is created meanwhile can remain.
-        An erase then looks for such streams again after half a second.
+        The prefix must end with a slash. If the call fails halfway, call it again.
+
+        ```python
+        result = await mainstem.delete_prefix(path("users/{}/", user.id))
+        ```
+
+        Args:
+            erase: A delete hides the streams at once, but their bytes can remain in forks, on the disks and in the
+                tier. With `True`, the cluster removes these bytes too. Use it to
+                [delete a user](guides/retention.md#delete-a-user).
+
+                ```python
+                result = await mainstem.delete_prefix(folder, erase=True, block_seconds=3600)
+                ```
+            block_seconds: [Refuses new streams](http-api.md#block-a-folder) in the folder for this time, which is at
+                most seven days. An attempt to create one raises `ConflictError` with the reason `FOLDER_BLOCKED`.
+
+                Suppose an answer is just starting while you delete its user. Without a block, its stream can be
+                created after the deletion, and remain. An erase without a block looks for such streams once more,
+                after half a second.
+            dry_run: With `True`, the call only counts the streams, and deletes nothing.
         """
         first = await self._delete_prefix(prefix, erase=erase, dry_run=dry_run, block_seconds=block_seconds)
         if not erase or dry_run or block_seconds is not None:
@@ -365,20 +585,47 @@ class Mainstem:
             after = f"&after={quote(page['next'])}"
 
     async def unblock_prefix(self, prefix: str) -> bool:
-        """Lifts the block of exactly this folder, and reports whether it had one. It deletes nothing."""
+        """Lifts the block of exactly this folder, for example after a mistake.
+
+        It returns whether the folder had a block, and it restores no stream.
+
+        ```python
+        await mainstem.unblock_prefix("users/ada/")
+        ```
+        """
         path = f"/v1/streams?unblock={quote(escape_name(prefix), safe='')}"
         return bool((await _delete_folder(self._connection, path, needs_blocks=True)).json("unblocked")["unblocked"])
 
     async def is_erased(self, erase_id: int) -> bool:
-        """Reports whether the bytes of an erase have left all nodes and the tier. Older backups can contain them."""
+        """Returns whether the bytes of an erase have left all nodes and the tier.
+
+        Older backups can still contain them.
+
+        ```python
+        is_done = await mainstem.is_erased(result.erase_id)
+        ```
+        """
         response = await self._connection.request(Request("GET", f"/v1/streams?erase_id={quote(str(erase_id))}"))
         return bool(response.json("complete")["complete"])
 
     async def verify_webhook(self, *, body: bytes | str, signature: str | None) -> Wake:
-        """Returns the wake in a request if this cluster has signed it in the last five minutes.
+        """Checks that this cluster has signed the request of a webhook within the last five minutes.
 
-        Otherwise it raises `WebhookError`. `signature` is the header `Webhook-Signature`, and `body` is unparsed.
-        A wake can arrive more than once, so ignore a `generation` that you have processed.
+        If so, it returns the body as a `Wake`. Otherwise it raises `WebhookError`, and your route should respond
+        with status 401.
+
+        A [webhook](guides/subscriptions.md#webhook) can arrive more than once, so ignore a `wake.generation` that
+        you have already processed.
+
+        ```python
+        signature = request.headers.get("Webhook-Signature")
+        wake = await mainstem.verify_webhook(body=await request.body(), signature=signature)
+        ```
+
+        Args:
+            body: The body of the request, exactly as it has arrived. JSON that you have parsed and written again can
+                differ from the signed bytes.
+            signature: The value of the header `Webhook-Signature`.
         """
         return await self._local.webhooks.verify(body, signature)
 

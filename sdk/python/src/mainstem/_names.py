@@ -20,9 +20,16 @@ class _Template(string.Formatter):
 
 
 def path(template: str, /, *ids: str | int | UUID, **named_ids: str | int | UUID) -> str:
-    """Builds the name of a stream or folder: `path("users/{}/chats/{}", user, chat)`.
+    """Builds the name of a stream or a folder. An ID can be a string, an integer or a UUID.
 
-    Each ID becomes literal text within one segment, so it cannot select another folder or act as a pattern.
+    Use it for each ID that comes from a user. It escapes the ID, so a value such as `../bob` or `*` cannot select
+    another folder or act as a pattern. An empty ID raises `InvalidRequestError`.
+
+    ```python
+    from mainstem import path
+
+    name = path("users/{}/notes/{}", user.id, note_id)
+    ```
     """
     segments = [_segment(value) for value in ids]
     named = {key: _segment(value) for key, value in named_ids.items()}

@@ -24,24 +24,37 @@ class Position(TypedDict, total=False):
     """Where a read begins. At most one key is set."""
 
     offset: str | None
-    """After the batch that has returned this offset, or at the end of the stream with "now"."""
+    """Begins after an offset that `read`, `page` or `info` has returned. `"now"` is the current end of the stream,
+    so the read yields only new messages.
+    """
     index: int | None
-    """Exactly at the message with this number."""
+    """Begins exactly at the message with this index. The first message of a stream has the index 0."""
     tail: int | None
-    """At the append that has the message with this distance from the end."""
+    """Begins this number of messages before the end. The read starts with a whole append, so you can get more
+    messages if one append has stored several.
+    """
     time: datetime | None
-    """At the first append from this time on."""
+    """Begins at the first append that was stored at this time or later. The value must have a time zone.
+
+    ```python
+    an_hour_ago = datetime.now(timezone.utc) - timedelta(hours=1)
+    messages = mainstem.messages(name, time=an_hour_ago)
+    ```
+    """
     checkpoint: str | None
-    """At the last append with this checkpoint."""
+    """Begins at the last append to which a writer has given [this checkpoint](#checkpoint-of-append)."""
 
 
 @dataclass(frozen=True)
 class Batch:
+    """The messages that `read` yields at a time."""
+
     messages: list[Any]
+    """The messages, oldest first."""
     index: int | None
-    """The number of the first message, unless the stream has no numbers."""
+    """The index of the first message, unless the stream has no indexes."""
     offset: str
-    """The offset after the batch."""
+    """The offset after the last message."""
     up_to_date: bool
     """The batch reaches the current end of the stream."""
     closed: bool
@@ -50,9 +63,12 @@ class Batch:
 
 @dataclass(frozen=True)
 class Page:
+    """The result of `page`."""
+
     messages: list[Any]
+    """The messages, oldest first."""
     index: int | None
-    """The number of the first message."""
+    """The index of the first message."""
     offset: str
     """The offset after the page."""
     before: str | None
@@ -61,25 +77,30 @@ class Page:
 
 @dataclass(frozen=True)
 class StreamInfo:
+    """The state of a stream."""
+
     offset: str
     """The offset at the end of the stream."""
     next_index: int | None
-    """The number of the next message, unless the stream has no numbers."""
+    """The index of the next message, unless the stream has no indexes."""
     closed: bool
+    """The stream takes no more messages."""
     labels: dict[str, str] = field(default_factory=dict, compare=False)
-    """Only `info` returns them."""
+    """The [labels](http-api.md#labels). Only `info` returns them."""
     close_reason: str | None = field(default=None, compare=False)
-    """Is "request" or "lease_expired", unless the stream was closed before feature level 8. Only `info` returns it.
-
-    "lease_expired" means that the writer has died or failed, and "request" that it has finished or was stopped.
+    """[Why the stream was closed](http-api.md#why-a-stream-was-closed). `"lease_expired"` means that the writer has
+    died or failed, and `"request"` that it has finished or was stopped. Only `info` returns it. A stream that was
+    closed before feature level 8 has none.
     """
     close_cause: str | None = field(default=None, compare=False)
-    """Only with "lease_expired": "failure" if a request has reported one, "expiry" of the lease, or "unknown"."""
+    """Only `"lease_expired"` has a cause. It is `"failure"` if a request has reported one, `"expiry"` if the lease
+    has run out, or `"unknown"`.
+    """
 
 
 @dataclass(frozen=True)
 class StreamEntry:
-    """An entry of the list of streams, with the fields of docs/http-api.md."""
+    """An entry of the list of streams, with [the fields of the HTTP API](http-api.md#list-streams)."""
 
     name: str
     content_type: str
@@ -97,10 +118,12 @@ class StreamEntry:
 
 @dataclass(frozen=True)
 class Folder:
+    """The list of a folder, as `follow` yields it."""
+
     streams: list[StreamEntry]
-    """Sorted by name."""
+    """The entries, sorted by name."""
     folders: list[str]
-    """The names of the folders directly below the prefix, with the argument `shallow`."""
+    """The names of the subfolders, with `shallow=True`."""
 
 
 async def batches(

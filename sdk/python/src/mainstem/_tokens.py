@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa,
 from .errors import InvalidRequestError
 
 Scope = Literal["read", "append", "create", "delete", "subscribe"]
+"""A right that a token gives for its streams."""
 _Key = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
 
 
@@ -29,15 +30,42 @@ def create_token(
     audience: str | None = None,
     key_id: str | None = None,
 ) -> str:
-    """Returns a JWT with which a browser can use some streams for a limited time.
+    """Signs a [JWT](guides/authentication.md) with which a browser can use some streams directly, for a limited
+    time.
+
+    It sends no request. This program creates a token for the folder of a user whose ID is `a/*`:
+
+    ```python
+    from pathlib import Path
+
+    from mainstem import create_token, path
+
+    key = Path("private.pem").read_text()
+    streams = path("users/{}/**", "a/*")
+    token = create_token(private_key=key, streams=streams, scopes=["read", "append"])
+    print(streams)
+    ```
+
+    ```text
+    users/a%2F%2A/**
+    ```
 
     Args:
-        private_key: A P-256, Ed25519 or RSA key in PEM. The nodes have its public key in `auth.jwt.key_path`.
-        streams: Names or patterns, in which `*` is one segment and `**` any number. Insert IDs with `path`.
-        scopes: A stop button needs "append".
-        subject: The user, for the log of the nodes.
-        issuer, audience: The values of `auth.jwt.issuer` and `auth.jwt.audience`, if the nodes have these settings.
-        key_id: The `kid` of the key, if the nodes have a key set.
+        private_key: A P-256, Ed25519 or RSA key in PEM format, without a password. The nodes need its public key in
+            the setting `auth.jwt.key_path`.
+        streams: The names or patterns of the streams that the token can use. In a pattern, `*` matches one segment
+            of a name, and `**` matches any number. Insert IDs with [`path`](#path), so that an ID cannot act as a
+            pattern.
+
+            ```python
+            create_token(private_key=key, streams=["news", path("users/{}/**", user.id)])
+            ```
+        scopes: What the token allows. A browser that stops an answer needs `"append"`.
+        expires_in_seconds: For how long the token is valid.
+        subject: The ID of the user, for the log of the nodes.
+        issuer: The value of the setting `auth.jwt.issuer`, if the nodes have it.
+        audience: The value of the setting `auth.jwt.audience`, if the nodes have it.
+        key_id: The `kid` of the key, if the nodes have a set of keys.
     """
     patterns = [streams] if isinstance(streams, str) else list(streams or ())
     if not patterns or not all(pattern and isinstance(pattern, str) for pattern in patterns):

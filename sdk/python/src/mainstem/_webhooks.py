@@ -20,6 +20,8 @@ _SIGNATURE = re.compile(r"t=(\d{1,12}),kid=([^,]+),ed25519=([\w-]{86})", re.ASCI
 
 @dataclass(frozen=True)
 class WakeStream:
+    """One of the streams of a `Wake`."""
+
     path: str
     link_type: str
     acked_offset: str
@@ -30,7 +32,7 @@ class WakeStream:
 
 @dataclass(frozen=True)
 class Wake:
-    """The body of a webhook, with the fields of docs/guides/subscriptions.md."""
+    """The body of a webhook. [The guide to subscriptions](guides/subscriptions.md#webhook) describes its fields."""
 
     subscription_id: str
     wake_id: str

@@ -54,16 +54,28 @@ class Lease:
 
 
 class Writer:
-    """Writes one answer. `Mainstem.writer` creates it. It belongs to the event loop that has created it."""
+    """Writes one stream, such as an answer. `Mainstem.writer` creates it.
+
+    A writer belongs to the event loop that has created it. A blocking writer belongs to its process, so do not use
+    it after a fork.
+    """
 
     def __init__(
         self, sharing: Sharing, name: str, lease: Lease, put: Response, producer: dict[str, str] | None = None
     ) -> None:
         connection = sharing.connection
-        self.name = name
-        self.aborted = asyncio.Event()
-        """Is set when the stream takes no more messages of this writer: another client has closed or deleted it, or
-        a write has failed. A successful `close` does not set it."""
+        self.name: str = name
+        """The name of the stream."""
+        self.aborted: asyncio.Event = asyncio.Event()
+        """An event that is set when the stream takes no more messages from this writer. This happens when another
+        client closes or deletes the stream, or when a write fails. `writer.error` then has the reason. A successful
+        `close` does not set the event.
+
+        ```python
+        if writer.aborted.is_set():
+            print("The answer has ended:", writer.error)
+        ```
+        """
         self.error: Exception | None = None
         """The reason of `aborted`."""
         self._connection = connection
@@ -106,19 +118,51 @@ class Writer:
     def write(
         self, message: object, *, checkpoint: str | None = None, labels: Labels | None = None
     ) -> asyncio.Future[int | None]:
-        """Appends a message. The result is its number, when it is stored.
+        """Queues one message, and returns at once. The messages are stored in the order of the calls.
 
-        You need not await the result: the order is that of the calls, and `close` reports a failure.
+        The result is a future with the index of the message. You need not await it, because `flush` and `close`
+        raise the error of a failed write.
+
+        ```python
+        writer.write({"text": "Hello"})
+        index = await writer.write({"text": " world"})  # waits until it is stored
+        ```
+
+        A writer sends its first message at once. Messages that arrive while a request is running go into the next
+        request. If all writers of a client together need more than 1,000 requests per second, a message can wait up
+        to half a second. Use more processes if this delay matters.
+
+        Args:
+            checkpoint: A name for the position of this message, at which a
+                [read can begin](#checkpoint-of-messages).
+            labels: Labels that change together with this message.
         """
         return self._add([encode(message)], checkpoint_headers(checkpoint) | label_headers(labels))
 
     async def flush(self) -> None:
-        """Waits until all messages are stored."""
+        """Waits until all queued messages are stored.
+
+        `writer.backlog` is the number of bytes that are still waiting, so a fast source can use the two to limit its
+        memory. The blocking writer has no `backlog`.
+
+        ```python
+        if writer.backlog > 1_000_000:
+            await writer.flush()
+        ```
+        """
         self._check_loop()
         await self._producer.stored()
 
     async def claim(self, message: object) -> bool:
-        """Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends."""
+        """Appends a message only if the stream is empty, and returns whether it did.
+
+        Use it if several processes can start the same work: only one gets `True`, and the writers of the others end.
+
+        ```python
+        if await writer.claim({"worker": worker_id}):
+            await writer.pipe(model())
+        ```
+        """
         # Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
         self._claiming = self._add([encode(message)], {"If-Match": '"-1"'})
         try:
@@ -129,28 +173,57 @@ class Writer:
         return True
 
     async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
-        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure.
+        """Stores the queued messages, and closes the stream.
 
-        With `failed`, the close reason is "lease_expired", as after `fail`.
+        It raises an error if a write has failed, or if another client has stopped the stream.
+
+        ```python
+        await writer.close({"done": True})
+        ```
+
+        Args:
+            last: A final message, which is stored together with the close.
+            labels: Labels that change together with the close.
+            failed: With `True`, the stream gets the [close reason](http-api.md#why-a-stream-was-closed)
+                `lease_expired`, as if the writer had died. Use it to end a failed stream with your own message in
+                place of the will.
+
+                ```python
+                await writer.close({"error": "The model is overloaded."}, failed=True)
+                ```
         """
         await asyncio.shield(self._close([] if last is None else [encode(last)], labels, failed=failed))
 
     async def fail(self) -> None:
-        """Closes the stream with the will and the reason "lease_expired", without waiting for the lease."""
+        """Appends the will and closes the stream at once, without waiting for the lease to expire.
+
+        The close reason is `lease_expired`.
+        """
         await asyncio.shield(self._close(self._lease.will, failed=True))
 
     async def release(self) -> None:
-        """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
+        """Stores the queued messages and ends the lease, but leaves the stream open.
+
+        Another writer can then continue it.
+        """
         self._check_loop()
         self._is_reported = True
         self._closing = self._closing or self._connection.start(self._release({"Stream-Lease": "0"}))
         await asyncio.shield(self._closing)
 
     async def pipe(self, source: AsyncIterable[object]) -> Outcome:
-        """Writes all values of a source and closes the stream.
+        """Writes all values of an async iterable, closes the stream, and returns `"complete"`.
 
-        If another client closes the stream first, it cancels the source and returns "stopped". If the source raises
-        an exception, it appends the will and raises the same exception. An expired lease raises `LeaseExpiredError`.
+        ```python
+        outcome = await writer.pipe(model())
+        ```
+
+        If another client [stops](#mainstemstop) the stream, `pipe` cancels the source within two seconds, and
+        returns `"stopped"`. If the source raises an exception, `pipe` ends the stream with the will, and raises the
+        same exception. If the lease has expired, it raises `LeaseExpiredError`.
+
+        The blocking `pipe` takes an ordinary iterable, and runs it in your thread. Python cannot interrupt a thread,
+        so a stop ends the source only after its next value.
         """
         try:
             if not isinstance(source, AsyncIterable):

@@ -105,7 +105,7 @@ class Mainstem:
         _stop(self._threads)
 
     def url(self, name: str) -> str:
-        """Returns the URL of a stream at the first node."""
+        """Like `mainstem.Mainstem.url`."""
         return self._client.url(name)
 
     def writer(
@@ -140,7 +140,7 @@ class Mainstem:
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> int | None:
-        """Appends all messages or none, and returns the number of the first one. The options are those of `append`."""
+        """Like `mainstem.Mainstem.append_all`."""
         # An iterable can block or use the database connection of this thread.
         values = listed(messages)
         return self._thread.run(
@@ -158,7 +158,7 @@ class Mainstem:
     def messages(
         self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
     ) -> Generator[Any, None, None]:
-        """Returns each message once and in order, until the stream is closed. `live=False` ends at the current end."""
+        """Like `mainstem.Mainstem.messages`."""
         with closing(self.read(name, live=live, timeout_seconds=timeout_seconds, **position)) as batches:
             for batch in batches:
                 yield from batch.messages
@@ -206,7 +206,7 @@ class Writer:
     def write(
         self, message: object, *, checkpoint: str | None = None, labels: Labels | None = None
     ) -> Future[int | None]:
-        """Appends a message without blocking. The result is its number, and `close` reports a failure."""
+        """Like `mainstem.Writer.write`. It does not block."""
         # The caller gets the errors of the arguments, and can change the message after the call.
         text = encode(message)
         headers = checkpoint_headers(checkpoint) | label_headers(labels)
@@ -221,26 +221,23 @@ class Writer:
         return stored
 
     def flush(self) -> None:
-        """Waits until all messages are stored."""
+        """Like `mainstem.Writer.flush`."""
         self._thread.run(self._writer.flush())
 
     def claim(self, message: object) -> bool:
-        """Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends."""
+        """Like `mainstem.Writer.claim`."""
         return self._thread.run(self._writer.claim(message))
 
     def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
-        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure.
-
-        With `failed`, the close reason is "lease_expired", as after `fail`.
-        """
+        """Like `mainstem.Writer.close`."""
         self._thread.run(self._writer.close(last, labels=labels, failed=failed))
 
     def fail(self) -> None:
-        """Closes the stream with the will and the reason "lease_expired", without waiting for the lease."""
+        """Like `mainstem.Writer.fail`."""
         self._thread.run(self._writer.fail())
 
     def release(self) -> None:
-        """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
+        """Like `mainstem.Writer.release`."""
         self._thread.run(self._writer.release())
 
     def pipe(self, source: Iterable[object]) -> _writer.Outcome:
@@ -350,17 +347,29 @@ class ModelRun(Protocol):
     interrupted: list[ToolCall]
 
     @property
-    def is_stopped(self) -> bool: ...
+    def is_stopped(self) -> bool:
+        """Like `mainstem.ModelRun.is_stopped`."""
+        ...
 
-    def wait_for_stop(self, seconds: float | None = None) -> bool: ...
+    def wait_for_stop(self, seconds: float | None = None) -> bool:
+        """Like `mainstem.ModelRun.wait_for_stop`."""
+        ...
 
-    def load_older(self, limit: int = 50) -> list[Message]: ...
+    def load_older(self, limit: int = 50) -> list[Message]:
+        """Like `mainstem.ModelRun.load_older`."""
+        ...
 
-    def steering(self) -> list[Message]: ...
+    def steering(self) -> list[Message]:
+        """Like `mainstem.ModelRun.steering`."""
+        ...
 
-    def save(self) -> None: ...
+    def save(self) -> None:
+        """Like `mainstem.ModelRun.save`."""
+        ...
 
-    def wait_for_call(self, call_id: str) -> None: ...
+    def wait_for_call(self, call_id: str) -> None:
+        """Like `mainstem.ModelRun.wait_for_call`."""
+        ...
 
 
 _CHAT_OPTIONS = inspect.signature(_chat_client.Chats).parameters.keys() - {"mainstem"}
@@ -433,20 +442,20 @@ class Chats:
         return self._respond(request, lambda plain: self._chats._serve(chat, plain))
 
     def serve_list(self, prefix: str, request: object) -> Any:
-        """Responds to GET, PATCH and DELETE at `API`: the list of the chats in a folder, a rename and a deletion."""
+        """Like `mainstem.Chats.serve_list`."""
         return self._respond(request, lambda plain: self._chats._serve_list(prefix, plain))
 
     def add_messages(self, chat: str, messages: Iterable[object]) -> None:
-        """Adds messages to the end of a chat, or imports a chat. It starts no model, and skips known IDs."""
+        """Like `mainstem.Chats.add_messages`."""
         # An iterable can use the database connection of this thread.
         self._mainstem._thread.run(self._chats.add_messages(chat, listed(messages)))
 
     def delete_messages(self, chat: str, ids: Iterable[str]) -> None:
-        """Hides messages in all branches. Their bytes stay until the chat is deleted."""
+        """Like `mainstem.Chats.delete_messages`."""
         self._mainstem._thread.run(self._chats.delete_messages(chat, map(str, listed(ids))))
 
     def follow(self, prefix: str, *, before: str | None = None, limit: int = 50) -> Generator[ChatList, None, None]:
-        """Returns the result of `list` at first and after each change, without an end."""
+        """Like `mainstem.Chats.follow`."""
         yield from self._mainstem._thread.iterate(self._chats.follow(prefix, before=before, limit=limit))
 
     @overload
@@ -569,7 +578,7 @@ class Runs:
         self.hand_over()
 
     def start(self) -> None:
-        """Checks the rights for the folder, and then continues each run there that needs a server."""
+        """Like `mainstem.Runs.start`."""
         shutdown.watch()
         self._chats._mainstem._thread.run(self._runs.start())
 
@@ -578,7 +587,7 @@ class Runs:
         self._chats._mainstem._thread.run(self._runs.hand_over(grace_seconds=grace_seconds))
 
     def handle_wake(self, request: object) -> Any:
-        """Responds to the webhook of a subscription to the folder, and continues its runs in the background."""
+        """Like `mainstem.Runs.handle_wake`."""
         return self._chats._respond(request, self._runs._wake)
 
     def take(self, name: str) -> None:
@@ -596,7 +605,7 @@ class Runs:
             raise
 
     def idle(self) -> None:
-        """Returns when this object has no run."""
+        """Like `mainstem.Runs.idle`."""
         self._chats._mainstem._thread.run(self._runs.idle())
 
     def _start_model(self, call: ModelCall) -> None:

@@ -4,17 +4,35 @@ import json
 
 
 class MainstemError(Exception):
-    """The base of all errors of this package."""
+    """The base of all errors of the package.
+
+    ```python
+    from mainstem import NotFoundError
+    from mainstem.blocking import Mainstem
+
+    try:
+        Mainstem("http://127.0.0.1:4437").append("missing", "Hello")
+    except NotFoundError as error:
+        print(error.status, error.reason)
+    ```
+
+    ```text
+    404 STREAM_NOT_FOUND
+    ```
+
+    The text of an error states the cause and the remedy. It contains no token, but it names nodes and streams. So
+    log it, and do not show it to your users.
+    """
 
     def __init__(
         self, message: str, *, status: int | None = None, reason: str | None = None, cause_code: str | None = None
     ) -> None:
         super().__init__(message)
-        self.status = status
+        self.status: int | None = status
         """The HTTP status, if a response caused the error."""
-        self.reason = reason
-        """The `reason` of the response, such as `STREAM_CLOSED`. docs/errors.md lists all reasons."""
-        self.cause_code = cause_code
+        self.reason: str | None = reason
+        """The `reason` of the response, which is one of [these codes](errors.md)."""
+        self.cause_code: str | None = cause_code
         """The `cause` of the response, if its reason has several. Older nodes send none."""
 
 
@@ -23,11 +41,11 @@ class WrongUrlError(MainstemError):
 
 
 class UnavailableError(MainstemError):
-    """No node could serve the request in time. A write may have been stored."""
+    """No node could serve the request in time, or a disk is full. A write may have been stored nevertheless."""
 
 
 class ReadTimeoutError(MainstemError, TimeoutError):
-    """A read with `timeout_seconds` has returned nothing new for this time."""
+    """A read has returned nothing new for `timeout_seconds`. This is also a built-in `TimeoutError`."""
 
 
 class AuthenticationError(MainstemError):
@@ -35,11 +53,14 @@ class AuthenticationError(MainstemError):
 
 
 class TokenExpiredError(AuthenticationError):
-    """The token has expired, and no function returned a valid one."""
+    """The token has expired, and no function returned a valid one. This is also an `AuthenticationError`."""
 
 
 class PermissionError(MainstemError):
-    """The token is valid, but lacks the right for the request. This is not the built-in error of this name."""
+    """The token is valid, but lacks the scope or the stream.
+
+    This is not the built-in error of this name, so import it if you want to catch it.
+    """
 
 
 class NotFoundError(MainstemError):
@@ -55,11 +76,14 @@ class ClosedError(MainstemError):
 
 
 class LeaseExpiredError(ClosedError):
-    """The stream of this writer was closed with the reason `lease_expired`: by its lease, or as failed by a client."""
+    """The lease of this writer has expired, or a client has closed its stream as failed.
+
+    This is also a `ClosedError`.
+    """
 
 
 class ConflictError(MainstemError):
-    """The stream has another configuration or another writer."""
+    """The stream has another configuration or another writer, or its folder is blocked."""
 
 
 class InvalidRequestError(MainstemError):

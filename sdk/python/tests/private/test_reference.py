@@ -1,39 +1,23 @@
-"""Compares the references of the package with its signatures."""
+"""Compares the references of the package with its docstrings and signatures."""
 
 import ast
 import inspect
-import re
 from collections.abc import Callable
-from typing import Any, get_args, get_type_hints
+from typing import Any, get_args
 
+import griffe
 import pytest
 from test_guides import JOBS, block_with
 
-from mainstem import Chats, Mainstem, ModelRun, Position, Runs, Writer, create_token, parts, path
+from mainstem import Chats, Mainstem, ModelRun, Runs, Writer, create_token, parts, path
 from mainstem.asgi import Resumable, RunningAnswer, answer_of, stoppable
 from mainstem.frameworks import anthropic, langgraph, openai, openai_agents, pydantic_ai
 from mainstem.sessions import ClaudeSessionStore, OpenAISession
 
 from cluster import ROOT
 from manual import blocks_of
+from reference import PAGES, IncompleteError, Reference
 
-PAGES = ["docs/python.md", "docs/python-chats.md", "docs/resumable.md"]
-SECTION = re.compile(r"^### `([\w.]+)`\n(.*?)(?=^###? |\Z)", re.M | re.S)
-SECTIONS = dict(SECTION.findall("".join((ROOT / page).read_text() for page in PAGES)))
-# An option has a heading, a type, a default, a text and an example.
-OPTION = re.compile(r"^#### `(\w+)`.*\n\nType: `.+`\. (?:Required|Default: `(.+)`)\.\n(?:[^#\n].*\n|\n)+?```py", re.M)
-# These sections refer to others for some of their options.
-SHARED = {
-    "Chats.follow": ["Chats.list"],
-    "Chats.reserve": ["Chats.answer"],
-    "Mainstem.append_all": ["Mainstem.append"],
-    "Mainstem.create": ["Mainstem.writer"],
-    "Mainstem.follow": ["Mainstem.list", "Mainstem.messages"],
-    "Mainstem.read": ["Mainstem.messages"],
-    "langgraph.stream": ["pydantic_ai.stream"],
-    "openai_agents.stream": ["pydantic_ai.stream"],
-    "pydantic_ai.stream_ag_ui": ["pydantic_ai.stream"],
-}
 # The names that the samples give to objects.
 CLASSES = {"mainstem": Mainstem, "writer": Writer, "chats": Chats, "run": ModelRun, "runs": Runs}
 
@@ -59,32 +43,51 @@ def public_functions() -> dict[str, Callable[..., Any]]:
 FUNCTIONS = public_functions()
 
 
-def options_of(function: Callable[..., Any]) -> dict[str, object]:
-    """Returns the default of each parameter that has one or is keyword-only."""
-    options: dict[str, object] = {}
-    for name, parameter in inspect.signature(function).parameters.items():
-        if name == "position":
-            options |= dict.fromkeys(get_type_hints(Position))
-        elif parameter.kind is parameter.KEYWORD_ONLY or parameter.default is not parameter.empty:
-            options[name] = parameter.default
-    return options
+@pytest.fixture(scope="module")
+def reference() -> Reference:
+    return Reference()
 
 
-def documented(name: str) -> dict[str, object]:
-    options = OPTION.findall(SECTIONS[name])
-    return {option: eval(default) if default else inspect.Parameter.empty for option, default in options}
+def test_pages_are_current(reference: Reference) -> None:
+    assert [page for page, text in reference.generate().items() if text != reference.pages[page]] == [], (
+        "Run make docs."
+    )
 
 
-@pytest.mark.parametrize("name", sorted(FUNCTIONS))
-def test_each_option_has_a_heading_with_its_default(name: str) -> None:
-    options = options_of(FUNCTIONS[name])
-    shared = {key: value for other in SHARED.get(name, []) for key, value in documented(other).items()}
-    assert {key: shared[key] for key in shared.keys() & options.keys()} | documented(name) == options
+@pytest.mark.parametrize(
+    ("name", "text", "error"),
+    [
+        ("Runs.take", None, "Runs.take has no docstring"),
+        ("blocking.Runs.take", None, "blocking.Runs.take has no docstring"),
+        ("Chats.stop", "Stops.", "does not describe answer_id"),
+        ("Runs", "Continues.", "does not describe folder"),
+        ("Runs.idle", "Waits.\n\nArgs:\n    seconds: The limit.", "has no parameter seconds"),
+    ],
+)
+def test_incomplete_docstring_is_refused(
+    reference: Reference, monkeypatch: pytest.MonkeyPatch, name: str, text: str | None, error: str
+) -> None:
+    monkeypatch.setattr(reference.names[name], "docstring", text and griffe.Docstring(text))
+    with pytest.raises(IncompleteError, match=error):
+        reference.generate()
+
+
+def test_name_without_an_entry_is_refused(reference: Reference, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(reference.pages, "python.md", reference.pages["python.md"].replace("### `path`\n", ""))
+    with pytest.raises(IncompleteError, match="path has no entry"):
+        reference.generate()
+
+
+def test_new_docstring_replaces_only_its_text(reference: Reference, monkeypatch: pytest.MonkeyPatch) -> None:
+    pages, docstring = reference.generate(), reference.names["Runs.idle"].docstring
+    want = pages["python-chats.md"].replace(docstring.value, "Waits.")
+    monkeypatch.setattr(docstring, "value", "Waits.")
+    assert reference.generate() == pages | {"python-chats.md": want} != pages
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_calls_in_the_samples_fit_the_signatures(page: str) -> None:
-    trees = [ast.parse(block) for block in blocks_of(page)]
+    trees = [ast.parse(block) for block in blocks_of(f"docs/{page}")]
     for call in (node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call)):
         name, arguments = ast.unparse(call.func), call.args
         owner, _, method = name.partition(".")

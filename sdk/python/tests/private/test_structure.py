@@ -132,15 +132,13 @@ def test_no_folder_has_too_many_files() -> None:
     assert {folder.name: count for folder, count in counts.items() if count > FILES_MAX} == {}
 
 
-def test_each_entry_point_has_each_option_and_one_describes_it() -> None:
+def test_each_entry_point_has_each_option() -> None:
     own, of_blocking, of_middleware = (
         inspect.signature(kind).parameters for kind in (Chats, blocking.Chats, Resumable)
     )
     assert [*own.values()][1:] == [*of_blocking.values()][1:]
     shared = {one.name for one in fields(Options) if one.default is MISSING}
     assert own.keys() & of_middleware.keys() == {"mainstem", *shared}
-    described = [set(re.findall(r"^ +(\w+): ", kind.__doc__ or "", re.MULTILINE)) for kind in (Chats, Resumable)]
-    assert described == [own.keys() - {"mainstem"}, of_middleware.keys() - own.keys() - {"app"}]
     assert {name for name in shared if own[name].default != of_middleware[name].default} == {
         "context",
         "silence_seconds",

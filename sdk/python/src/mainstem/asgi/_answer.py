@@ -58,14 +58,19 @@ class _Response(enum.Enum):
 
 
 class RunningAnswer:
-    """The answer for which a route is called. `answer_of` returns it."""
+    """The answer for which a route is called. `answer_of` returns it.
+
+    If the browser approves a stored tool call, `messages` has the stored name and input of this call, with either
+    value of `context`. So a browser cannot change the input while it approves. In AG-UI, an approval is the field
+    [`resume`](guides/frameworks.md#ag-ui) of the request.
+    """
 
     def __init__(self, answer: "Answer") -> None:
-        self.id = answer.turn.id
+        self.id: str = answer.turn.id
         """The ID of the answer, for `Chats.stop`."""
-        self.chat = answer.turn.chat.name
+        self.chat: str = answer.turn.chat.name
         """The name of its chat, for the methods of `Chats`."""
-        self.answer_id = answer.answer_id
+        self.answer_id: str = answer.answer_id
         """The value of the header `Answer-Id`, for the URL that resumes and stops the answer."""
         self._answer = answer
 
@@ -77,23 +82,41 @@ class RunningAnswer:
         return self._answer.turn.prompt
 
     async def accept(self) -> list[Json]:
-        """With `overlap="steer"`, call it after the checks of the route, and before the model.
+        """With `overlap="steer"`, call it after the checks of your route and before your model.
 
-        It lets the user message steer the running answer, and waits for the end of this answer. It returns `messages`,
-        or none if the user message needs no answer of its own.
+        It lets the running answer of the chat take this message, and waits for the end of that answer. It then
+        returns the messages for the model. The list is empty if the message needs no answer of its own.
+
+        ```python
+        messages = await answer_of(request).accept()
+        ```
         """
         return self._answer.turn.prompt if await self._answer.pass_check() else []
 
     async def steering(self) -> list[Json]:
         """Returns the user messages that have arrived since the last call, with `overlap="steer"`.
 
-        They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
+        They become parts of this answer, so pass them to your model. In later turns, the model gets them as ordinary
+        user messages. Messages that you do not take get answers of their own afterwards.
+
+        ```python
+        new_messages = await answer.steering()
+        ```
         """
         return await self._answer.take_steering()
 
 
 def answer_of(scope: Mapping[str, Any]) -> RunningAnswer:
-    """Returns the answer for the ASGI scope of a route. The `Request` of Starlette and FastAPI is such a scope too."""
+    """Returns the `RunningAnswer` for the request of a route.
+
+    It takes an ASGI scope, or the `Request` of FastAPI or Starlette. It raises `InvalidRequestError` if the route is
+    not in `paths`, or if the request has no owner.
+
+    ```python
+    answer = answer_of(request)
+    await chats.set_metadata(answer.chat, {"model": "fast"})
+    ```
+    """
     answer = scope.get(ANSWER_KEY)
     if not isinstance(answer, RunningAnswer):
         raise InvalidRequestError("The request has no answer. Add its route to paths, and check that it has an owner.")

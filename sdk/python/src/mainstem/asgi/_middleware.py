@@ -55,26 +55,48 @@ _INVALID_ID = "Answer-Id or the ID of the chat is invalid. Use 1 to 128 letters,
 class Resumable:
     """Lets a streaming response outlive its connection. Any worker can resume and stop it.
 
-        app.add_middleware(Resumable, mainstem=Mainstem("http://127.0.0.1:4437"), paths=["/chat"])
+    Pass the options as keyword arguments to `add_middleware`, or to the constructor after the application.
 
-    A streaming response to a GET or POST at one of `paths` is an answer. The header `Answer-Id` has its ID, and the
-    request can choose it. `GET PATH/ID/stream` resumes the answer, and `DELETE PATH/ID/stream` stops it. Both requests
-    never reach the application. Failures of the store go to the logger `mainstem.asgi`.
+    ```python
+    app.add_middleware(Resumable, mainstem=mainstem, paths=["/chat", "/agents/{name}/run"])
+    ```
 
     Args:
-        paths: The routes with answers. `{name}` stands for one segment.
-        owner: Returns the ID of the user for the ASGI scope of a request, and can be async. Only this user can resume
-            and stop the answer, and with None nobody can. Default: the header `Authorization` and a cookie.
-        prefix: The folder of the streams. It has a folder for each owner, and in it one for each path. With `{owner}`,
-            as in `users/{owner}/chats/`, it is the folder of the chats itself.
-        replay_ended: With False, a GET without `Last-Event-ID` gets status 204 for an answer that has ended. This suits
-            a tab that loads such answers from a database.
-        unread_seconds: Stops an answer that no client has read for this time. Default: it runs to its end.
-        history: Stores the user messages and the answers, and serves them and the list of chats to tabs.
-        overlap: A user message stops the running answer of its chat, waits for its end, or enters it.
+        mainstem: The [client](python.md#connect) for asyncio. The blocking client does not work here.
+        paths: The paths of the routes whose responses are answers. `{name}` matches one segment. For Google ADK, the
+            path is `/run_sse`.
+        owner: A function that gets the ASGI scope of a request, and returns the ID of its user. It can be async.
+            Only this user can resume and stop the answer. See [Who owns an answer](#who-owns-an-answer).
+        prefix: The folder for the streams, with a slash at its end. A chat is stored below it as `OWNER/PATH/ID`. If
+            the prefix contains `{owner}`, as in `users/{owner}/chats/`, the chats are directly in this folder. The
+            key of the client needs all rights in it.
+        ttl_seconds: For how long an answer can be resumed after its last read or write.
+        lease_seconds: If a worker dies, the readers of its answers get the end after this time. A blocked event loop
+            looks like a dead worker, so raise the value if your routes can block the loop for seconds.
+        silence_seconds: An answer fails if its route sends no event for this time. 0 means no limit.
+        unread_seconds: Stops an answer that no client has read for this time, so that you do not pay for tokens that
+            nobody sees. The value must be at least 1, and the same in all workers. With `None`, each answer runs to
+            its end.
+        replay_ended: With `False`, a GET without `Last-Event-ID` gets status 204 for an answer that has ended. Set
+            it if the browser loads finished answers from your database, and would otherwise show them twice.
+        history: With `True`, the middleware [stores the chats](#keep-a-history), and serves their history and their
+            list. The remaining options apply to these chats.
+        history_ttl_seconds: As in [`Chats`](python-chats.md#history_ttl_seconds).
+        overlap: What a user message does if its chat has a running answer: it stops this answer, waits for its end,
+            or [steers it](#send-a-message-during-an-answer). With `"wait"` and `"steer"`, a message gets status 503
+            while the store is unreachable.
+        context: Where the route gets the earlier messages. With `"page"`, they are those that the browser has sent.
+            This default differs from that of `Chats`.
 
-    `mainstem.Chats` describes the other arguments. Two have other defaults here: the browser owns the `context`, and
-    `silence_seconds` has no limit.
+            With `"store"`, they come from the history. The middleware also puts them into the body of `useChat` or
+            AG-UI, so your route needs no change. A browser can then add only user messages, approvals, and the
+            results of its own tools. While the store is unreachable, a message gets status 503.
+        context_turns: As in [`Chats`](python-chats.md#context_turns).
+        page_tools: As in [`Chats`](python-chats.md#page_tools). It applies with `context="store"`.
+        poll_seconds: As in [`Chats`](python-chats.md#poll_seconds).
+        max_file_bytes: As in [`Chats`](python-chats.md#max_file_bytes).
+        max_context_file_bytes: As in [`Chats`](python-chats.md#max_context_file_bytes).
+        file_urls: As in [`Chats`](python-chats.md#file_urls).
     """
 
     def __init__(

@@ -12,11 +12,21 @@ T = TypeVar("T")
 
 
 async def stoppable(source: AsyncIterable[T]) -> AsyncGenerator[T, None]:
-    """Returns the values of a source that needs to await its cleanup, such as `astream` of LangGraph.
+    """Wraps the events of a LangGraph graph, so that a stop also ends the graph.
 
-    After a disconnect, Starlette cancels each further `await` of a handler. LangGraph then never cancels its nodes,
-    and the model runs on. Here the source has its own task, which is cancelled once.
+    You need it if the route itself has `yield`, or if an `@app.middleware("http")` runs inside of `Resumable`.
+    Without it, the graph would go on calling its model after the stop.
+
+    ```python
+    async for event in stoppable(graph.astream(state)):
+        yield event
+    ```
+
+    You do not need it if a `StreamingResponse` or sse-starlette reads the graph, as in
+    `add_langgraph_fastapi_endpoint`.
     """
+    # After a disconnect, Starlette cancels each further `await` of a handler, so LangGraph never cancels its nodes.
+    # Here the source has its own task, which is cancelled once.
     queue: asyncio.Queue[tuple[T] | None] = asyncio.Queue()
 
     async def copy() -> None:

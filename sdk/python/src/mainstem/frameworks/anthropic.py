@@ -14,7 +14,46 @@ __all__ = ["prompt_of"]
 
 
 def prompt_of(messages: Sequence[Mapping[str, Any]]) -> tuple[str, list[Any]]:
-    """Returns messages of a chat as the arguments `system` and `messages` of `messages.create`."""
+    """Returns `system` and `messages` for the Messages API.
+
+    `system` has the texts of the chat's system messages, and can be empty.
+
+    ```python
+    from mainstem.frameworks.anthropic import prompt_of
+
+    system, messages = prompt_of(run.messages)
+    ```
+
+    With extended thinking, Claude must get its signed thinking blocks back with its calls. Store them with the first
+    call of each response, as a list of dicts. This is a whole loop for `format="parts"`. `OPTIONS` has your `model`,
+    `max_tokens`, `thinking` and `tools`, and `run_tool` returns a text:
+
+    ```python
+    async def model(run):
+        system, messages = prompt_of(run.messages)
+        while True:
+            response = await client.messages.create(
+                system=system, messages=messages, **OPTIONS)
+            blocks = [block.to_dict() for block in response.content]
+            yield "".join(block["text"] for block in blocks if block["type"] == "text")
+            calls = [block for block in blocks if block["type"] == "tool_use"]
+            if not calls:
+                return
+            thinking = [block for block in blocks if block["type"].endswith("thinking")]
+            for call in calls:
+                metadata = {"anthropic": {"reasoning": thinking}} if thinking else None
+                thinking = []
+                yield parts.ToolCall(call["id"], call["name"], call["input"], metadata)
+            results = []
+            for call in calls:
+                text = await run_tool(call["name"], call["input"])
+                yield parts.ToolResult(call["id"], text)
+                results.append(
+                    {"type": "tool_result", "tool_use_id": call["id"], "content": text})
+            messages.append({"role": "assistant", "content": blocks})
+            messages.append({"role": "user", "content": results})
+    ```
+    """
     pieces = [*pieces_of(messages)]
     ids = _ids_of([call for _, parts in pieces for call in calls_of(parts)])
     converted: list[Json] = []

@@ -37,7 +37,14 @@ _RUN_KEY = "mainstem_run"
 
 
 async def steering(state: Any, config: RunnableConfig) -> dict[str, list[BaseMessage]]:
-    """A node that adds the user messages which have arrived during the answer. Put it before the node of the model."""
+    """A node that adds the user messages with `overlap="steer"` that have arrived during the answer.
+
+    Put it before the node that calls the LLM.
+
+    ```python
+    builder = StateGraph(MessagesState).add_sequence([langgraph.steering, agent])
+    ```
+    """
     run: ModelRun | None = config.get("configurable", {}).get(_RUN_KEY)
     messages = await run.steering() if run else []
     # Otherwise a checkpoint could have a message that the next attempt takes a second time.
@@ -57,14 +64,64 @@ async def stream(
     keep_hidden: bool = False,
     **options: Any,
 ) -> AsyncGenerator[parts.AnswerPart, None]:
-    """Runs a graph for `format="parts"`.
+    """Runs a compiled graph of LangGraph for `format="parts"`.
+
+    The state of the graph must have the field `messages`. Further keyword arguments, such as `context`, go to
+    `astream`.
+
+    Each answer runs in a new [thread](#where-a-graph-continues), so that the user can edit the chat. The thread
+    begins with the messages of the chat, in the form in which the graph has left them: with images and reasoning,
+    and without what a guardrail has taken back. The `artifact` of a result is omitted. If the graph has a
+    checkpointer, other replacements last too, such as a summary that is no system message. What a node only adds
+    lasts for one answer, unless you set [`keep_hidden`](#keep_hidden). Otherwise such messages would pile up with
+    each turn.
+
+    Only the LLM that has written a response gets all of its blocks, such as a web search. Any other one gets its
+    text and its calls. Once another LLM has got an earlier response, the rest of the answer has it only in this
+    form.
+
+    An interrupt of the graph becomes an approval request. The value that you pass to `interrupt` selects what the
+    user decides on:
+
+    - For a dict with `tool_call_id`, the user decides on this call. `interrupt` returns `True` or `False`.
+    - For a request of LangChain's `HumanInTheLoopMiddleware`, the user decides on each of its calls. The middleware
+      gets `approve` or `reject`.
+    - For any other value, the user decides on all calls that have no result yet. `interrupt` returns `True` if all
+      are approved.
+    - If there is no such call, the browser gets a call named `interrupt`, with the value as its input. No LLM gets
+      this call.
+
+    A tool whose `interrupt` returns `False` does not learn the user's reason. Later turns get this reason in place
+    of the text that the tool has returned. If a crash interrupts a tool after its denial, the LLM gets the denial as
+    an error. The tool can have acted on the denial, so it does not run again.
+
+    An interrupted node resumes from its beginning. Its code before the call of the LLM can therefore run twice.
+
+    If a [job](#jobs) fails after an approval, its retry continues from the last checkpoint, so a finished tool does
+    not run again. This also holds if your model raises an exception after the graph has ended.
+
+    ```python
+    langgraph.stream(graph, run, nodes=["agent"])
+    ```
 
     Args:
-        state: The other fields of the input.
-        nodes: The nodes whose models write the answer. Default: all, except for "tools" and the graphs within it.
-        idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
-        keep_hidden: Later turns also get what nodes add to `messages` beside the answer, such as documents.
-        options: Further arguments of `astream`, such as `context`.
+        state: The other fields of the graph's input. Only `messages` carries over from one answer to the next, so
+            pass all other fields for each answer.
+
+            ```python
+            langgraph.stream(graph, run, state={"language": "fr"})
+            ```
+        nodes: The nodes whose LLMs write the answer. By default, these are all nodes except `tools` and the graphs
+            within it. Set it if a node, such as a router, calls an LLM whose text the user should not see.
+        config: The configuration for the run of the graph. `stream` sets its `thread_id` itself.
+
+            ```python
+            langgraph.stream(graph, run, config={"recursion_limit": 100})
+            ```
+        keep_hidden: Later turns get the `messages` exactly as the state had them, as with one thread for the whole
+            chat. This includes what the user does not see, such as the documents that a node has added. The chat
+            stores these messages, so they count towards its quota.
+        idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
     """
     loop = Loop(run, "langgraph", starts_tools=True)
     history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden)

@@ -14,7 +14,16 @@ __all__ = ["input_of", "messages_of"]
 
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Any]:
-    """Returns messages of a chat as the argument `messages` of `chat.completions.create`."""
+    """Returns `messages` for Chat Completions, which many other providers also serve.
+
+    A result can have only text there, so the files of a tool follow it in a user message.
+
+    ```python
+    from mainstem.frameworks.openai import messages_of
+
+    await client.chat.completions.create(model="gpt-5", messages=messages_of(run.messages))
+    ```
+    """
     converted: list[Json] = []
     for role, parts in pieces_of(messages):
         if role == "assistant":
@@ -26,7 +35,14 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Any]:
 
 
 def input_of(messages: Sequence[Mapping[str, Any]]) -> list[Any]:
-    """Returns messages of a chat as the argument `input` of `responses.create`."""
+    """Returns `input` for the Responses API. It has no reasoning items.
+
+    ```python
+    from mainstem.frameworks.openai import input_of
+
+    await client.responses.create(model="gpt-5", input=input_of(run.messages))
+    ```
+    """
     items: list[Json] = []
     for role, parts in pieces_of(messages):
         if role == "assistant":

@@ -47,11 +47,35 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[ModelMessage]:
 def stream(
     agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
 ) -> AsyncGenerator[Any, None]:
-    """Runs an agent for `format="ai-sdk"`.
+    """Runs an agent of Pydantic AI for `format="ai-sdk"`, through the framework's `VercelAIAdapter`.
+
+    Further keyword arguments, such as `deps` or `model_settings`, go to the adapter's `run_stream_native`, and so to
+    the run of the agent.
+
+    ```python
+    def model(run):
+        return pydantic_ai.stream(agent, run, deps=run.data["user"])
+    ```
+
+    To save quota, the stored requests lack their `instructions`. They also lack `metadata` that is larger than 2 KiB
+    or has no JSON form. For the same reason, the agent builds its system prompts again in each attempt.
+
+    The result of a denied call says that the user has denied it. The user's reason alone would read like a result of
+    the tool. The next turn gets the finished steps of a failed answer, because their tools have run.
+
+    What a history processor changes lasts until the end of its answer, so the processor gets the whole chat in each
+    turn. A later attempt lacks this change if it makes the history longer, or if your version of Pydantic AI lacks
+    the hook `process_history`. In the first step of each attempt, a processor does not see the agent's system
+    prompts, because `VercelAIAdapter` adds them afterwards.
+
+    In a [run that continues](#runs-that-continue), a `usage` that you pass counts only the current attempt, so you
+    can bill it in each one. The usage limits cover all attempts. If a crash cuts a step, a call of this step that is
+    hidden from the browser gets the error for an unknown outcome.
 
     Args:
-        idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
-        options: Further arguments of the adapter's `run_stream_native`, such as `deps`.
+        idempotent: The names of the tools that are safe to run twice. The next attempt repeats an
+            [interrupted call](chat-behaviour.md#interrupted-tools) of such a tool with the same ID.
+            [Agents in a run that continues](#agents-in-a-run-that-continues) has the limits.
     """
 
     def adapter_of(messages: list[Any]) -> UIAdapter:
@@ -64,7 +88,34 @@ def stream(
 def stream_ag_ui(
     agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
 ) -> AsyncGenerator[Any, None]:
-    """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the browser."""
+    """The same as `pydantic_ai.stream`, for `format="ag-ui"`.
+
+    The agent also gets the tools and the state that the browser has sent.
+
+    ```python
+    def model(run):
+        return pydantic_ai.stream_ag_ui(agent, run)
+    ```
+
+    A browser responds to the *interrupts* of AG-UI, such as approval requests, in the field `resume` of its next
+    request. Each interrupt accepts one response. The browser gets `RUN_ERROR` with the code `interrupts`, and the
+    chat does not change, if a request:
+
+    - has responses only for interrupts that are not open;
+    - lacks the response to an open interrupt, or a field that its `responseSchema` requires;
+    - resolves an interrupt after its `expiresAt`;
+    - approves a call, and also has a new user message.
+
+    After a reload, the browser finds the open interrupts in the last message of the history. Each is either the
+    `approval.id` of a call, or a part with the type `data-interrupt`.
+
+    When an attempt of a [run that continues](#runs-that-continue) ends, the response breaks, or ends with
+    `RUN_ERROR` and the code `continued`. The client must then [reconnect](resumable.md#httpagent-of-ag-ui), and gets
+    the answer from its start. Each attempt begins with the `state` of the request.
+
+    Args:
+        idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
+    """
     from pydantic_ai.ui.ag_ui import AGUIAdapter
 
     if not is_ag_ui(run.body):

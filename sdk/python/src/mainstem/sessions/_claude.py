@@ -25,13 +25,23 @@ _SUMMARY_LABEL_BYTES_MAX = 960
 
 
 class ClaudeSessionStore:
-    """The transcripts of the Claude Agent SDK: `ClaudeAgentOptions(session_store=ClaudeSessionStore(mainstem))`.
+    """A session store for the Claude Agent SDK.
 
-    The object is cheap, so you can create one for each request.
+    It has the methods that this SDK calls: `append`, `load`, `list_sessions`, `list_session_summaries`,
+    `list_subkeys` and `delete`. The object is cheap, so you can create one for each request.
+
+    ```python
+    options = ClaudeAgentOptions(session_store=ClaudeSessionStore(mainstem))
+    ```
 
     Args:
-        prefix: The folder of the sessions. Give each user their own.
-        ttl_seconds: The server deletes a new transcript after this time without use. By default, its rules apply.
+        prefix: The folder of the sessions, with a slash at its end. Give each user their own.
+
+            ```python
+            store = ClaudeSessionStore(mainstem, prefix=path("users/{}/claude/", user.id))
+            ```
+        ttl_seconds: The server deletes a session after this time without use. The value applies only to new
+            sessions. With `None`, the [rules](guides/rules.md) of the server decide.
     """
 
     def __init__(self, mainstem: Mainstem, *, prefix: str = "claude-sessions/", ttl_seconds: int | None = None) -> None:

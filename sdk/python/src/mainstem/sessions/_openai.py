@@ -11,14 +11,25 @@ from ._names import folder_of, segment_of
 
 
 class OpenAISession:
-    """The history of one conversation: `Runner.run(agent, text, session=OpenAISession(mainstem, id))`.
+    """A session for the OpenAI Agents SDK.
 
-    The object has no state, so you can create one for each request.
+    It has the methods that this SDK calls: `get_items`, `add_items`, `pop_item` and `clear_session`. The object has
+    no state, so you can create one for each request.
+
+    ```python
+    result = await Runner.run(agent, text, session=OpenAISession(mainstem, session_id))
+    ```
 
     Args:
-        prefix: The folder of the sessions. Give each user their own.
-        ttl_seconds: The server deletes a new session after this time without use. By default, its rules apply.
-        session_settings: The `SessionSettings` of the SDK. Their `limit` is the default of `get_items`.
+        prefix: The folder of the sessions, with a slash at its end. Give each user their own.
+
+            ```python
+            session = OpenAISession(mainstem, "trip", prefix=path("users/{}/openai/", user.id))
+            ```
+        ttl_seconds: The server deletes a session after this time without use. The value applies only to new
+            sessions. With `None`, the [rules](guides/rules.md) of the server decide.
+        session_settings: The `SessionSettings` of the SDK for this session. Their `limit` is the default number of
+            items that `get_items` returns.
     """
 
     def __init__(

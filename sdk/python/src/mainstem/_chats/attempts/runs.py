@@ -55,34 +55,109 @@ class AttemptStart:
     """The argument of `on_attempt`."""
 
     chat: str
+    """The name of the chat."""
     answer_id: str
+    """The ID of the run, for `Chats.stop`."""
     attempt: int
     """The number of the attempt that begins. It is at least 2."""
     cause: str
-    """Is "handover" if the last server has left the run, "lost" if it has died or lost the store, and "retry" after a
-    pause."""
+    """Is `"handover"` after an orderly shutdown, `"lost"` if the last server has died or lost contact with the
+    store, and `"retry"` after a pause for [`model_retry_seconds`](#model_retry_seconds).
+    """
     interrupted: list[InterruptedCall]
     """The calls whose outcome is unknown."""
 
 
 class Runs:
-    """Continues answers whose server has stopped. Pass it to `Chats.answer` in place of its model.
+    """Continues the answers whose server has stopped.
+
+    All attempts call `model`. The later ones use the client and the options of `chats`. Pass the object to `answer`
+    in place of the model:
+
+    ```python
+    runs = Runs(chats, model, folder="runs/chat/")
+
+    @asynccontextmanager
+    async def lifespan(app):
+        async with runs:
+            yield
+
+    app = FastAPI(lifespan=lifespan)
+
+    @app.post("/api/chat")
+    async def ask(request: Request, user=Depends(current_user)):
+        folder = path("users/{}/chats/", user.id)
+        return await chats.answer(folder, request, runs, data={"user": user.id})
+    ```
+
+    `async with runs` calls [`start`](#runsstart) at its beginning, and [`hand_over`](#runshand_over) at its end.
+
+    A later attempt has no request, and in Flask no application context. Put what it needs into the option
+    [`data`](#data) of `answer`.
+
+    `mainstem.blocking.Runs` takes the blocking `Chats`, and has the same methods without `await`.
 
     Args:
-        chats: The later attempts use its client and its options.
-        model: The model of all attempts. In a later one, `run.messages` ends with the finished steps.
-        folder: All servers that can continue each other's runs share it. It must be outside of the folders of users,
-            and the key needs the scopes read, append, create and delete there.
-        format: What the model yields. Default: the argument of `answer`, and "ai-sdk" for a run of JavaScript.
-        grace_seconds: At a hand-over, the running step has this time to finish.
-        max_attempts: A run fails when this many attempts were lost, or when this many in a row have stored no step.
-        deadline_seconds: A run is lost if no attempt has been alive for this time.
-        on_attempt: A function, async or not, that gets an `AttemptStart` when this server continues a run.
-        model_retry_seconds: For how long a run outlasts errors of its model that may pass, such as status 429 and 529.
-            It pauses after each one. With 0, the first error fails the run.
-        max_runs: The most attempts that this process makes at a time. Further requests are stored for other servers.
-        job: A function such as `task.delay`. It gets a name, and its task passes this name to `take`. This object then
-            makes attempts only in `take`.
+        folder: The folder in which the servers find the runs that need a server. Its name ends with a slash. Any
+            server with the same folder can take a run, so give each model its own folder.
+
+            The folder must be outside of the folders of your users. The key of your servers needs the scopes `read`,
+            `append`, `create` and `delete` in it.
+        format: [What the model yields](#formats). With `None`, each run has the format that was passed to `answer`.
+            A run that a JavaScript server has started then has `"ai-sdk"`, so set the option if your Python model
+            yields something else.
+        grace_seconds: How long a server that shuts down waits for the current step, before it hands the run over.
+            The shutdown timeout of your web server must be longer.
+        max_attempts: The answer fails when this number of attempts have lost their server. It also fails when this
+            number of attempts in a row have ended without a new step. So
+            [a run that crashes each server](chat-behaviour.md#a-run-that-crashes-its-server) does not go on for
+            ever.
+        model_retry_seconds: For how long a run outlasts
+            [errors of its model that may pass](chat-behaviour.md#when-the-model-fails), such as status 429 or 529.
+            After each one, the run logs a warning, pauses, and continues in another attempt. These attempts do not
+            count for `max_attempts`. With `0`, the first error fails the run.
+
+            Let the exception leave your model. The package recognises those of `openai`, `anthropic`,
+            `google-genai`, `httpx`, Pydantic AI, LangChain and the OpenAI Agents SDK, also as the `__cause__` of
+            your own exception. In an exception group, all errors must be of this kind. For Pydantic AI's
+            `FallbackModel`, one is sufficient.
+
+            The run still fails in these cases:
+
+            - A tool is running, so the error can be its own. In your own loop, a tool runs from its `ToolCall` to
+              its result. So yield the calls only when the response of the model is whole.
+            - A node of LangGraph fails outside of a model, for example in a request to another service.
+            - The provider asks for a pause of more than an hour, or of more than half the `ttl_seconds` of the chat.
+
+            The hook follows the answer through all pauses. So does a plain `useChat`, unless the failed call has
+            already sent it some text. It then gets an error that asks for a reload. A response in the format of
+            AG-UI breaks, as at a hand-over.
+        deadline_seconds: A run is `lost` if no server works on it for this time. The value must be above the
+            `lease_seconds` of `Chats`. It can be at most its `ttl_seconds`, and at most 86400.
+        on_attempt: A function that is called when this server continues a run, for example to log it. It can be
+            async.
+
+            ```python
+            def log(start):
+                print(start.chat, start.attempt, start.cause)
+
+            runs = Runs(chats, model, folder="runs/chat/", on_attempt=log)
+            ```
+        max_runs: The most attempts that this process makes at a time. Further runs
+            [wait for a server with room](chat-behaviour.md#limit-the-runs-of-a-server). `None` means no limit.
+        job: A function that sends a task to your queue, so that [a worker runs the model](guides/jobs.md). It gets a
+            name, and the task passes this name to [`take`](#runstake). This object then makes attempts only in
+            `take`. The function can block or be async.
+
+            ```python
+            runs = Runs(chats, model, folder="runs/chat/", job=write_answer.delay)
+            ```
+
+            A queue can lose a task. So each process that has called `start` sends the task again until a worker has
+            taken the run, with pauses that grow from 5 to 60 seconds. The same happens if the function raises an
+            exception.
+
+            You cannot combine `job` with `max_runs`. Limit the tasks of your workers instead.
     """
 
     def __init__(
@@ -155,10 +230,23 @@ class Runs:
         await self.hand_over()
 
     async def start(self) -> None:
-        """Checks the rights for the folder, and then continues each run there that needs a server.
+        """Checks the rights for `folder`, and raises `PermissionError` if one is missing.
 
-        With `job`, it sends a task for each such run, and again while no worker has taken it.
-        If the store is slow or away, it returns after a few seconds, and does both in the background.
+        From then on, this process continues the runs that have no server. With [`job`](#job-of-runs), it sends a
+        task for each of them instead.
+
+        It also raises an error for a wrong token, for a failure of TLS, and if another program responds at the URL.
+        An outage does not stop your application. If the store is slow or away, `start` logs a warning, and returns
+        within three seconds. It then repeats the check in the background, and logs each failure as an error. A URL
+        at which nothing responds counts as an outage.
+
+        With the blocking class, call `start` in each worker process. The usual place is `wsgi.py`. If gunicorn runs
+        with `--preload`, use its hook `post_worker_init` instead. Django's ASGI application has no lifespan, so use
+        the blocking classes there too, and call `start` in `asgi.py`.
+
+        `start` cannot check the rights for the chats, because it does not know their names yet. If a server lacks
+        such a right, it logs an error with the chat and the remedy each time it tries to continue the run. Another
+        server can still take the run.
         """
         if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
@@ -167,9 +255,22 @@ class Runs:
         self._runner.follow(is_checked)
 
     async def hand_over(self, *, grace_seconds: float | None = None) -> None:
-        """Leaves all runs to other servers, and takes no more. It first lets their steps finish, within the grace.
+        """Leaves all runs of this process to other servers, and takes no more.
 
-        An orderly end of the server has the same effect. A later user message is stored, and handed over at once.
+        It first lets their steps finish, within the grace period. A server waits for its requests before it ends the
+        lifespan, so the hand-over already begins [when the server shuts down](#when-a-server-shuts-down).
+
+        The worker then stays alive until its steps have finished, and gunicorn's `--timeout` does not apply to it.
+        Two limits still do, so keep them above `grace_seconds`: `--graceful-timeout` of gunicorn, and
+        `--workers-kill-timeout` of Granian. gunicorn replaces a worker only after its end, so run at least two
+        workers if you use `--max-requests`.
+
+        The responses of this server then end, and the hook resumes them at another server. A plain `useChat` gets an
+        error that asks for a reload. A user message that still arrives at this server is stored, and handed over at
+        once.
+
+        Args:
+            grace_seconds: How long to wait for the current steps. `None` means the `grace_seconds` of `Runs`.
         """
         if grace_seconds is not None:
             _check_grace(grace_seconds)
@@ -177,17 +278,38 @@ class Runs:
         await self.idle()
 
     async def handle_wake(self, request: object) -> Any:
-        """Responds to the webhook of a subscription to the folder, and continues its runs in the background.
+        """Replaces `start` on a host of serverless functions, where no process stays alive to watch the folder.
 
-        `request` is that of FastAPI, Starlette or Django. A function must then wait with `idle` or `hand_over`.
+        Create a [subscription with a webhook](guides/subscriptions.md#webhook) for the folder, with
+        `"wake_on": ["close"]`. This method verifies the webhook, returns a response, and continues the runs in the
+        background.
+
+        ```python
+        @app.post("/api/wake")
+        async def wake(request: Request):
+            return await runs.handle_wake(request)
+        ```
+
+        Keep the function alive afterwards, until `idle` or `hand_over` has returned.
         """
         return await self._chats._respond(request, self._wake)
 
     async def take(self, name: str) -> None:
-        """Makes the next attempt at a run, and returns when this attempt has ended. `name` is the argument of `job`.
+        """Makes the next attempt at a run, and returns when this attempt has ended.
 
-        It does nothing if the run has another attempt or has ended, or after a hand-over. A cancellation hands the
-        attempt over.
+        Call it in the task of your queue, with the name that [`job`](#job-of-runs) has received:
+
+        ```python
+        @celery.task
+        def write_answer(name):
+            runs.take(name)
+        ```
+
+        A repeated task is harmless: `take` does nothing if the run has another attempt or has ended. It also does
+        nothing after `hand_over`. A name from another `folder` raises `InvalidRequestError`.
+
+        If the call is cancelled, it hands the attempt over. The blocking `take` runs the model in another thread,
+        and hands the attempt over if the calling thread gets an exception, such as `SystemExit`.
         """
         release = asyncio.Event()
         taking = keep(asyncio.create_task(self._take(name, release)))
@@ -198,7 +320,7 @@ class Runs:
             await asyncio.wait([taking])
 
     async def idle(self) -> None:
-        """Returns when this object has no run."""
+        """Returns when this object has no run left."""
         await self._runner.idle()
 
     @property

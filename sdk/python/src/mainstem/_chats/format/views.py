@@ -10,19 +10,23 @@ class History:
     """A page of a chat. Each message has `id`, `role` and `parts`, as a `UIMessage` of the AI SDK."""
 
     messages: list[Json]
-    """Oldest first, without a running answer."""
+    """The messages, oldest first, without a running answer."""
     before: str | None = None
     """The argument `before` for the older page, or None if there is none."""
     outcomes: dict[str, str] = field(default_factory=dict)
-    """Has "stopped", "failed" or "lost" for the ID of such an answer, or of its user message if it has no message."""
+    """The [outcome](chat-behaviour.md#how-an-answer-ends) of each incomplete answer, by message ID: `"stopped"`,
+    `"failed"` or `"lost"`.
+    """
     answer_id: str | None = None
     """The ID of the running answer."""
     waiting: list[Json] = field(default_factory=list)
-    """The messages that follow when the running answer has ended."""
+    """The messages that are queued behind the running answer."""
     times: dict[str, str] = field(default_factory=dict)
     """The time of each message by its ID, as in RFC 3339. That of an answer is its start. Version 0.2.0 stored none."""
     versions: dict[str, Json] = field(default_factory=dict)
-    """For the ID of each message with several versions: the `index` of this one, and `branches` with an ID for each."""
+    """The [versions](chat-routes.md#follow-a-chat) of edited messages, by message ID. Each value has the `index` of
+    this version, and `branches` with an ID for each version.
+    """
     metadata: Json = field(default_factory=dict)
     """What `set_metadata` has stored with the chat."""
     message_metadata: dict[str, Json] = field(default_factory=dict)
@@ -36,6 +40,7 @@ class Branch:
     """A course of the chat that an edit or a regeneration has left."""
 
     id: str
+    """The argument for `open_branch`, and for the option `branch` of `history`."""
     after: str | None
     """The ID of the last message that the current branch has too."""
     message: Json
@@ -44,6 +49,8 @@ class Branch:
 
 @dataclass(frozen=True)
 class ChatEntry:
+    """A chat in a `ChatList`."""
+
     id: str
     """The last segment of the name of the chat, without escapes."""
     title: str
@@ -61,7 +68,9 @@ class ChatEntry:
 
 @dataclass(frozen=True)
 class ChatList:
+    """A page of the chats in a folder."""
+
     chats: list[ChatEntry]
-    """The chat with the last message is the first one."""
+    """The chat with the newest message comes first."""
     before: str | None
     """The argument `before` for the next page, or None if there is none."""

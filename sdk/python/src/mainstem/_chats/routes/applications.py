@@ -11,11 +11,14 @@ from .responses import BrokenResponseError, Headers, Message, Receive, Reply, Sc
 
 
 class AnswerResponse:
-    """An ASGI application. For a framework, pass it as the body, with `status` and `headers`."""
+    """A response that is an ASGI application, or a WSGI application with the blocking class.
+
+    A framework can also take it as a body, together with its `status` and `headers`.
+    """
 
     def __init__(self, status: int, headers: dict[str, str], chunks: AsyncGenerator[bytes, None]) -> None:
-        self.status = status
-        self.headers = {"x-content-type-options": "nosniff", **headers}
+        self.status: int = status
+        self.headers: dict[str, str] = {"x-content-type-options": "nosniff", **headers}
         self._chunks = chunks
         # The body, unless it is a stream.
         self._whole: bytes | None = None

@@ -75,47 +75,88 @@ class Given:
 
 
 class ModelRun:
-    """The argument of a model. A model that is not async calls the methods without `await`."""
+    """The argument of a model.
+
+    A model without `async` calls its methods without `await`, and annotates it as `mainstem.blocking.ModelRun`.
+    """
 
     def __init__(self, call: "ModelCall") -> None:
         turn = call.run.turn
-        self.name = turn.chat.name
+        self.name: str = turn.chat.name
         """The name of the chat, for the methods of `Chats`."""
-        self.answer_id = turn.id
+        self.answer_id: str = turn.id
         """The ID of this run, for `Chats.stop`."""
-        self.message_id = turn.message_id
+        self.message_id: str = turn.message_id
         """The ID of the message that this run writes or continues."""
-        self.body = call.body
-        """The body of the request, with the fields that the tab has added. In a job, it has no messages."""
-        self.messages = cast(list[Message], turn.prompt)
-        """The messages for the model. The last one is the user message, or the answer that this run continues."""
-        self.has_older = turn.has_older
+        self.body: Json = call.body
+        """The body of the request. It includes the fields that the browser has added, such as a chosen model. Check
+        them like any other input. In a job, `body` has no messages.
+        """
+        self.messages: list[Message] = cast(list[Message], turn.prompt)
+        """The messages for the LLM. They normally end with the new user message. If the run continues an answer, for
+        example after an approval, they end with that answer.
+        """
+        self.has_older: bool = turn.has_older
         """The history has messages before `messages`."""
         self.data: Any = call.data
-        """The argument `data` of `Chats.answer`."""
-        self.attempt = call.number
-        """The number of this attempt, from 1."""
-        self.continues = call.continues
+        """The option [`data`](#data) of `Chats.answer`."""
+        self.attempt: int = call.number
+        """The number of this attempt, from 1. The first call of your model
+        [can have a higher one](chat-behaviour.md#what-can-happen-twice).
+        """
+        self.continues: bool = call.continues
         """A later attempt would keep the finished steps of this one."""
-        self.interrupted = [*call.interrupted]
-        """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says so.
-
-        To repeat an idempotent one, yield its result before any other value. `messages` then has this result.
-        If its tool needs an approval and the call lacks `is_approved`, yield an `ApprovalRequest` instead.
+        self.interrupted: list[InterruptedCall] = [*call.interrupted]
+        """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says
+        so. You can [repeat an idempotent one](#tools-in-a-run-that-continues).
         """
         self._call = call
 
     @property
     def is_stopped(self) -> bool:
-        """The answer has ended, so its further values are lost. Check it before each step that has an effect."""
+        """Is true once the answer has ended, so that further values are lost.
+
+        A model in a thread should check it before each tool, because nothing else stops the model between two
+        values:
+
+        ```python
+        def model(run):
+            for tool in plan(run.messages):
+                if run.is_stopped:
+                    return
+                tool()
+            yield "Done."
+        ```
+        """
         return not self._call.run.is_active
 
     def wait_for_stop(self, seconds: float | None = None) -> Awaitable[bool]:
-        """Waits at most this time for `is_stopped`, and returns it. A blocking model uses it in place of a sleep."""
+        """Waits until the answer has ended, and returns `is_stopped`. In a thread, use it in place of `time.sleep`.
+
+        ```python
+        def model(run):
+            while not report.is_ready():
+                if run.wait_for_stop(5):
+                    return
+            yield report.text
+        ```
+
+        Args:
+            seconds: The longest time to wait. `None` means no limit.
+        """
         return self._call.for_model(is_set_within(seconds, self._call.ended))
 
     def load_older(self, limit: int = 50) -> Awaitable[list[Message]]:
-        """Adds this number of older user messages with their answers to `messages`, and returns all messages."""
+        """Adds older messages to the start of `run.messages`, and returns the whole list.
+
+        ```python
+        while run.has_older:
+            await run.load_older(limit=200)
+        ```
+
+        Args:
+            limit: How many user messages it adds, each with its answer.
+        """
 
         async def load() -> list[Message]:
             await self._call.run.from_store(self._call.run.turn.load_older(limit))
@@ -127,18 +168,43 @@ class ModelRun:
     def steering(self) -> Awaitable[list[Message]]:
         """Returns the user messages with `overlap="steer"` that have arrived since the last call.
 
-        They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
+        It does not wait for one. The returned messages become parts of this answer, and get no answer of their own.
+        So always pass them to your LLM.
+
+        ```python
+        for message in await run.steering():
+            prompt.append({"role": "user", "content": parts.text_of(message)})
+        ```
+
+        [A message during an answer](chat-behaviour.md#a-message-during-an-answer) says what happens to the messages
+        that you do not take, and what later turns get.
         """
         return self._call.for_model(self._call.take_steering())
 
     def save(self) -> Awaitable[None]:
-        """Stores the answer so far as a finished step. Without `continues`, it has no effect."""
+        """Stores the answer so far as a finished step, which a [later attempt](#runs-that-continue) keeps.
+
+        Use it in a long answer without tools, which would otherwise start again from its beginning. It does nothing
+        unless `run.continues` is true.
+
+        ```python
+        for topic in remaining_topics(run.messages):
+            yield await write_chapter(topic)
+            await run.save()
+        ```
+        """
         return self._call.for_model(self._call.save())
 
     def wait_for_call(self, call_id: str) -> Awaitable[None]:
-        """For a framework that runs ahead of its events: returns when the tool of this call may start.
+        """Returns when the model has yielded the tool call with this ID, and the store has it.
 
-        That is when the model has yielded the call, and the store has it. It raises an error if the attempt has ended.
+        Use it in a tool that runs in another task than your generator, so that the tool never starts before its call
+        is stored. It raises an error if the attempt has ended. It does nothing unless `run.continues` is true.
+
+        ```python
+        await run.wait_for_call(call_id)
+        await pay(euros, key=call_id)
+        ```
         """
         return self._call.for_model(self._call.wait_for_call(call_id))
 
