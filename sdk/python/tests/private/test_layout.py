@@ -1,4 +1,8 @@
-"""The rules for tests/public and for the times of the package."""
+"""The rules for tests/public and for the times of the package.
+
+The next release runs tests/public unchanged, with its own times.py. These tests therefore use no other private name,
+and import no other file from outside. They read the manual, the examples and the shared cases of their own checkout.
+"""
 
 import ast
 import re

@@ -1,4 +1,16 @@
-"""What the middleware adds to a turn, because its route can still refuse a request: a preview and an announcement."""
+"""What the middleware adds to a turn, because its route can still refuse a request: a preview and an announcement.
+
+A preview makes the change in memory and discards it. It costs no request, because the entry uses the same log.
+
+Announcements also order slow routes, without a clock. A run that enters the log removes all runs that were announced
+before it. Such a run finds its ID missing, and ends as stopped.
+
+The field `next` of the state has the `id` of the last announced run, the IDs of up to 15 `earlier` ones, and in `after`
+the last run of the log. Another last run makes the field invalid. Workers of version 0.2.0 read it too.
+
+The last refusal deletes a log that has nothing else. A request of either package that has read such a log creates it
+again.
+"""
 
 from .._chats.format.fields import Json, present
 from .._chats.format.prompts import prompt_of

@@ -1,7 +1,7 @@
 """A checkpointer that keeps the thread of one answer in the folder of its chat.
 
 It is LangGraph's `InMemorySaver` with a journal. Each call that changes the thread becomes a record, and another
-server repeats these calls.
+server repeats these calls. A failure of the journal never fails an answer.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""A request that this process stores, but does not answer. Its sender reads the stream of the run."""
+"""A request that this process stores, but does not answer. Its sender reads the stream of the run.
+
+The stream stays open, and its lease is the deadline. Each attempt fences the earlier writers of this stream.
+"""
 
 import asyncio
 from dataclasses import replace

@@ -122,7 +122,8 @@ class Job:
         return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model)
 
 
-# A job that waits for a retry must not keep its worker, because the retry can need it.
+# A job that waits for a retry must not keep its worker, because the retry can need it. A failed attempt leaves
+# the label `retry` on its stream until the next one, and a waiting job that sees it fails its own attempt.
 async def _give_way_to_retry(attempt: Attempt) -> None:
     chat, id = attempt.run.turn.chat, attempt.run.turn.running_id
     info = await chat.mainstem.info(chat.runs.name_of(id)) if id else None

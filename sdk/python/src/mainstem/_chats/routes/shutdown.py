@@ -2,6 +2,8 @@
 
 A server first waits for its requests, and only then tells its application. servers.py reads an earlier sign from
 uvicorn, gunicorn and Hypercorn. For any other server, this module puts itself before the handler of the signal.
+Granian is one of these. Its parent also sends SIGTERM at each limit, and its process lasts until the end of the
+lifespan, or of a thread that is no daemon.
 """
 
 import asyncio

@@ -7,6 +7,8 @@
         run.add(event)      for each event
         run.end("finished") closes the stream with the outcome, and appends the end to the log
 
+A short answer so needs five requests.
+
 A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
 with which the caller ends its model. ../routes/answering.py is the caller for `Chats.answer`.
 
