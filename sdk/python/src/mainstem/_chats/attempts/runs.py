@@ -71,7 +71,7 @@ class AttemptStart:
 class Runs:
     """Continues the answers whose server has stopped.
 
-    All attempts call `model`. The later ones use the client and the options of `chats`. Pass the object to `answer`
+    All attempts call `model`. The later ones use the client and the options of `chats`. Pass `runs` to `answer`
     in place of the model:
 
     ```python
@@ -297,7 +297,8 @@ class Runs:
     async def take(self, name: str) -> None:
         """Makes the next attempt at a run, and returns when this attempt has ended.
 
-        Call it in the task of your queue, with the name that [`job`](#job-of-runs) has received:
+        Call it in the task of your queue, with the name that [`job`](#job-of-runs) has received. With the
+        blocking class, a task of Celery looks like this:
 
         ```python
         @celery.task
