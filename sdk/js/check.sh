@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 # Each project is a directory with a tsconfig.json.
-projects=(sdk/js deploy/npm examples/chat examples/nextjs)
+projects=(sdk/js deploy/npm examples/chat examples/database examples/nextjs)
 
 sdk/js/setup.sh
 (cd sdk/js && npm run --silent format:check) || { echo "Run: npm --prefix sdk/js run format" >&2; exit 1; }

@@ -147,7 +147,11 @@ func checkTypes(t *testing.T, p pair, c *comparison, projects []string) attempt 
 			r := result{Name: project, Outcome: "identical"}
 			if *runAll || !c.hasSameFiles(project) {
 				r.Outcome = "passed"
-				dir := p.stageExamples(t, path.Join(project, "node_modules"))
+				var installed []string // A project without a manifest uses the packages of the folder examples.
+				if len(c.glob(path.Join(project, "package.json"))) > 0 {
+					installed = append(installed, path.Join(project, "node_modules"))
+				}
+				dir := p.stageExamples(t, installed...)
 				tsc := command(dir, harness.Need(t, "sdk/js/node_modules/.bin/tsc"), "--project", project)
 				if output, err := tsc.CombinedOutput(); err != nil {
 					r.Outcome, r.Text = "failed", string(output)

@@ -1,4 +1,4 @@
-// A run outlasts the time limit of its function and the death of its host, and docs/guides/users.md bills all its
+// A run outlasts the time limit of its function and the death of its host, and docs/guides/database.md bills all its
 // steps. Usage:
 //   node functions.mjs PORT_OF_THE_WEBHOOK PORT,PORT
 import assert from "node:assert/strict"
@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { Mainstem } from "@mainstem/sdk"
 import { createChats } from "@mainstem/sdk/ai-sdk"
+import { build } from "esbuild"
 import { until } from "../expect.mjs"
 import { buildGuide, Fleet, root } from "./fleet.mjs"
 import { steps, World } from "./world.mjs"
@@ -17,28 +18,28 @@ const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true 
 const world = await new World().listen()
 world.usage = { prompt_tokens: 90, completion_tokens: 10, total_tokens: 100 }
 
-const [deploys, users] = ["deploys", "users"].map((name) => readFileSync(join(root, `docs/guides/${name}.md`), "utf8"))
-const [usage] = /^export function streamWithUsage.*?^}/ms.exec(users)
-const [billedCall] = /^return streamWithUsage.*\n.*/m.exec(deploys)
+const billedCall = "return streamWithUsage(messages, { model, ...prepared }, (id, tokens) => charge(run.data.user, id, tokens))"
 const billing = `
 import { appendFileSync } from "node:fs"
-import { createUIMessageStream, wrapLanguageModel } from "ai"
-const charge = (user, _chargeId, tokens) => appendFileSync(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")
-${usage}`
+import { streamWithUsage } from ${JSON.stringify(join(root, "examples/database/usage.ts"))}
+const charge = (user, _chargeId, tokens) => appendFileSync(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")`
 const withUsage = (code) => code.replace(/return streamText.*\n}/, () => `${billedCall}\n}${billing}`)
 
 // Returns the charges of the receiver for a chat, after each wake has arrived twice.
 async function chargesOf(chat) {
-  const [code] = /^const charged.*?^}/ms.exec(users)
-  const lines = []
-  const bill = new Function("mainstem", "console", `${code}\nreturn bill`)(mainstem, { log: (line) => lines.push(line) })
+  const rows = new Map()
+  const db = { charge: (user, id, tokens) => rows.set(id, `${user} pays for ${tokens} tokens`) }
+  const bill = (name) => billAnswer(mainstem, db, name)
   for await (const { name } of mainstem.list(`users/ada/chats/${chat}/answers/`)) await bill(name).then(() => bill(name))
-  return lines
+  return [...rows.values()]
 }
 
 // The time limit comes when the test sends a signal.
 const timer = /setTimeout\((.*), 270_000\)/
 const dir = await buildGuide((code) => withUsage(code).replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
+const outfile = join(dir, "webhook.mjs")
+await build({ entryPoints: [join(root, "examples/database/webhook.ts")], outfile })
+const { billAnswer } = await import(outfile)
 const fleet = await new Fleet(dir, world, { DS_URL, DS_TOKEN }, process.argv[3].split(",")).listen(process.argv[2])
 const invocations = async ({ port }) => (await fetch(`http://127.0.0.1:${port}/`)).json()
 const callsOf = (step) => world.modelCalls.filter((call) => call.step === step).length

@@ -1,4 +1,4 @@
-// Tests the receiver of docs/guides/database.md, with the subscriptions of that page.
+// Tests examples/database/webhook.ts, with the subscriptions of docs/guides/database.md.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { once } from "node:events"
@@ -9,21 +9,27 @@ import { buffer } from "node:stream/consumers"
 import type { TestContext } from "node:test"
 import { promisify } from "node:util"
 import type { UIMessage } from "ai"
-import { path } from "../../src/index.ts"
+import { type Mainstem, path } from "../../src/index.ts"
 import { connect, startNode } from "./cluster.ts"
-import { read, root } from "./examples.ts"
+import { importRecipe, read, root } from "./examples.ts"
 import { Agent, answer, approve, message, openServer, routesOf, summary } from "./pages.ts"
 import { deferred, range, until } from "./support.ts"
 
-type Receiver = { POST: (request: Request) => Promise<Response>; copyChat: (name: string) => Promise<void> }
+type Receiver = { POST: (request: Request) => Promise<Response> }
+type Recipe = Record<"billAnswer" | "copyChat", (mainstem: Mainstem, db: Table, name: string) => Promise<void>>
 
 /** A table with a primary key. `crashes` lets each new row end its receiver. */
 class Table {
   readonly rows = new Map<string, string>()
+  readonly charges = new Map<string, string>()
   crashes = false
 
   /** Runs before each insert. */
   onInsert: (chat: string) => Promise<void> | undefined = () => undefined
+
+  charge(user: string, id: string, tokens: number): void {
+    this.charges.set(id, `${user} ${tokens}`)
+  }
 
   hasAny(user: string, chat: string, ids: string[]): boolean {
     assert.ok(ids.length > 0, "SQL has no empty list")
@@ -50,7 +56,10 @@ export async function testReceiver(
 ): Promise<void> {
   const connection = { url: await startNode({ DS_WEBHOOKS__ALLOW_INSECURE: "true" }), token: undefined }
   const [db, mainstem] = [new Table(), connect(connection)]
-  const { POST, copyChat } = await run<Receiver>({ db, process: { env: { DS_URL: connection.url } } })
+  const recipe = await importRecipe<Recipe>("webhook.ts")
+  const copyChat = (name: string) => recipe.copyChat(mainstem, db, name)
+  const { POST } = await run<Receiver>({ ...recipe, db, mainstem })
+  await recipe.billAnswer(mainstem, db, "users/u/chats/deleted/answers/a")
   assert.equal((await POST(new Request("http://localhost", { method: "POST", body: "{}" }))).status, 401)
 
   // A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
@@ -125,12 +134,15 @@ export async function testReceiver(
   const dying = openServer({ prefix, context: "store" }, { ...connection, fetch: send, retrySeconds: 0 })
   await dying.chats.start({ id, messages: [message("last")] }, async function* () {
     await lastToken.promise
+    yield { type: "message-metadata", messageMetadata: { tokens: { call: 12 } } }
     yield* answer("word")()
   })
   await (await chats.answer({ id: "third", messages: [message("q")] }, answer("b"))).text()
   await copied(35)
   lastToken.resolve()
   await copied(36)
+  await until("the charge", () => db.charges.size > 0)
+  assert.deepEqual([...db.charges], [["call", `${user} 12`]])
   await Promise.all([idle(), dying.idle()])
 
   // The user is erased between the read of the history and the insert.

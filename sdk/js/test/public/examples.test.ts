@@ -38,7 +38,7 @@ import { Agent, answer, message, openServer, question, routesOf, summary } from 
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
 import { valuesOf } from "./streams.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
-import { testUsage } from "./usage-recipe.ts"
+import { testCredits, testUsage } from "./usage-recipe.ts"
 
 // React components need a browser, so only their types are checked.
 const components = [
@@ -130,7 +130,9 @@ describe("the examples of the manual", () => {
     assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
   })
 
-  it("guides/users.md: reports each call of a model, also of one that prepareStep chooses", { timeout }, testUsage)
+  example("guides/database.md: Bill each call of the model", testUsage)
+
+  example("guides/database.md: Deduct a credit", testCredits)
 
   example("guides/database.md: 2. Receive the wakes", testReceiver)
 

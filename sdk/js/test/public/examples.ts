@@ -52,8 +52,17 @@ export function isSnippet(name: string): boolean {
  * Runs an example against the nodes of the tests, and returns its top-level constants and functions. `given` has
  * the names that the example uses without a declaration, or imports from a file of the application.
  */
-export async function runExample<T>(name: string, given: Record<string, unknown>): Promise<T> {
+export function runExample<T>(name: string, given: Record<string, unknown>): Promise<T> {
   const { file, code } = examples.get(name)!
+  return runCode(file, code, given)
+}
+
+export const readRecipe = (file: string) => read(`../examples/database/${file}`)
+
+/** Returns the exports of a file in examples/database, which gets the sources and the AI SDK of these tests. */
+export const importRecipe = <T>(file: string, given = {}) => runCode<T>(file, readRecipe(file), given)
+
+async function runCode<T>(file: string, code: string, given: Record<string, unknown>): Promise<T> {
   const source = code.replaceAll("http://127.0.0.1:4437", urls[0]!).replace(/^(const|async function) /gm, "export $&")
   const modules = new Map<string, unknown>()
   for (const { fileName } of ts.preProcessFile(source).importedFiles) {

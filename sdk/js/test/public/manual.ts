@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import ts from "typescript"
-import { examples, isSnippet, pages, read, root, sources } from "./examples.ts"
+import { examples, isSnippet, pages, read, readRecipe, root, sources } from "./examples.ts"
 
 // The names that an example can use without a declaration.
 const context = `
@@ -52,6 +52,13 @@ export declare const hasCredit: (user: string) => Promise<boolean>
 export declare const takeCredit: (user: string, creditId: string) => Promise<boolean>
 export declare function userOf(request: Request): Promise<string | undefined>`
 
+// guides/database.md describes this call in a sentence.
+const billedAgent = `
+import { streamWithUsage } from "./usage.js"
+declare const tools: { search: import("ai").Tool<{ query: string }, string> }
+export const agent: import("@mainstem/sdk/ai-sdk").GenerateRun = async (_signal, messages, run) =>
+  streamWithUsage(messages, { model, ...(await run.prepare({ tools })) })`
+
 let compiled: ReturnType<typeof compile> | undefined
 
 /** Returns the program. All tests share it, because it takes seconds. */
@@ -71,9 +78,9 @@ function compile() {
   files.set(join(root, "test/snippets.ts"), snippets.join("\n"))
   assert.ok(files.size > 10, `${files.size} examples`)
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
-  const queries = `hasAny(user: string, chat: string, ids: string[]): Promise<boolean>
-    insertUnlessPresent(...row: string[]): Promise<void>; deleteChat(user: string, chat: string): Promise<void>`
-  files.set(join(root, "test/db.ts"), `export declare const db: { ${queries} }`)
+  for (const file of ["usage.ts", "webhook.ts"]) files.set(join(root, "test", file), readRecipe(file))
+  files.set(join(root, "test/db.ts"), 'export declare const db: import("./webhook.js").Database')
+  files.set(join(root, "test/billed-agent.ts"), billedAgent)
   files.set(join(root, "test/app.ts"), application)
   // package.test.ts runs the other samples of these two pages.
   for (const [i, page] of ["../README.md", "../sdk/js/README.md"].entries()) {

@@ -1,11 +1,13 @@
-// Tests the function streamWithUsage of docs/guides/users.md.
+// Tests examples/database/usage.ts, and the samples of docs/guides/database.md that bill an answer.
 import assert from "node:assert/strict"
-import { compileFunction } from "node:vm"
-import * as ai from "ai"
-import { read } from "./examples.ts"
+import type * as ai from "ai"
+import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
+import { withSite, Worker } from "./attempts.ts"
+import { importRecipe } from "./examples.ts"
 import { languageModel } from "./frameworks.ts"
+import { Agent, openServer, question, summary } from "./pages.ts"
 import { valuesOf } from "./streams.ts"
-import { all, streamOf } from "./support.ts"
+import { all, streamOf, unique } from "./support.ts"
 
 type OnUsage = (chargeId: string, tokens: number) => unknown
 type StreamWithUsage = (
@@ -14,12 +16,23 @@ type StreamWithUsage = (
   onUsage: OnUsage,
 ) => ReadableStream<ai.UIMessageChunk>
 
-export async function testUsage(): Promise<void> {
+type Run = <T>(given: Record<string, unknown>) => Promise<T>
+
+const requestOf = (body: object) =>
+  new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
+
+export async function testUsage(run: Run): Promise<void> {
   const errors: unknown[] = []
-  const code = /^export (function streamWithUsage.*?^})/ms.exec(read("guides/users.md"))![1]!
-  const contextExtensions = [{ ...ai, console: { error: (error: unknown) => errors.push(error) } }]
-  const streamWithUsage = (compileFunction(`return ${code}`, [], { contextExtensions }) as () => StreamWithUsage)()
+  const console = { error: (error: unknown) => errors.push(error) }
+  const { streamWithUsage } = await importRecipe<{ streamWithUsage: StreamWithUsage }>("usage.ts", { console })
   const saying = (text: string) => languageModel(() => valuesOf(streamOf(text)))
+
+  const [{ chats, idle }, id, rows] = [openServer(), unique(), [] as unknown[][]]
+  const db = { charge: (...row: unknown[]) => rows.push(row) }
+  const given = { chats, db, streamWithUsage, user: "ada", model: saying("Hi"), request: requestOf(question(id, "q")) }
+  await (await run<{ response: Response }>(given)).response.text().then(idle)
+  const { tokens } = (await chats.history(id)).messages[1]!.metadata as { tokens: object }
+  assert.deepEqual(rows, [["ada", ...Object.keys(tokens), 2]])
 
   // A database that hangs or fails must not affect the answer.
   const cases = [
@@ -41,4 +54,50 @@ export async function testUsage(): Promise<void> {
       [[2], "finish", errorCount],
     )
   }
+}
+
+export async function testCredits(run: Run): Promise<void> {
+  const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
+  const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
+  const paid = new Set<string>()
+  const takeCredit = (user: string, id: string) =>
+    paid.has(user + id) || (count.credits > 0 && !!paid.add(user + id) && count.credits-- > 0)
+  const ask = async (body: object, hasCredit = () => count.credits > 0) => {
+    const { response } = await run<{ response: Response }>({
+      chats,
+      request: requestOf(body),
+      generate,
+      user: "ada",
+      hasCredit,
+      takeCredit,
+    })
+    await response.text().then(idle)
+    return response.status
+  }
+  const [id, mainstem] = [unique(), { answerId: "the-same-id-for-all" }]
+  const repeated = { ...question(id, "one"), mainstem }
+  assert.deepEqual([await ask(repeated), await ask(repeated), count], [200, 200, { credits: 2, models: 1 }])
+  await ask({ ...question(unique(), "two"), mainstem })
+  await ask(question(unique(), "three"))
+  assert.deepEqual(count, { credits: 0, models: 3 })
+  // This request has passed the check before another one took the last credit.
+  await ask(question(unique(), "four"), () => true)
+  assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
+  assert.deepEqual(summary((await chats.history(id)).messages), ["one", "re one"])
+
+  // With runs, the second attempt needs no second credit.
+  count.credits = 1
+  await withSite(async (site) => {
+    const worker = new Worker()
+    const gate = worker.at("text 2")
+    const handle = (request: Request, paying: GenerateRun, options: object) =>
+      site.add(paying).runs.handle(request, { ...options, prefix: site.prefix })
+    const request = requestOf(question(site.id, "six"))
+    const given = { request, generate: worker.generate, user: "ada", hasCredit: () => true, takeCredit }
+    const { paying } = await run<{ paying: GenerateRun }>({ ...given, chats: { handle } })
+    await gate.reached
+    await site.start(paying)
+    await site.servers[0]!.handOver(0)
+    assert.deepEqual([(await site.ended()).outcomes, site.attempts.length, count.credits], [undefined, 1, 0])
+  })()
 }

@@ -1,4 +1,4 @@
-"""Runs the code of docs/guides/database.md, also with a server that dies before the end of its answer."""
+"""Runs examples/database as docs/guides/database.md shows, also with a server that dies during its answer."""
 
 import asyncio
 import json
@@ -13,7 +13,7 @@ import pytest
 from aiohttp import web
 from calls import Call
 from chats import message, summary
-from fastapi import Depends, FastAPI
+from fastapi import Depends, FastAPI, Request
 from test_files import send
 from workers import eventually
 
@@ -41,10 +41,11 @@ async def test_each_finished_turn_reaches_the_database_once(
 ) -> None:
     guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
     db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
-    table, deletes = re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)
-    db.execute(table)
+    [deletes] = re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)
+    db.executescript((ROOT / "examples/database/schema.sql").read_text())
+    monkeypatch.syspath_prepend(ROOT / "examples/database")
     user = "a/ä:@%41"
-    names: dict[str, Any] = {"app": app, "mainstem": client, "chats": chats, "db": db}
+    names: dict[str, Any] = {"app": app, "mainstem": client, "chats": chats, "db": db, "Request": Request}
     names["User"] = Annotated[str, Depends(lambda: user)]
     names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
     exec("".join(blocks_of("docs/guides/database.md")), names)
@@ -54,10 +55,10 @@ async def test_each_finished_turn_reaches_the_database_once(
     odd = f"{users}/odd/chats/c"
     for name in odd, f"{odd}%00":
         await chats.add_messages(name, [message("q"), message("a")])
-        await names["copy_chat"](name)
+        await names["turns"].copy_chat(name)
     await chats.add_messages(odd, [message(f"{kind}{i}") for i in range(60) for kind in "qa"])
     await chats.add_messages(odd, [{**message("a"), "role": "user"}, message("z")])
-    await names["copy_chat"](odd)
+    await names["turns"].copy_chat(odd)
     assert db.execute("DELETE FROM turns").rowcount == 62
     earlier_changes = db.total_changes
     is_up, address = asyncio.Event(), free_address()
@@ -126,7 +127,7 @@ async def test_each_finished_turn_reaches_the_database_once(
 
     await chats.add_messages(f"{folder}chats/c", [message("q"), message("a=secret")])
     monkeypatch.setattr(chats, "history", read_and_erase)
-    await names["copy_chat"](f"{folder}chats/c")
+    await names["turns"].copy_chat(f"{folder}chats/c")
 
     with closing(db):
         rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT user_message, answer FROM turns")]
