@@ -164,6 +164,7 @@ const messages = texts.map((text, i) => ({ id: `${i}`, role: i % 2 ? "assistant"
 await createChats(admin, { prefix: `users/${user}/chats/`, history: { ttlSeconds: 3600 } }).addMessages("long", messages)
 await see(ada, turns[0])
 assert.deepEqual(await titles(ada), [turns[0], question])
+if (env.SCREENSHOTS === "true") await ada.setViewportSize({ width: 900, height: 720 }) // The README has about this width.
 for (const colorScheme of ["dark", "light"]) {
   await ada.emulateMedia({ colorScheme })
   await screenshot(ada, colorScheme)
