@@ -56,7 +56,7 @@ func TestPlainTextKeepsOnlyTheStarsOfCode(t *testing.T) {
 }
 
 func TestAQueryIsOnlyText(t *testing.T) {
-	for _, query := range []string{"", " ", "str.*m", "\xff", "nothing-like-it", "?", strings.Repeat("a", 1<<20)} {
+	for _, query := range []string{"", " ", "st.*eam", "\xff", "nothing-like-it", "?", strings.Repeat("a", 1<<20)} {
 		if got := Search(passages(), query); len(got) > 0 {
 			t.Errorf("%.20q: got %v, want nothing", query, got)
 		}
