@@ -47,6 +47,7 @@ docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.m
 	@for page in command-line configuration errors; do \
 	  $(GO) run ./cmd/mainstem docs $$page > docs/$$page.md.new && mv docs/$$page.md.new docs/$$page.md || exit 1; \
 	done
+	"$$(sdk/js/setup.sh node)" sdk/js/reference/write.ts
 	$(GO) run ./deploy/helm/gen
 	$(GO) test ./internal/conditions -run Reference -update
 	$(GO) test ./test/previous -run '^TestNotes' -update

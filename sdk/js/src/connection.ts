@@ -15,28 +15,81 @@ import { defaultRetryMs, isRepeatable, isTemporary, pauseMs, refusesLabels, uplo
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 
+/** The options of a client. */
 export interface ConnectionOptions {
-  /** The address of a node or load balancer, or those of several nodes: `http://127.0.0.1:4437`. */
+  /**
+   * The address of a node or of a load balancer, or a list with the addresses of several nodes. For writers
+   * and adapters, use an address that has no cache in front of it.
+   *
+   * The client sends all requests to one node. It changes to the next node if a request fails, or if the
+   * node sends nothing for 15 seconds (45 seconds during a live read). `fetch` does not report the progress
+   * of an upload, so the client allows one more second for each 50 KB of a request. When it repeats the
+   * request, it allows five seconds for each 50 KB.
+   */
   url: string | URL | readonly (string | URL)[]
   /**
-   * An API key or token, or a function that returns one. The function is called again after `tokenSeconds`, and after
-   * status 401 and 403. An `AuthenticationError` of it ends the operation.
+   * An API key or a token, without the word `Bearer`. If your tokens expire, pass a function that returns
+   * the current one. [Renew a token](#renew-a-token) explains when the client calls it.
+   *
+   * @defaultValue no token.
    */
   token?: TokenSource | undefined
-  /** For how long a result of the token function is used. Raise it if a call is slow or costs money. Default: 1. */
+  /**
+   * How long the client uses a result of the `token` function before it calls the function again. Raise it
+   * if a call is slow or costs money. If the nodes reject the token earlier, the client calls the function
+   * at once.
+   *
+   * @defaultValue `1`.
+   */
   tokenSeconds?: number
-  /** Further headers of all requests, for example for an authorisation service. */
+  /**
+   * Headers that the client adds to all its requests, for example for an authorisation service.
+   *
+   * @defaultValue none.
+   */
   headers?: Record<string, string>
-  /** The setting `http.stream_base_path` of the nodes. Default: `/v1/stream`. */
+  /**
+   * The path below which the nodes serve streams. Set it only if you have changed the setting
+   * `http.stream_base_path` of the nodes.
+   *
+   * @defaultValue `"/v1/stream"`.
+   */
   basePath?: string
-  /** For how long a failed request is repeated. `Infinity` suits browsers that can be offline. Default: 60. */
+  /**
+   * How long the client repeats a request after a network error, or after the status 408, 429 or 5xx. It
+   * does not repeat a request after 501, or after 507 for a full disk. The default is short at first so that
+   * you notice a wrong `url` quickly. Use `Infinity` in a browser that can be offline.
+   *
+   * @defaultValue `60`, but `2` until a node has responded for the first time.
+   */
   retrySeconds?: number
-  /** Replaces the global `fetch` for these requests, for example to send cookies. */
+  /**
+   * The function that sends the requests. Use it to send cookies, for example. In React Native, pass the
+   * function of `expo/fetch`.
+   *
+   * ```ts
+   * new Reader({
+   *   url,
+   *   fetch: (input, init) => fetch(input, { ...init, credentials: "include" }),
+   * })
+   * ```
+   *
+   * @defaultValue the global `fetch`.
+   */
   fetch?: typeof fetch
   /**
-   * The appends of different callers can travel in one request. With `fetch`, the default is `false`, because this
-   * function can add the cookie of its caller. Otherwise it is `true`. The live reads of a tab share a request
-   * unless it is `false`.
+   * Lets the client use one request for several streams. It does so in two cases:
+   *
+   * - **Batched appends.** While a client writes to eight or more streams, it sends their messages
+   *   [in one request](http-api.md#append-to-many-streams). This saves CPU time, and delays a message by
+   *   up to 12 ms.
+   * - **Multiplexed reads.** The live reads of a client [use one request](http-api.md#follow-many-streams).
+   *
+   * Your own `fetch` might add the cookie of the user for whom it is called. A batch would then send the
+   * messages of several users with the cookie of one. This is why the client does not batch appends with
+   * your own `fetch`, unless you set this option to `true`.
+   *
+   * @defaultValue `true`. For appends, the default is `false` if you have set `fetch`.
    */
   sharedRequests?: boolean
 }

@@ -7,12 +7,23 @@ interface Details {
   cause?: unknown
 }
 
-/** The base of all errors of this package. The message states the cause and the remedy. */
+/**
+ * The base class of all errors of the package.
+ *
+ * ```ts
+ * try {
+ *   await mainstem.append(streamName, "Hello")
+ * } catch (error) {
+ *   if (!(error instanceof MainstemError)) throw error
+ *   console.error(error.status, error.reason, error.message)
+ * }
+ * ```
+ */
 export class MainstemError extends Error {
   override name = "MainstemError"
   /** The HTTP status, if a response caused the error. */
   readonly status: number | undefined
-  /** The `reason` of the response, such as `STREAM_CLOSED`. docs/errors.md lists all reasons. */
+  /** The [reason](errors.md) of the response, such as `STREAM_CLOSED`. */
   readonly reason: string | undefined
   /** The `cause` of the response, if its reason has several. Older nodes send none. */
   readonly causeCode: string | undefined
@@ -30,7 +41,11 @@ export class WrongUrlError extends MainstemError {
   override name = "WrongUrlError"
 }
 
-/** No node could serve the request in time. A write may have been stored. */
+/**
+ * No node has responded in time, or a disk is full. **A write may have been stored.** The client has
+ * already repeated the request for `retrySeconds`. If you append the message again yourself, the stream
+ * can have it twice.
+ */
 export class UnavailableError extends MainstemError {
   override name = "UnavailableError"
 }
@@ -40,7 +55,7 @@ export class AuthenticationError extends MainstemError {
   override name = "AuthenticationError"
 }
 
-/** The token has expired, and no callback returned a valid one. */
+/** An `AuthenticationError`: the token has expired, and no `token` function has returned a valid one. */
 export class TokenExpiredError extends AuthenticationError {
   override name = "TokenExpiredError"
 }
@@ -65,15 +80,15 @@ export class ClosedError extends MainstemError {
   override name = "ClosedError"
 }
 
-/**
- * The stream of this writer was closed with the reason `lease_expired`: by the end of its lease, or as failed by a
- * client.
- */
+/** A `ClosedError`: the lease of this writer has expired, or a client has closed its stream as failed. */
 export class LeaseExpiredError extends ClosedError {
   override name = "LeaseExpiredError"
 }
 
-/** The stream has another configuration or another writer. */
+/**
+ * The stream has another configuration or another writer, its folder is blocked, or it was created again
+ * during a write.
+ */
 export class ConflictError extends MainstemError {
   override name = "ConflictError"
 }

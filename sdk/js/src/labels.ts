@@ -4,8 +4,18 @@ import { InvalidRequestError } from "./errors.ts"
 /** Texts that a stream has beside its messages. In a write, an empty value removes its key, and other keys stay. */
 export type Labels = Record<string, string>
 
+/** The option `labels` of a write. */
 export interface LabelOptions {
-  /** Changes these labels together with the write. Nodes before feature level 8 ignore them. */
+  /**
+   * Changes labels in the same step as the write. An empty value removes its key, and the labels that you do
+   * not name stay. Nodes before feature level 8 ignore this option.
+   *
+   * ```ts
+   * await mainstem.append(streamName, "Done", { labels: { state: "idle", draft: "" } })
+   * ```
+   *
+   * @defaultValue no change.
+   */
   labels?: Labels | undefined
 }
 

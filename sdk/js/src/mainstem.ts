@@ -11,30 +11,64 @@ import { times, writeTimes } from "./times.ts"
 import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
+/** The options of `mainstem.append`. */
 export interface AppendOptions extends WriteOptions {
   /**
-   * Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either.
+   * Creates the stream if it does not exist. Pass `true`, or the options of `mainstem.create`. With `false`,
+   * an append to a missing stream throws a `NotFoundError`, even if a rule with `create_on_append` matches
+   * its name.
+   *
+   * @defaultValue only a [rule](guides/rules.md) creates the stream.
    */
   create?: boolean | CreateOptions
-  /** Further headers of the POST, such as `Stream-Seq`. They also apply to concurrent calls that share the request. */
+  /**
+   * Further headers for the `POST`. The client can send concurrent calls for one stream in one request, and
+   * the headers then apply to all of them.
+   *
+   * ```ts
+   * await mainstem.append(streamName, "Hello", { headers: { "Stream-Seq": "0007" } })
+   * ```
+   *
+   * @defaultValue none.
+   */
   headers?: Record<string, string>
 }
 
+/** The options of `mainstem.deletePrefix`. */
 export interface DeleteOptions extends Abortable {
-  /** Also removes the data that forks use, and the bytes on the disks and in the tier. */
+  /**
+   * A delete hides the streams at once, but their bytes can stay on the disks and in forks. With `erase`,
+   * the nodes also remove the bytes from forks, from all disks and from the tier. They do so in the
+   * background, and [`isErased`](#mainstemiserased) tells you when they have finished.
+   *
+   * @defaultValue `false`.
+   */
   erase?: boolean
-  /** Only counts the streams. */
+  /**
+   * Only counts the streams, and deletes nothing.
+   *
+   * @defaultValue `false`.
+   */
   dryRun?: boolean
   /**
-   * Refuses new streams in the folder for this time, at most seven days, so that requests on their way leave nothing
-   * behind. They get a `ConflictError` with the reason `FOLDER_BLOCKED`.
+   * Suppose a user deletes their account just as an answer starts. The request that creates the stream of
+   * this answer can arrive after the deletion, and the stream then remains. With `blockSeconds`, the nodes
+   * [refuse new streams](http-api.md#block-a-folder) in the folder for this time, which is at most seven
+   * days. Such a request gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
+   *
+   * An erase without a block catches most of these streams, but not all. It waits for the streams that this
+   * client is creating, and looks for new streams once more after half a second.
+   *
+   * @defaultValue no block.
    */
   blockSeconds?: number | undefined
 }
 
-/** The numbers omit the streams of a request whose response was lost. */
+/** The result of `mainstem.deletePrefix`. */
 export interface Deletion {
+  /** The number of streams. */
   deleted: number
+  /** The total size of these streams. */
   sizeBytes: number
   /** The number of streams whose data forks use. Only `erase` removes this data. */
   withForks: number
@@ -51,7 +85,7 @@ interface DeletionPage {
   next?: string
 }
 
-/** Reads, writes and deletes JSON streams. It is the client for servers. Create one and share it. */
+/** The client for servers. It has all methods of `Reader`, and also writes and deletes. */
 export class Mainstem extends Reader {
   // Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each ID,
   // and each has a higher epoch than the previous one, so it can begin at sequence number 0.
@@ -68,12 +102,19 @@ export class Mainstem extends Reader {
     this.#sharing = new Sharing(this.connection, options)
   }
 
-  /** Creates a stream. It also succeeds if an open stream with this configuration exists. */
+  /**
+   * Creates a JSON stream, and returns its `offset`, `nextIndex` and `closed`. The call also succeeds if an
+   * open stream with the same configuration exists. If the existing stream is closed or has another
+   * configuration, the call throws a `ConflictError`.
+   */
   async create(name: string, options: CreateOptions = {}): Promise<StreamInfo> {
     return infoOf(await this.#put(name, options))
   }
 
-  /** Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it. */
+  /**
+   * Creates a stream with a lease, and returns its writer. If an open stream with this name exists, the
+   * writer continues it. It has the options of `mainstem.create`, and also `leaseSeconds` and `will`.
+   */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
     return this.writerAfter(response, name, options)
@@ -85,14 +126,20 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Appends a message exactly once, and returns its number. Concurrent calls for one stream keep their order and share
-   * requests. If one fails, those that wait behind it fail too. After a lost response, the number is `undefined`.
+   * Appends one message, and returns its index when it is stored. If a response was lost and the client had
+   * to repeat the request, the message is still stored once, but the result is `undefined`.
+   *
+   * You need not wait for one call before you make the next. The messages for one stream are stored in the
+   * order of the calls. If one call fails, the calls that are waiting behind it fail too.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
   }
 
-  /** Appends all messages or none, and returns the number of the first one. */
+  /**
+   * Appends several messages atomically: the stream gets all of them or none. It has the options of
+   * `append`, and returns the index of the first message.
+   */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     if (!messages.length) return undefined
     const texts = messages.map(encode)
@@ -118,7 +165,12 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Changes labels, also those of a closed stream. An empty value removes its key. The token needs the scope `append`.
+   * Changes the [labels](http-api.md#labels) of a stream, also of a closed one. An empty value removes its
+   * key. The token needs the scope `append`.
+   *
+   * ```ts
+   * await mainstem.setLabels(streamName, { title: "Trip to Bergen", draft: "" })
+   * ```
    */
   async setLabels(name: string, labels: Labels): Promise<void> {
     const headers = labelHeaders(labels)
@@ -131,16 +183,21 @@ export class Mainstem extends Reader {
     })
   }
 
-  /** Deletes a stream. It also succeeds if the stream does not exist. */
+  /** Deletes one stream. The call also succeeds if the stream does not exist. */
   async delete(name: string): Promise<void> {
     const path = this.connection.basePath + escapeName(name)
     await this.connection.request(path, { method: "DELETE" }).catch(ignore(NotFoundError))
   }
 
   /**
-   * Deletes all streams of a folder, such as path`users/${user}/`. The prefix must end with a slash. After a failure,
-   * call it again. Without `blockSeconds`, a stream that is created meanwhile can remain. An erase then waits for the
-   * streams that this client is creating, and looks for those of other clients again after half a second.
+   * [Deletes all streams of a folder](http-api.md#delete-a-folder). The prefix must end with a slash. If the
+   * call fails, call it again.
+   *
+   * ```ts
+   * const { deleted, sizeBytes } = await mainstem.deletePrefix(path`users/${user}/`)
+   * ```
+   *
+   * If a response was lost, the numbers of the result omit the streams that this request has deleted.
    */
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
     if (!options.erase || options.dryRun || options.blockSeconds !== undefined)
@@ -180,21 +237,44 @@ export class Mainstem extends Reader {
     }
   }
 
-  /** Lifts the block of exactly this folder, and reports whether it had one. It deletes nothing. Users cannot do so. */
+  /**
+   * Ends the block of a folder early, for example after a mistake. Pass exactly the prefix that was blocked.
+   * The result says whether the folder had a block. The call deletes nothing, and the token of a user cannot
+   * make it.
+   */
   async unblockPrefix(prefix: string): Promise<boolean> {
     const path = `/v1/streams?unblock=${encodeURIComponent(escapeName(prefix))}`
     return (await this.#needingBlocks(this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" })))
       .unblocked
   }
 
-  /** Reports whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them. */
+  /**
+   * Returns whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them.
+   *
+   * ```ts
+   * const { eraseId } = await mainstem.deletePrefix(path`users/${user}/`, { erase: true })
+   * if (eraseId !== undefined) console.log(await mainstem.isErased(eraseId))
+   * ```
+   */
   async isErased(eraseId: number): Promise<boolean> {
     return (await this.connection.json<{ complete: boolean }>(`/v1/streams?erase_id=${eraseId}`)).complete
   }
 
   /**
-   * Returns the wake in a request if this cluster has signed it in the last five minutes. Otherwise it throws a
-   * `WebhookError`. A wake can arrive more than once, so ignore a `generation` that you have processed.
+   * Checks that your cluster has signed a [webhook](guides/subscriptions.md#webhook) in the last five
+   * minutes, and returns its body, the *wake*. Otherwise it throws a `WebhookError`, to which you should
+   * respond with status 401.
+   *
+   * ```ts
+   * const wake = await mainstem.verifyWebhook(request)
+   * if (wake.subscription_id === "billing") console.log(wake.generation, wake.streams)
+   * ```
+   *
+   * If your framework has no `Request`, pass `{ signature, body }` with the header `Webhook-Signature` and
+   * the unparsed body.
+   *
+   * The cluster signs the webhooks of all subscriptions, so check `subscription_id`. A wake can arrive more
+   * than once, so ignore a `generation` that you have already processed.
    */
   verifyWebhook(request: WebhookRequest): Promise<Wake> {
     return this.#webhooks.verify(request)

@@ -4,8 +4,13 @@ import { InvalidRequestError } from "./errors.ts"
 const nameBytesMax = 1024
 
 /**
- * Builds the name of a stream or folder. Each value becomes literal text within one segment, so the ID of a user cannot
- * select another folder or act as a pattern: path`users/${user}/chats/${chat}`.
+ * Builds the name of a stream or of a folder. A *folder* is the beginning of a name up to a slash, such as
+ * `users/42/`. `path` escapes each value, so that an ID from a request cannot select another folder, or
+ * act as a pattern in a token.
+ *
+ * ```ts
+ * path`users/${"a/b"}/notes/${7}` // "users/a%2Fb/notes/7"
+ * ```
  */
 export function path(text: TemplateStringsArray, ...values: (string | number)[]): string {
   const segments = values.map((value) => {

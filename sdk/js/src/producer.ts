@@ -6,8 +6,14 @@ import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
 import { times } from "./times.ts"
 
+/** The options of `writer.write`. */
 export interface WriteOptions extends LabelOptions {
-  /** Gives this name to the position of the message, for reads from `{ checkpoint }`. */
+  /**
+   * Gives a name to the position of this message. A reader can later begin there, with
+   * `from: { checkpoint: "snapshot" }`. If you use the name again, the checkpoint moves.
+   *
+   * @defaultValue none.
+   */
   checkpoint?: string
   /**
    * @internal No user waits for the message, so it is sent at the next tick. A later message without this option, a

@@ -8,90 +8,162 @@ import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
 import { childOf, noop, sleep } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"
 
-/**
- * Where a read begins. `index` begins exactly at this message, and `offset` after the batch that returned it. `tail`
- * and `time` begin at the start of an append, so `tail` can return more messages.
- */
+/** Where a read begins. The option [`from`](#from) explains each value. */
 export type Position =
   "start" | "now" | { offset: string } | { index: number } | { tail: number } | { time: Date } | { checkpoint: string }
 
 export interface Abortable {
+  /**
+   * Cancels the read. The loops of `messages`, `read` and `follow` then end without an error. `page`,
+   * `info`, `list` and `deletePrefix` have this option too, and throw when it is aborted.
+   *
+   * @defaultValue none.
+   */
   signal?: AbortSignal | undefined
 }
 
+/** The options of `reader.messages` and `reader.read`. */
 export interface ReadOptions extends Abortable {
-  /** Default: `"start"`. */
+  /**
+   * Where the read begins.
+   *
+   * | value | the read begins |
+   * |---|---|
+   * | `"start"` | at the start of the stream |
+   * | `"now"` | at its current end |
+   * | `{ offset: string }` | after the batch that returned this offset |
+   * | `{ index: number }` | at the message with this index |
+   * | `{ tail: number }` | this many messages before the end |
+   * | `{ time: Date }` | at this time |
+   * | `{ checkpoint: string }` | at this [checkpoint](#checkpoint) |
+   *
+   * With `tail`, `time` and `checkpoint`, the read begins at the start of an append. For example, if the
+   * last append had 30 messages, `{ tail: 20 }` yields all 30.
+   *
+   * @defaultValue `"start"`.
+   */
   from?: Position
-  /** With `false`, the read ends at the current end of the stream. By default, it ends when the stream is closed. */
+  /**
+   * With `true`, the read waits for new messages until the stream is closed. With `false`, it ends at the
+   * current end of the stream.
+   *
+   * @defaultValue `true`.
+   */
   live?: boolean
 }
 
+/** The messages that `reader.read` yields at a time, with their position. */
 export interface Batch<T> {
+  /** The messages, oldest first. */
   messages: T[]
-  /** The number of the first message, unless the stream has no numbers. */
+  /** The index of the first message, if the stream has indexes. */
   index: number | undefined
   /** The offset after the batch. */
   offset: string
-  /** The batch reaches the current end of the stream. */
+  /** Whether the batch reaches the current end of the stream. */
   upToDate: boolean
-  /** The stream is closed, and this is its last batch. */
+  /** Whether this is the last batch of a closed stream. */
   closed: boolean
 }
 
+/** The result of `reader.page`. */
 export interface Page<T> extends Pick<Batch<T>, "messages" | "index" | "offset"> {
   /** The option `before` for the older page, or `undefined` if there is none. */
   before: string | undefined
 }
 
+/** The result of `mainstem.create`. */
 export interface StreamInfo {
   /** The offset at the end of the stream. */
   offset: string
-  /** The number of the next message, unless the stream has no numbers. */
+  /** The index of the next message, if the stream has indexes. */
   nextIndex: number | undefined
+  /** Whether the stream is closed. */
   closed: boolean
 }
 
 /** `lease_expired` means that the writer has died or failed, and `request` that it has finished or was stopped. */
 export type CloseReason = "request" | "lease_expired"
 
+/** The result of `reader.info`. */
 export interface StreamMetadata extends StreamInfo {
+  /** The [labels](http-api.md#labels) of the stream. */
   labels: Labels
-  /** `undefined` if the stream is open, or was closed before feature level 8. */
+  /**
+   * [Why the stream was closed](http-api.md#why-a-stream-was-closed). It is `undefined` if the stream is
+   * open, or was closed before feature level 8.
+   */
   closeReason: CloseReason | undefined
   /** Only with `lease_expired`: a request has reported a `failure`, or the lease has reached its `expiry`. */
   closeCause?: "failure" | "expiry" | "unknown"
 }
 
-/** An entry of the list of streams, with the fields of docs/http-api.md. */
+/** An entry of the [list of streams](http-api.md#list-streams). */
 export interface StreamEntry {
+  /** The name of the stream. */
   name: string
+  /** The content type of the stream. */
   content_type: string
+  /** The offset at the end of the stream. */
   next_offset: string
+  /** Whether the stream is closed. */
   closed: boolean
+  /** The same as `closeReason` of `reader.info`. */
   close_reason?: CloseReason
+  /** The same as `closeCause` of `reader.info`. */
   close_cause?: "failure" | "expiry" | "unknown"
-  /** Missing only on nodes before feature level 8. */
+  /** The labels. They are missing only on nodes before feature level 8. */
   labels?: Labels
+  /** When the stream was created. */
   created_at: string
+  /** The size of the stream. */
   size_bytes: number
+  /** When the stream was last written. */
   last_write_at?: string
+  /** The TTL, if the stream has one. */
   ttl_seconds?: number
+  /** The source, if the stream is a fork. */
   forked_from?: string
 }
 
+/** The list that `reader.follow` yields. */
 export interface Folder {
-  /** Sorted by name. An entry that has not changed remains the same object. */
+  /**
+   * The streams, sorted by name. An entry that has not changed remains the same object, so React can skip
+   * its row.
+   */
   streams: StreamEntry[]
   /** The names of the folders directly below the prefix, with the option `shallow`. */
   folders: string[]
 }
 
+/** The options of `reader.list` and `reader.follow`. */
 export interface ListOptions extends Abortable {
-  /** Omits the streams whose name has a slash after the prefix. */
+  /**
+   * Omits the streams in subfolders. In this example, the list has `notes/1`, but not `notes/old/2`.
+   *
+   * ```ts
+   * reader.list("notes/", { shallow: true })
+   * ```
+   *
+   * @defaultValue `false`.
+   */
   shallow?: boolean
-  /** Selects the streams that have all these labels. `true` stands for each value. */
+  /**
+   * Selects the streams that have all these labels. `true` matches any value of a label.
+   *
+   * ```ts
+   * reader.list("jobs/", { labels: { state: "running", owner: true } })
+   * ```
+   *
+   * @defaultValue no filter.
+   */
   labels?: Record<string, string | true>
-  /** Omits the streams that have a label with this key. */
+  /**
+   * Omits the streams that have a label with this key.
+   *
+   * @defaultValue no filter.
+   */
   withoutLabel?: string | undefined
 }
 
@@ -104,7 +176,7 @@ interface Listing {
 /** With this header, a rule of the server neither creates a missing stream nor waits for it. */
 export const noRules = { "Stream-Rules": "none" }
 
-/** Reads JSON streams. It is the client for browsers. */
+/** The client for browsers. It is small, because it only reads and stops JSON streams. */
 export class Reader {
   protected readonly connection: Connection
   readonly #liveReads: LiveReads
@@ -114,7 +186,17 @@ export class Reader {
     this.#liveReads = new LiveReads(this.connection, options.sharedRequests)
   }
 
-  /** Returns each message once and in order. An abort ends the iteration without an error. */
+  /**
+   * Yields each message of a stream once, in order. After a network error or the loss of a node, it
+   * continues where it was. The loop ends when the stream is closed. You can leave it earlier with `break`,
+   * or with `signal`.
+   *
+   * ```ts
+   * for await (const message of reader.messages<{ text: string }>(streamName)) {
+   *   console.log(message.text)
+   * }
+   * ```
+   */
   async *messages<T = unknown>(name: string, options?: ReadOptions): AsyncGenerator<T, void> {
     for await (const batch of this.read<T>(name, options)) {
       for (const message of batch.messages) {
@@ -124,7 +206,16 @@ export class Reader {
     }
   }
 
-  /** Returns the messages in batches, which can be empty. An abort ends the iteration without an error. */
+  /**
+   * Reads like `messages` and has the same options, but yields batches of messages together with their
+   * position. Store the `offset` of a batch if you want to continue there later. A batch can be empty.
+   *
+   * ```ts
+   * for await (const { messages, offset } of reader.read(streamName)) {
+   *   console.log(messages, offset)
+   * }
+   * ```
+   */
   async *read<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<Batch<T>, void> {
     const { from = "start", live = true } = options
     const first = (from as { index?: number } | null)?.index ?? 0
@@ -150,10 +241,32 @@ export class Reader {
     }
   }
 
-  /** Returns the whole appends with the last `limit` (50) messages before `before` (the end), oldest first. */
+  /** Returns the last messages of a stream, oldest first. */
   async page<T = unknown>(
     name: string,
-    { before = "now", limit = 50, signal }: Abortable & { before?: string | undefined; limit?: number } = {},
+    {
+      before = "now",
+      limit = 50,
+      signal,
+    }: Abortable & {
+      /**
+       * Where the page ends. For pagination, pass the `before` of the previous result.
+       *
+       * ```ts
+       * const { before } = await reader.page(streamName)
+       * if (before) show(await reader.page(streamName, { before }))
+       * ```
+       *
+       * @defaultValue the end of the stream.
+       */
+      before?: string | undefined
+      /**
+       * The number of messages. A page consists of whole appends, so it can have more messages than this.
+       *
+       * @defaultValue `50`.
+       */
+      limit?: number
+    } = {},
   ): Promise<Page<T>> {
     // Unlike an offset, a position also fits a deleted stream of this name, whose page a cache can still have.
     const cursor = before.includes(":") ? `&cursor=${Math.random()}` : ""
@@ -166,7 +279,13 @@ export class Reader {
   }
 
   /**
-   * Returns the end and the labels of a stream, or `undefined` if it does not exist. Like each read, it renews the TTL.
+   * Returns the current state of a stream, or `undefined` if the stream does not exist. Like each read, the
+   * call restarts the TTL of the stream.
+   *
+   * ```ts
+   * const info = await reader.info(streamName)
+   * if (info?.closeReason === "lease_expired") console.log("The writer has failed.")
+   * ```
    */
   async info(name: string, { signal }: Abortable = {}): Promise<StreamMetadata | undefined> {
     // The response to HEAD would not contain the reason of an error.
@@ -179,13 +298,29 @@ export class Reader {
     return { ...infoOf(response), labels, closeReason, ...(closeCause && { closeCause }) }
   }
 
-  /** Returns the streams that begin with `prefix` and that the token can read, sorted by name. */
+  /**
+   * Yields an [entry](http-api.md#list-streams) for each stream whose name begins with a prefix, sorted by
+   * name. It omits the streams that the token cannot read.
+   *
+   * ```ts
+   * for await (const entry of reader.list(path`users/${user}/`)) {
+   *   console.log(entry.name, entry.size_bytes)
+   * }
+   * ```
+   */
   async *list(prefix: string, options: ListOptions = {}): AsyncGenerator<StreamEntry, void> {
     for await (const page of this.#listings(listPath(prefix, options), "", options.signal))
       yield* selected(page.streams, options)
   }
 
-  /** Returns the whole list at first and after each change, until the abort. */
+  /**
+   * Yields the whole list of a folder at once, and again after each change. It has the options of `list`,
+   * and runs until you leave the loop or abort `signal`.
+   *
+   * ```ts
+   * for await (const { streams } of reader.follow("notes/", { signal })) show(streams)
+   * ```
+   */
   async *follow(prefix: string, options: ListOptions = {}): AsyncGenerator<Folder, void> {
     const { signal } = options
     const path = listPath(prefix, options)
@@ -226,8 +361,13 @@ export class Reader {
   }
 
   /**
-   * Closes a stream with the message `last`, which aborts the signal of its writer. It returns `false` if the stream
-   * was already closed. The token needs the scope `append`.
+   * Closes a stream, and aborts the [signal of its writer](#writersignal). Use it for a stop button. The
+   * optional second argument becomes the last message. The result is `false` if the stream was already
+   * closed. The token needs the scope `append`.
+   *
+   * ```ts
+   * await reader.stop(streamName, { stopped: true })
+   * ```
    */
   async stop(name: string, last?: unknown): Promise<boolean> {
     // With producer headers, a repetition gets the same result. Web pages without HTTPS have no crypto.randomUUID.
@@ -249,8 +389,9 @@ export class Reader {
   }
 
   /**
-   * A `fetch` for the official client and the packages that use it. It adds the token, changes the node after a
-   * failure, and repairs broken responses. It repeats an append only if the append has producer headers.
+   * A `fetch` for the official client. It adds the token, changes the node after a failure, and repairs
+   * broken responses. It repeats an append only if the append has producer headers, because the nodes could
+   * otherwise store it twice.
    */
   readonly fetch: typeof fetch = async (input, init) => {
     const request = new Request(input, init)

@@ -3,23 +3,62 @@ import { fromBase64, toBase64Url } from "./base64.ts"
 import { InvalidRequestError } from "./errors.ts"
 import { noop } from "./streams.ts"
 
+/** A right that a token gives. */
 export type Scope = "read" | "append" | "create" | "delete" | "subscribe"
 
+/** The options of `createToken`. */
 export interface TokenOptions {
-  /** A private key in PEM (PKCS #8): P-256, Ed25519 or RSA. The nodes have its public key in `auth.jwt.key_path`. */
+  /**
+   * The text of a P-256, Ed25519 or RSA key in PEM (PKCS #8), which begins with
+   * `-----BEGIN PRIVATE KEY-----`. The nodes need its public key in the setting `auth.jwt.key_path`.
+   */
   privateKey: string
-  /** Names or patterns, in which `*` is one segment and `**` any number. Insert the IDs of users with `path`. */
+  /**
+   * The names or patterns of the streams that the token covers. In a pattern, `*` matches one segment of a
+   * name, and `**` matches any number of segments. Insert IDs with [`path`](#path).
+   *
+   * ```ts
+   * await createToken({ privateKey, streams: [path`users/${user}/**`, "news/*"] })
+   * ```
+   */
   streams: string | string[]
-  /** Default: `["read"]`. A stop button needs `append`. */
+  /**
+   * What the token permits: `read`, `append`, `create`, `delete` or `subscribe`.
+   * A stop button that calls `reader.stop` needs `append`.
+   *
+   * @defaultValue `["read"]`.
+   */
   scopes?: Scope[]
-  /** Default: 900. */
+  /**
+   * How long the token is valid.
+   *
+   * @defaultValue `900`.
+   */
   expiresInSeconds?: number
-  /** The user, for the log of the nodes. */
+  /**
+   * The ID of the user. It appears in the log of the nodes, and all tokens with the same subject count as
+   * [one client](limits.md#clients) for the limits of a node.
+   *
+   * @defaultValue none.
+   */
   subject?: string
-  /** The values of `auth.jwt.issuer` and `auth.jwt.audience`, if the nodes have these settings. */
+  /**
+   * The claim `iss`. If the nodes have the setting `auth.jwt.issuer`, pass its value.
+   *
+   * @defaultValue none.
+   */
   issuer?: string
+  /**
+   * The claim `aud`. If the nodes have the setting `auth.jwt.audience`, pass its value.
+   *
+   * @defaultValue none.
+   */
   audience?: string
-  /** The `kid` of the key, if the nodes have a key set. */
+  /**
+   * The `kid` of the key. Set it if the nodes have a set of several keys.
+   *
+   * @defaultValue none.
+   */
   keyId?: string
 }
 
@@ -29,7 +68,7 @@ const algorithms = {
   RS256: { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" },
 }
 
-/** Returns a JWT with which a browser can use some streams for a limited time. */
+/** Returns a signed JWT. The function sends no request to the nodes. */
 export async function createToken(options: TokenOptions): Promise<string> {
   const { scopes = ["read"], expiresInSeconds = 900, subject: sub, issuer: iss, audience: aud, keyId: kid } = options
   const streams = [options.streams].flat()

@@ -14,11 +14,15 @@ shareWithCopies({ WebhookError })
 /** A request, or its header `Webhook-Signature` and its unparsed body. */
 export type WebhookRequest = Request | { signature: string | null | undefined; body: string | Uint8Array }
 
-/** The body of a webhook, with the fields of docs/guides/subscriptions.md. */
+/** The body of a [webhook](guides/subscriptions.md#webhook). */
 export interface Wake {
+  /** The ID of the subscription. */
   subscription_id: string
+  /** The ID of this wake. */
   wake_id: string
+  /** A number that rises with each new wake of the subscription. */
   generation: number
+  /** The streams of the subscription, with their offsets. */
   streams: {
     path: string
     link_type: string
@@ -27,7 +31,9 @@ export interface Wake {
     has_pending: boolean
     closed?: boolean
   }[]
+  /** The URL at which you acknowledge offsets. */
   callback_url: string
+  /** The token for `callback_url`. */
   callback_token: string
 }
 

@@ -15,22 +15,52 @@ import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
 import { times } from "./times.ts"
 
+/** The options of `mainstem.create`. */
 export interface CreateOptions {
-  /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
+  /**
+   * The nodes delete the stream when nobody has read or written it for this time.
+   *
+   * @defaultValue what the [rules](guides/rules.md) of the nodes say, or else no TTL.
+   */
   ttlSeconds?: number | undefined
-  /** The labels of a new stream. An existing one keeps its own. Nodes before feature level 8 ignore them. */
+  /**
+   * The first [labels](http-api.md#labels) of the stream. If the stream exists, it keeps its own labels.
+   * Nodes before feature level 8 ignore this option.
+   *
+   * @defaultValue none.
+   */
   labels?: Labels | undefined
-  /** Further headers of the PUT, such as `Stream-Retention-Age`. */
+  /**
+   * Further headers for the `PUT` that creates the stream. Use them for features of the
+   * [HTTP API](http-api.md) that have no option.
+   *
+   * ```ts
+   * await mainstem.create(streamName, { headers: { "Stream-Retention-Age": "3600" } })
+   * ```
+   *
+   * @defaultValue none.
+   */
   headers?: Record<string, string>
 }
 
+/** The options that `mainstem.writer` adds to `CreateOptions`. */
 export interface LeaseOptions {
   /**
-   * The server closes the stream if the writer is dead for this time. Default: 10. Use 0 for a stream that outlives
-   * its writer; `signal` is then aborted only by a write.
+   * The nodes close the stream when they have not heard from the writer for this time. Raise it if your
+   * process can pause for longer.
+   *
+   * With `0`, the stream has no lease, and stays open if the writer dies. The writer then notices a stop
+   * only when it writes the next message.
+   *
+   * @defaultValue `10`.
    */
   leaseSeconds?: number | undefined
-  /** The last message of the stream if the writer dies or fails. Use an error message of your readers. */
+  /**
+   * The last message of the stream if the writer dies or calls `fail`. Choose a JSON value that your readers
+   * show as an error.
+   *
+   * @defaultValue none.
+   */
   will?: unknown
   /** @internal No user waits for a stop of this stream, so it gets only the heartbeats that its lease needs. */
   isQuiet?: boolean
@@ -40,11 +70,23 @@ export interface LeaseOptions {
   attempt?: { epoch: number; explain: (error: Error) => Promise<Error> }
 }
 
+/** The options of `writer.close`. */
 export interface CloseOptions extends LabelOptions {
-  /** The answer is incomplete. Its close reason is then `lease_expired`, as after `fail`. */
+  /**
+   * Marks the stream as incomplete: its [close reason](http-api.md#why-a-stream-was-closed) becomes
+   * `lease_expired`, as if the writer had died. Use it in place of `fail` if you have a more exact last
+   * message than the will.
+   *
+   * ```ts
+   * await writer.close({ error: "The model is overloaded." }, { failed: true })
+   * ```
+   *
+   * @defaultValue `false`.
+   */
   failed?: boolean
 }
 
+/** The values for `writer.pipe`. */
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
 
 export interface Puller<T> {
@@ -57,10 +99,14 @@ const backlogMax = 1024 * 1024
 
 /** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
 export class Writer<T = unknown> {
+  /** The name of the stream. */
   readonly name: string
   /**
-   * Is aborted when the stream takes no more messages of this writer: another client has closed or deleted it, or a
-   * write has failed. Pass it to the model. Its `reason` is the error. A successful `close` does not abort it.
+   * Is aborted when the stream takes no more messages from this writer. This happens
+   * when a write fails, and within two seconds after another client has closed or deleted the stream. Its
+   * `reason` is the error. Your own successful `close` does not abort it.
+   *
+   * Pass the signal to the model, so that a stop also ends the generation.
    */
   readonly signal: AbortSignal
   /** @internal Another writer can bind itself to the same stream with it. */
@@ -118,8 +164,17 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Appends a message, and returns its number when it is stored. You need not wait for the result: the order is that of
-   * the calls, and `close` reports a failure.
+   * Appends one message, and returns its index when it is stored. It has the options
+   * [`checkpoint`](#checkpoint) and [`labels`](#labels-of-a-write).
+   *
+   * You need not wait for the result. The messages keep the order of the calls, and `close` throws if one of
+   * them has failed.
+   *
+   * ```ts
+   * void writer.write({ text: "Hello" })
+   * void writer.write({ text: " world" })
+   * await writer.close()
+   * ```
    */
   write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
     return this.#add([encode(message)], headersOf(options), options.collect)
@@ -130,7 +185,9 @@ export class Writer<T = unknown> {
     await this.#add(messages.map(encode), headers)
   }
 
-  /** Waits until all messages are stored, and sends collected ones at once. It throws after a stop or a failure. */
+  /**
+   * Waits until all messages so far are stored. It throws if the stream was stopped, or if a write has failed.
+   */
   flush(): Promise<void> {
     return this.#producer.stored()
   }
@@ -145,7 +202,16 @@ export class Writer<T = unknown> {
     this.#readAfterPause()
   }
 
-  /** Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends. */
+  /**
+   * Appends a message only if the stream is empty, and returns whether it was. Use it if several servers
+   * might start the same answer: exactly one of them gets `true`. The other writers end.
+   *
+   * ```ts
+   * if (await writer.claim({ type: "start" })) {
+   *   await writer.pipe(await callModel({ signal: writer.signal }))
+   * }
+   * ```
+   */
   async claim(message: T): Promise<boolean> {
     try {
       // Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
@@ -160,18 +226,29 @@ export class Writer<T = unknown> {
     }
   }
 
-  /** Stores the waiting messages and `last`, and closes the stream. It throws after a stop or a failure. */
+  /**
+   * Stores the remaining messages and closes the stream. The optional first argument becomes the last
+   * message. Like `flush`, it throws after a stop or a failure. Its options are
+   * [`labels`](#labels-of-a-write) and `failed`.
+   *
+   * ```ts
+   * await writer.close({ done: true }, { labels: { state: "finished" } })
+   * ```
+   */
   close(last?: T, { labels, failed }: CloseOptions = {}): Promise<void> {
     const headers = { ...labelHeaders(labels), ...(failed && this.#failure) }
     return this.#close(last === undefined ? [] : [encode(last)], headers)
   }
 
-  /** Closes the stream with the will and the reason `lease_expired`, without waiting for the lease. */
+  /**
+   * Appends the will and closes the stream at once, with the close reason `lease_expired`. Call it after an
+   * error, so that readers need not wait until the lease expires.
+   */
   fail(): Promise<void> {
     return this.#close(this.#will, this.#failure)
   }
 
-  /** Stores the waiting messages, and ends the lease. The stream remains open for another writer. */
+  /** Stores the remaining messages and ends the lease. The stream stays open, so another writer can continue it. */
   release(): Promise<void> {
     return (this.#closing ??= this.leaveFor(0))
   }
@@ -191,8 +268,13 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Writes all values of a source and closes the stream. If another client closes the stream first, it cancels the
-   * source and returns `"stopped"`. If the source throws, it appends the will and throws the same error.
+   * Writes all values of a `ReadableStream` or of an async iterable, closes the stream, and returns
+   * `"complete"`. If another client closes the stream first, `pipe` cancels the source and returns
+   * `"stopped"`. If the source throws, `pipe` appends the will, and throws the same error.
+   *
+   * ```ts
+   * const result = await writer.pipe(await callModel({ signal: writer.signal }))
+   * ```
    */
   async pipe(source: Source<T>): Promise<"complete" | "stopped"> {
     let puller: Puller<T> | undefined

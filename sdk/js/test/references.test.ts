@@ -1,11 +1,9 @@
-// Checks that the references have each option of the package.
+// Checks that the references are current, and that their generator notices what they lack.
 import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
-import { join } from "node:path"
 import { it } from "node:test"
-import ts from "typescript"
-import { read, references, root, sources } from "./public/examples.ts"
-import { compileExamples } from "./public/manual.ts"
+import { type Declaration, readDeclarations } from "../reference/declarations.ts"
+import { docs, renderPages } from "../reference/pages.ts"
 
 it("the reference names the tested versions of each framework", () => {
   type Manifest = Record<"peerDependencies" | "devDependencies", Record<string, string>>
@@ -23,97 +21,33 @@ it("the reference names the tested versions of each framework", () => {
   }
 })
 
-it("the references agree with the types of the package", async (t) => {
-  const takers = optionsOf(compileExamples().program)
-  const nameOf = (option: ts.Declaration) => ts.getNameOfDeclaration(option)!.getText()
-  // Only Mastra and the Claude Agent SDK pass these, to the methods of their own interfaces.
-  const ofFrameworks = ["localOnly", "projectKey", "sessionId"]
+it("the references follow the doc comments", async (t) => {
+  const declarations = readDeclarations()
+  const renderWith = (key: string, change: Partial<Declaration>) => () =>
+    renderPages(new Map(declarations).set(change.key ?? key, { ...declarations.get(key)!, ...change }))
 
-  await t.test("each option has a heading, a type, a default and an example", () => {
-    const sections = references.flatMap((page) => read(page).split(/^#+ /m))
-    const form = /^`(\w+)`.*\n\nType: .*(?:Default: .*|Required\.)\n[^]*```ts\n/
-    const described = new Set(sections.map((section) => form.exec(section)?.[1]))
-    const names = new Set([...takers.keys()].map(nameOf))
-    for (const name of ["basePath", "will", "graceSeconds", "idempotent", "skipCharacters"])
-      assert.ok(names.has(name), name)
-    assert.deepEqual(
-      [...names].filter((name) => !described.has(name) && !ofFrameworks.includes(name)),
-      [],
-    )
+  await t.test("no page is stale", () => {
+    for (const [name, text] of renderPages(declarations)) {
+      assert.ok(readFileSync(new URL(name, docs), "utf8") === text, `docs/${name} is stale. Run make docs.`)
+    }
   })
 
-  // Functions that share a declaration share its description. An option that only has the same name needs its own.
-  await t.test("each option stands in the section of a function that takes it", () => {
-    const missing = [...takers].filter(([option, functions]) => {
-      const isNamed = [...functions].some((name) => sectionsOf(name).includes(`\`${nameOf(option)}\``))
-      // The package passes the options of `steer` to an object of the AI SDK.
-      return !isNamed && !ofFrameworks.includes(nameOf(option)) && !functions.has("steer")
-    })
-    assert.deepEqual(
-      missing.map(([option, functions]) => `${nameOf(option)} of ${[...functions].join(", ")}`),
-      [],
-    )
+  await t.test("each kind of name needs a comment", () => {
+    const names = ["path", "Scope", "Writer.pipe", "Batch.index", "ChatHandle.subscribe"]
+    for (const key of [...names, "FileOptions.fileUrls", "RunsControls.handOver.graceSeconds"]) {
+      assert.throws(renderWith(key, { text: "" }), { message: `${key} needs a doc comment.` })
+    }
+  })
+
+  await t.test("an option needs a default", () => {
+    for (const key of ["Reader.page.limit", "ChatListOptions.api"]) {
+      assert.throws(renderWith(key, { defaultValue: undefined }), { message: `${key} needs a @defaultValue.` })
+    }
+  })
+
+  await t.test("a new function, method or option needs a place", () => {
+    for (const key of ["path", "Chats.stop", "ChatsOptions.direct"]) {
+      assert.throws(renderWith(key, { key: `${key}2` }), new RegExp(`${key}2 is on no page`))
+    }
   })
 })
-
-/** The headings of options that several functions share, by one of these functions. */
-const sharedHeadings = new Map([
-  ["Reader", "Options of a client"],
-  ["mainstemStream", "Options of all adapters"],
-  ["OpenAISession", "Options of both classes"],
-])
-
-/**
- * Returns the sections of the references about the functions, methods or classes with a name, with their subsections.
- */
-function sectionsOf(name: string): string {
-  const heading = sharedHeadings.get(name) ?? `\`(?:\\w+\\.)?${name}\``
-  const form = new RegExp(`^(#+) ${heading}\n(?:(?!#+ ).*\n|\\1#.*\n)*`, "gm")
-  return references.flatMap((page) => read(page).match(form) ?? []).join("")
-}
-
-/**
- * Returns the options of all exported functions and classes, and of the methods that they lead to. Each option has the
- * names of the functions that take it.
- */
-function optionsOf(program: ts.Program): Map<ts.Declaration, Set<string>> {
-  const checker = program.getTypeChecker()
-  const [takers, seen] = [new Map<ts.Declaration, Set<string>>(), new Set<ts.Declaration>()]
-  const isPublic = (symbol: ts.Symbol) =>
-    symbol.valueDeclaration?.getSourceFile().fileName.startsWith(join(root, "src")) &&
-    !(ts.getCombinedModifierFlags(symbol.valueDeclaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) &&
-    !symbol.name.startsWith("#") &&
-    !symbol.getJsDocTags().some(({ name }) => name === "internal")
-  const membersOf = (type: ts.Type) => type.getNonNullableType().getProperties().filter(isPublic)
-
-  function addOptions(type: ts.Type, taker: string): void {
-    for (const { valueDeclaration } of (type.isUnion() ? type.types : [type]).flatMap(membersOf)) {
-      takers.set(valueDeclaration!, (takers.get(valueDeclaration!) ?? new Set<string>()).add(taker))
-    }
-  }
-
-  function visit(type: ts.Type, name: string): void {
-    for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
-      for (const parameter of signature.parameters) {
-        const accepted = checker.getTypeOfSymbol(parameter).getNonNullableType()
-        // The compiler calls a destructured parameter __0, __1 and so on.
-        if (/^(options|__\d)$/.test(parameter.name)) addOptions(accepted, name)
-        else visit(accepted, name)
-      }
-      visit(checker.getAwaitedType(signature.getReturnType()) ?? signature.getReturnType(), name)
-    }
-    for (const member of membersOf(type)) {
-      if (seen.has(member.valueDeclaration!)) continue
-      seen.add(member.valueDeclaration!)
-      visit(checker.getTypeOfSymbol(member), member.name)
-    }
-  }
-
-  for (const file of sources.values()) {
-    const module = file.endsWith(".ts") && checker.getSymbolAtLocation(program.getSourceFile(file)!)
-    if (module)
-      for (const value of checker.getTypeOfSymbol(module).getProperties())
-        visit(checker.getTypeOfSymbol(value), value.name)
-  }
-  return takers
-}

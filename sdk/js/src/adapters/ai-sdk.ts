@@ -69,10 +69,7 @@ export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, P
 /** Starts the model. The signal is aborted when a client stops the answer. */
 export type Generate = (abortSignal: AbortSignal) => Answer | Promise<Answer>
 
-/**
- * A `Generate` that also takes the messages for the model. Each interrupted tool call has an error as its result, and
- * each approval that a later message has passed over is denied. Earlier steps with only reasoning are omitted.
- */
+/** A `Generate` that also takes the messages for the model. */
 export type GenerateFrom<M extends UIMessage = UIMessage> = (
   abortSignal: AbortSignal,
   messages: M[],
@@ -85,7 +82,34 @@ export type GenerateAnswer<M extends UIMessage = UIMessage> = (
   answer: RunningAnswer,
 ) => Answer | Promise<Answer>
 
-/** A `GenerateAnswer` that also uses the body of the request, or the older messages. */
+/**
+ * The function that starts your model. You pass it to `handle`, `answer` or `start`, and it gets three
+ * arguments:
+ *
+ * - `abortSignal` is aborted when someone stops the answer. Pass it to the model.
+ * - `messages` has the `UIMessage`s for the model.
+ * - `run` describes this answer.
+ *
+ * It returns the result of `streamText`, or the chunks of a UI message as a stream or a generator.
+ *
+ * ```ts
+ * const generate: GenerateRun = async (abortSignal, messages, run) =>
+ *   streamText({ model, abortSignal, messages: await convertToModelMessages(messages) })
+ * ```
+ *
+ * The adapter [selects and repairs the messages](chat-behaviour.md#what-a-model-gets). A tool call without
+ * a result gets an error, which says that its outcome is unknown or that it has not started.
+ * Earlier steps that
+ * have only reasoning are omitted. A step that a stop has cut loses its references to the provider's
+ * response, which the provider has not stored.
+ *
+ * If a tool has `toModelOutput`, call `convertToModelMessages(messages, { tools })` or
+ * [`run.prepare`](#runprepare). Without the tools, later turns get an image from this tool as text.
+ *
+ * If your server has stored system messages, `streamText` refuses them unless you pass
+ * `allowSystemInMessages: true`. If you do not want this option, put your text into `instructions`
+ * instead.
+ */
 export type GenerateRun<M extends UIMessage = UIMessage, D = unknown> = (
   abortSignal: AbortSignal,
   messages: M[],
@@ -99,34 +123,99 @@ export type GenerateRun<M extends UIMessage = UIMessage, D = unknown> = (
 export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, D> & RunsControls & RunsRoutes<M, D>
 
 interface RunsRoutes<M extends UIMessage, D> {
-  /** Like `handle` of the chats, with their client and their options, but for the chats below `prefix`. */
+  /**
+   * Responds to each request of a browser, like [`chats.handle`](#chatshandle). It takes the same options,
+   * and also `prefix`.
+   *
+   * ```ts
+   * await runs.handle(request, { prefix: path`users/${user}/chats/`, data: { user } })
+   * ```
+   */
   handle(this: void, request: Request, options: RunsHandleOptions<M, D>): Promise<Response>
 }
 
 interface RunsHandleOptions<M extends UIMessage, D> extends HandleOptions<M, D> {
-  /** The folder of the chats that this request can use, such as path`users/${user}/chats/`. It has no default. */
+  /**
+   * The folder of the chats that this request can read and change, with a slash at its end. It replaces the
+   * `prefix` of the chats that you have passed to `createRuns`, which covers all users. Without it,
+   * `runs.handle` throws an `InvalidRequestError`. If all your users share their chats, pass the same folder
+   * for each of them.
+   */
   prefix: string
 }
 
+/** The options of `chats.answer` and `chats.start`. */
 export interface RequestOptions<D = unknown> {
-  /** Replaces the option `overlap` for this request. */
+  /**
+   * Replaces the option of the chats for this request.
+   *
+   * @defaultValue the [`overlap`](#overlap) of the chats.
+   */
   overlap?: Overlap | undefined
-  /** The value of `run.data`, such as the user. With `createRuns`, it is stored as JSON of at most 16 KiB. */
+  /**
+   * The value of `run.data`, like [`data`](#data) of `chats.handle`.
+   *
+   * @defaultValue `undefined`.
+   */
   data?: D
 }
 
+/** The options of `chats.stop`. */
 export interface StopOptions {
-  /** The run to stop. Its request need not have arrived. Default: the current one. */
+  /**
+   * Stops only the answer with this ID, so that a delayed stop cannot hit the next answer. The stop also
+   * works if it arrives before the request that starts this answer.
+   *
+   * ```ts
+   * await chats.stop(id, { answerId: new URL(request.url).searchParams.get("answer") })
+   * ```
+   *
+   * @defaultValue the answer that is running.
+   */
   answerId?: string | null | undefined
-  /** The earlier name of `answerId`. */
+  /**
+   * The earlier name of `answerId`, which still works.
+   *
+   * @defaultValue the answer that is running.
+   */
   answer?: string | null | undefined
 }
 
+/** The result of `createChats`. */
 export interface Chats {
   /**
-   * Responds to each request of `useSharedChat` and `useChatList`, with any method. It needs the option `history`. A
-   * wrong request and a failure of the store get a status with a text for the user. An error of `generate` ends the
-   * answer, and goes to `onError`.
+   * Responds to each request of `useSharedChat`, `useChatList` and `SharedChatTransport`. Pass it all
+   * requests for `/api/chat` and the paths below it. It calls your function, which this reference calls
+   * [`generate`](#the-function-generate), whenever a message needs an answer. The chats need the option
+   * `history`.
+   *
+   * ```ts
+   * import { convertToModelMessages, streamText } from "ai"
+   *
+   * export function POST(request: Request) { // also GET, PUT, PATCH and DELETE
+   *   return chats.handle(
+   *     request,
+   *     async (abortSignal, messages) => {
+   *       const prompt = await convertToModelMessages(messages)
+   *       return streamText({ model, abortSignal, messages: prompt })
+   *     },
+   *     {
+   *       check(body) {
+   *         if (body.plan === "free") return new Response("Please upgrade.", { status: 402 })
+   *       },
+   *     },
+   *   )
+   * }
+   * ```
+   *
+   * Do not read the body of the request before you call `handle`. Use `check` to look at it.
+   *
+   * The response begins before `generate` returns. If `generate` throws, the answer therefore fails in the
+   * chat, and `onError` gets the error.
+   *
+   * If `handle` cannot serve a request, it responds with
+   * [a status, a reason and a text](chat-routes.md#refusals) that you can show to the user. After a failure
+   * of the nodes, `onError` gets the cause.
    */
   handle: <M extends UIMessage = UIMessage, D = unknown>(
     request: Request,
@@ -134,66 +223,206 @@ export interface Chats {
     options?: HandleOptions<M, D>,
   ) => Promise<Response>
   /**
-   * Starts an answer, and returns the response for `useChat`. `chat` is the body of the request. Without the option
-   * `history`, the ID of the chat is sufficient.
+   * Starts an answer, and returns the response for `useChat`. The first argument is the body of the request.
+   * Without the option `history`, the ID of the chat is sufficient. A wrong body throws an
+   * `InvalidRequestError`, whose text suits the user.
+   *
+   * ```ts
+   * const body = await request.json().catch(() => null)
+   * const response = await chats.answer(body, generate).catch((error) => {
+   *   if (!(error instanceof InvalidRequestError)) throw error
+   *   return new Response(error.message, { status: 400 })
+   * })
+   * ```
+   *
+   * Unlike `handle`, it waits until `generate` has returned, and throws the error of `generate` to you.
    */
   answer: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
     generate: GenerateRun<M, D>,
     options?: RequestOptions<D>,
   ) => Promise<Response>
-  /** Like `answer`, but returns the name of the stream of the answer, when this stream exists. */
+  /**
+   * Starts an answer like `chats.answer`, but returns the name of its stream as soon as this stream exists.
+   * Use it if no browser waits for a response, or if your clients read the stream themselves. It takes the
+   * messages as your server's own, and
+   * [does not check their files](chat-routes.md#the-parts-of-a-user-message). Pass the body of a browser to
+   * `chats.answer`.
+   */
   start: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
     generate: GenerateRun<M, D>,
     options?: RequestOptions<D>,
   ) => Promise<string>
   /**
-   * Returns the current answer from its start, or status 204. With `ended`, also one that has ended. With `request`, a
-   * stored file gets a URL at the route of this request, which `serve` must respond to.
+   * Returns a response with the running answer from its start, or with status 204 if no answer is running.
+   * Use it in the route that `useChat` calls for its option `resume`.
    */
-  resume: (chatId: string, options?: { ended?: boolean; request?: Request }) => Promise<Response>
-  /** Stops the answer with an ID, or else the current one, on whichever server it runs. It returns status 204. */
+  resume: (
+    chatId: string,
+    options?: {
+      /**
+       * Also returns the last answer if it has already ended. Without it, a browser gets nothing if the answer
+       * ends between the loading of the messages and this request.
+       *
+       * @defaultValue `false`.
+       */
+      ended?: boolean
+      /**
+       * The request to which you respond. With it, each stored file in the answer gets a URL at the route of
+       * this request, so that the browser can load it. That route must pass such requests to `chats.serve`.
+       *
+       * @defaultValue none.
+       */
+      request?: Request
+    },
+  ) => Promise<Response>
+  /**
+   * Stops the running answer of a chat, on whichever server it runs, and returns a response with status 204.
+   * The signal of the model is aborted, and your `onFinish` gets `isAborted: true`.
+   */
   stop: (chatId: string, options?: StopOptions) => Promise<Response>
-  /** Responds to the requests of a tab for one chat. Without a query, GET and DELETE are `resume` and `stop`. */
+  /**
+   * Responds to the requests for one chat at `/api/chat/ID/stream`: it resumes and stops answers, reports
+   * changes, and serves files. `SharedChatTransport` and `useSharedChat` send these requests.
+   */
   serve: (chatId: string, request: Request) => Promise<Response>
-  /** Returns the name of the stream of the last answer. */
+  /** Returns the name of the stream of the last answer, or `undefined` if the chat has none. */
   lastAnswer: (chatId: string) => Promise<string | undefined>
-  /** Returns the last messages of a chat, or those before an earlier page. It needs the option `history`. */
+  /**
+   * Returns the last turns of a chat. The messages omit an answer that is still running. With
+   * [`maxContextBytes`](#maxcontextbytes), a page can have fewer turns than you ask for.
+   */
   history: <M extends UIMessage = UIMessage>(chatId: string, options?: PageOptions) => Promise<HistoryPage<M>>
-  /** Returns the other branches of a chat, the one that was left last first. The default of `limit` is 25. */
-  branches: <M extends UIMessage = UIMessage>(chatId: string, options?: { limit?: number }) => Promise<Branch<M>[]>
-  /** Makes another branch the current one. It also takes an ID from `versions`. */
+  /**
+   * Returns the other branches of a chat. The branch that the user has left last comes first. This sample
+   * reads the branch from before an edit, and switches back to it:
+   *
+   * ```ts
+   * const [branch] = await chats.branches(id)
+   * const { messages } = await chats.history(id, { branch: branch.id })
+   * await chats.openBranch(id, branch.id)
+   * ```
+   */
+  branches: <M extends UIMessage = UIMessage>(
+    chatId: string,
+    options?: {
+      /**
+       * The most branches to return.
+       *
+       * @defaultValue `25`.
+       */
+      limit?: number
+    },
+  ) => Promise<Branch<M>[]>
+  /**
+   * Makes another branch the current one, in all tabs. It takes an ID from `chats.branches` or from
+   * `versions`. While an answer is running, it throws a `ConflictError`.
+   *
+   * ```ts
+   * const { versions } = await chats.history(id)
+   * const oldest = versions?.[messageId]?.branches[0]
+   * if (oldest) await chats.openBranch(id, oldest)
+   * ```
+   */
   openBranch: (chatId: string, branchId: string) => Promise<void>
-  /** Adds messages to the end of a chat, or imports a whole chat. It starts no model. */
+  /**
+   * Adds messages to the end of a chat, and starts no model. Use it for a note of your application, or to
+   * import a chat from a database. It skips messages that are already among the last ones, so you can repeat
+   * a call that has failed.
+   *
+   * ```ts
+   * await chats.addMessages(id, [
+   *   { id: "note-1", role: "assistant", parts: [{ type: "text", text: "Welcome!" }] },
+   * ])
+   * ```
+   */
   addMessages: (chatId: string, messages: UIMessage[]) => Promise<void>
-  /** Hides messages in all branches. Their bytes stay until the chat is deleted. */
+  /** Hides messages in all branches. Their bytes stay in the chat, and you cannot use their IDs again. */
   deleteMessages: (chatId: string, messageIds: string[]) => Promise<void>
-  /** Stores a file in a chat, and returns the part for a message. Without such a message, the file expires. */
+  /**
+   * Stores a file in a chat, and returns a part that you can put into a message. If no message refers to the
+   * file, it expires, but not before a day has passed.
+   *
+   * ```ts
+   * const part = await chats.addFile(id, new File(["a,b"], "a.csv", { type: "text/csv" }))
+   * await chats.addMessages(id, [{ id: messageId, role: "assistant", parts: [part] }])
+   * ```
+   */
   addFile: (chatId: string, file: Blob) => Promise<FileUIPart>
-  /** Returns the file that the `url` of a part refers to, or `undefined` if the chat lacks it. */
+  /**
+   * The file parts in the result of `chats.history` have only a reference as their `url`. This method
+   * returns the file for such a reference as a `Blob`, or `undefined` if the chat lacks it.
+   *
+   * ```ts
+   * for (const part of messages.flatMap(({ parts }) => parts)) {
+   *   if (part.type === "file") show(await chats.readFile(id, part.url))
+   * }
+   * ```
+   */
   readFile: (chatId: string, url: string) => Promise<Blob | undefined>
-  /** Returns messages of the history with their files as data URLs, within the limits for a model. */
+  /**
+   * Returns the same messages with data URLs in place of the references, within
+   * [`maxContextFileBytes`](#maxcontextfilebytes). Use it before you pass a history to a model yourself. It
+   * also omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). The messages that
+   * `generate` gets already have their files.
+   *
+   * ```ts
+   * const whole = await chats.inlineFiles(id, (await chats.history(id)).messages)
+   * ```
+   */
   inlineFiles: <M extends UIMessage>(chatId: string, messages: M[]) => Promise<M[]>
   /**
-   * Returns the chats below the prefix, the one with the last message first. It lists all streams of the prefix, so
-   * give each user a prefix.
+   * Returns the chats below the prefix, the one with the newest message first. Each chat has the
+   * [fields of the list](#usechatlist). The call lists all streams of the prefix, so give each user a prefix
+   * of their own.
    */
   list: (options?: ListChatsOptions) => Promise<ChatListPage>
   /** Sets the title of a chat, with at most 256 bytes. It throws a `NotFoundError` if the chat has no messages. */
   rename: (chatId: string, title: string) => Promise<void>
   /**
-   * Merges values into the metadata of a chat, or of one of its messages. `null` removes a key. As JSON, a chat can
-   * have 256 bytes, and a message 1,024. It throws a `NotFoundError` if the chat has no messages.
+   * Merges values into the metadata of a chat. `null` removes a key. The metadata can have 256 bytes as
+   * JSON, and `chats.list` returns it too. The call throws a `NotFoundError` if the chat has no messages.
+   *
+   * The user of the chat can change all metadata, so do not keep a permission or a price in it.
+   *
+   * ```ts
+   * await chats.setMetadata(id, { pinned: true, folder: null })
+   * ```
    */
-  setMetadata: (chatId: string, values: Metadata, options?: { messageId?: string | undefined }) => Promise<void>
-  /** Responds to a GET, PATCH or DELETE of `useChatList` or `ChatList`. */
+  setMetadata: (
+    chatId: string,
+    values: Metadata,
+    options?: {
+      /**
+       * Changes the metadata of this message instead, which can have 1,024 bytes as JSON.
+       *
+       * @defaultValue none.
+       */
+      messageId?: string | undefined
+    },
+  ) => Promise<void>
+  /** Responds to the `GET`, `PATCH` and `DELETE` requests of `useChatList` and `ChatList`. */
   serveList: (request: Request) => Promise<Response>
-  /**
-   * Stops the current answer, deletes all streams of the chat, and returns status 204. `blockSeconds` refuses user
-   * messages for this chat for a time, so that none that is on its way brings the chat back.
-   */
-  delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
+  /** Stops the running answer, deletes all streams of the chat, and returns a response with status 204. */
+  delete: (
+    chatId: string,
+    options?: {
+      /**
+       * Also [erases](javascript.md#erase) the folder of the chat, so that its bytes leave all disks.
+       *
+       * @defaultValue `false`.
+       */
+      erase?: boolean
+      /**
+       * A message that is on its way during the deletion, or that a stale tab sends later, creates the chat
+       * again. With this option, such messages get status 409 for this time, which is at most seven days.
+       *
+       * @defaultValue no block.
+       */
+      blockSeconds?: number | undefined
+    },
+  ) => Promise<Response>
 }
 
 // A bundler can put several copies of the package into one process. Their objects know each other by these keys, and
@@ -210,8 +439,21 @@ interface Linked {
 }
 
 /**
- * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each attempt. The
- * later ones use the client and the options of `chats`, so its token needs the rights for the chats of all users.
+ * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each
+ * attempt. Your route calls [`runs.handle`](#runshandle) of the result. The chats need the option
+ * `history`, and such a run never starts while the nodes are down.
+ *
+ * `runs.handle` and all later attempts use the client and the options of these chats. The token of this
+ * client therefore needs the rights for the chats of all users. If it lacks them for a chat, the server
+ * cannot continue that run, and reports each try to `onError`.
+ *
+ * You can also pass `runs` to `chats.handle`, `chats.answer` or `chats.start` in place of your function.
+ * The first attempt then uses the client and the options of those chats. Both objects can come from
+ * different bundles of your application, if these have the same version of the package.
+ *
+ * Do not wrap `runs` in a function of your own, such as `(...args) => runs(...args)`. Such a function
+ * answers, but no other server can continue its answers. `onError` of the runs' chats gets an error at the
+ * first one. Put your code into `generate` instead.
  */
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
@@ -252,7 +494,18 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   return Object.defineProperty(runs, answersKey, { value: answersFor })
 }
 
-/** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
+/**
+ * Returns the object `chats`, whose methods serve and change all chats in one folder. The call sends no
+ * request, so you can make it in each request, with the folder of the signed-in user.
+ *
+ * ```ts
+ * const prefix = path`users/${user}/chats/`
+ * const chats = createChats(mainstem, { prefix, history: true, context: "store" })
+ * ```
+ *
+ * Besides its own options, it has the [options of all adapters](javascript.md#options-of-all-adapters):
+ * `prefix`, `ttlSeconds`, `leaseSeconds`, `waitUntil`, `onError` and `storedOnly`.
+ */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
   checkOptions(options)
   checkPollSeconds(options)

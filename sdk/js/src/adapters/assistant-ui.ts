@@ -18,12 +18,21 @@ import { incompleteText } from "./texts.ts"
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"
 
+/** The options of `createResumableStreamStore`. */
 export type StoreOptions = AnswerOptions & DeliveryOptions & Pick<BackgroundOptions, "onError">
 
+/** The result of `createResumableStreamStore`. */
 export interface MainstemStreamStore extends Required<ResumableStreamStore> {
-  /** Returns the signal that is aborted when a client stops the stream. Call it in the producer, for the model. */
+  /**
+   * Returns a signal that is aborted when a client stops the stream. Call it in the function that produces
+   * the stream, and pass the signal to the model.
+   *
+   * ```ts
+   * await callModel({ signal: store.signal(id) })
+   * ```
+   */
   signal: (streamId: string) => AbortSignal
-  /** Ends a stream and its producer, on whichever server it runs. */
+  /** Ends a stream and the function that produces it, on whichever server it is running. */
   stop: (streamId: string) => Promise<void>
 }
 
@@ -44,7 +53,11 @@ interface Producer {
 const isError = (message: Message): message is { error: string } =>
   typeof message !== "string" && message.error !== undefined
 
-/** Returns the store for assistant-ui. The cursor of a chunk is the number of its message. */
+/**
+ * Returns a `ResumableStreamStore` of assistant-ui, with the further methods `signal` and `stop`. The
+ * cursor of a chunk is the index of its message. It takes the
+ * [options of all adapters](#options-of-all-adapters), except `waitUntil`.
+ */
 export function createResumableStreamStore(mainstem: Mainstem, options: StoreOptions = {}): MainstemStreamStore {
   const nameOf = (streamId: string) => prefixOf(options, "assistant-ui/") + path`${streamId}`
   const producers = new Map<string, Producer>()

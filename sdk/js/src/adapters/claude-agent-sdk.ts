@@ -20,7 +20,10 @@ const batchesMax = 8
 const summaryBytesMax = 8 * 1024
 const summaryLabelBytesMax = 960
 
-/** The option `sessionStore` of the Claude Agent SDK. The object is cheap, so you can create one for each request. */
+/**
+ * The value for the option `sessionStore` of the Claude Agent SDK. Import it from
+ * `@mainstem/sdk/claude-agent-sdk`.
+ */
 export class ClaudeSessionStore implements SessionStore {
   readonly #mainstem: Mainstem
   readonly #sessions: Sessions<SessionStoreEntry>
@@ -66,6 +69,7 @@ export class ClaudeSessionStore implements SessionStore {
     return entries.length ? [...new Map(entries.map((entry, place) => [uuidOf(entry) || place, entry])).values()] : null
   }
 
+  /** Returns the sessions of a project, each with the time of its last change. */
   async listSessions(projectKey: string): Promise<{ sessionId: string; mtime: number }[]> {
     return (await this.#list([projectKey])).map(({ key, mtime }) => ({ sessionId: key, mtime }))
   }
@@ -78,6 +82,7 @@ export class ClaudeSessionStore implements SessionStore {
     })
   }
 
+  /** Returns the subpaths of a session, such as those of its subagents. */
   async listSubkeys({ projectKey, sessionId }: { projectKey: string; sessionId: string }): Promise<string[]> {
     return (await this.#list([projectKey, sessionId])).map(({ key }) => key)
   }

@@ -28,12 +28,26 @@ import { incompleteText } from "./texts.ts"
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"
 
+/** The options of `MainstemPubSub`. */
 export interface MainstemPubSubOptions extends AnswerOptions, DeliveryOptions {
-  /** Carries the topics of workflows and threads, which need consumer groups and locks. Default: this process only. */
+  /**
+   * Mainstem carries only the events and the abort requests of durable agents. The topics of workflows and
+   * threads need consumer groups and locks, so the adapter passes them to this `PubSub`.
+   *
+   * @defaultValue one that works only within this process.
+   */
   others?: PubSub
-  /** Default: seven days, because a run can wait for an approval. */
+  /**
+   * The nodes delete the events of a run when nobody has used them for this time.
+   *
+   * @defaultValue seven days, because a run can wait for an approval.
+   */
   ttlSeconds?: number | null
-  /** Receives the errors of subscribers and of work in the background. Default: `console.error`. */
+  /**
+   * Receives the errors of subscribers, and those of work in the background.
+   *
+   * @defaultValue `console.error`.
+   */
   onError?: (error: unknown) => void
 }
 
@@ -71,8 +85,12 @@ const startTypes = new Set(["iteration-start", "step-start"])
 const endTypes = new Set(["finish", "error", "abort", "suspended"])
 
 /**
- * The `PubSub` of Mastra for the events and the abort requests of durable agents. Each such topic is a stream, and the
- * index of an event is the number of its message. The agents therefore need no cache: set `cache: false`.
+ * A `PubSub` of Mastra for durable agents. It takes `others` and the
+ * [options of all adapters](#options-of-all-adapters), except `waitUntil`. If Mastra recovers your runs
+ * after a crash, set `leaseSeconds: 0`, so that their streams stay open.
+ *
+ * Each topic of an agent is a stream, and an event has the index of its message. The agents therefore need
+ * no cache, so set `cache: false`.
  */
 export class MainstemPubSub extends PubSub {
   readonly #mainstem: Mainstem
@@ -105,10 +123,12 @@ export class MainstemPubSub extends PubSub {
     return this.#others.redeliversUnacked
   }
 
+  /** Returns the provider of locks that `others` has, if any. */
   getLeaseProvider(): LeaseProvider | undefined {
     return isLeaseProvider(this.#others) ? this.#others : undefined
   }
 
+  /** Adds an event to a topic. */
   async publish(
     topic: string,
     event: Omit<Event, "id" | "createdAt">,
@@ -128,6 +148,7 @@ export class MainstemPubSub extends PubSub {
     await this.#store(topic, event.type, () => jsonOf(full)).catch(failForUser({ onError: this.#onError }))
   }
 
+  /** Passes the events of a topic to a callback. */
   async subscribe(topic: string, callback: EventCallback, options?: SubscribeOptions): Promise<void> {
     if (!isAgentTopic(topic)) return this.#others.subscribe(topic, callback, options)
     if (options?.group) throw new InvalidRequestError("The topics of agents have no groups. Subscribe without one.")
@@ -144,6 +165,7 @@ export class MainstemPubSub extends PubSub {
     return this.#subscribe(topic, callback, offset)
   }
 
+  /** Ends a subscription. */
   async unsubscribe(topic: string, callback: EventCallback): Promise<void> {
     if (!isAgentTopic(topic)) return this.#others.unsubscribe(topic, callback)
     this.#subscriptions.get(topic)?.get(callback)?.end.abort()
@@ -168,6 +190,7 @@ export class MainstemPubSub extends PubSub {
     return events
   }
 
+  /** Waits for the events that are being published. */
   async flush(): Promise<void> {
     await Promise.allSettled(this.#publishing.keys())
     await this.#others.flush()

@@ -10,8 +10,11 @@ const unusedMax = 1000
 const unused = new Set<string>()
 
 /**
- * Returns a UUID with which a model starts without waiting for the nodes. Call it in the request that starts the
- * answer, and give the ID to no other request before that.
+ * Returns a UUID for a new answer. The adapter knows that no stream has this ID yet, so it need not ask
+ * the nodes before it starts the model. Import the function from the entry point of your adapter.
+ *
+ * Call it in the request that starts the answer, and send the ID to the browser with the response. Give
+ * the ID to no other request before that.
  */
 export function newId(): string {
   // Version 8 is free for applications. It shows other servers that the answer can be ahead of its stream.

@@ -10,7 +10,17 @@ export type { SessionOptions }
 // Each append repeats the state. The SDK uses a transaction only for an output that a guardrail has blocked.
 const transactionsMax = 64
 
-/** The option `session` of the OpenAI Agents SDK. The object has no state, so you can create one for each request. */
+/**
+ * The value for the option `session` of the OpenAI Agents SDK. Import it from
+ * `@mainstem/sdk/openai-agents`. The second argument is the ID of the session.
+ *
+ * ```ts
+ * const session = new OpenAISession(mainstem, id)
+ * const lastItems = await session.getItems(10)
+ * ```
+ *
+ * A `Uint8Array` in an item is stored as Base64.
+ */
 export class OpenAISession implements Session {
   readonly #sessions: Sessions<AgentInputItem>
   readonly #keys: [string]
@@ -22,6 +32,7 @@ export class OpenAISession implements Session {
     this.#keys = [sessionId]
   }
 
+  /** Returns the ID of the session. */
   getSessionId(): Promise<string> {
     return Promise.resolve(this.#keys[0])
   }
@@ -57,7 +68,10 @@ export class OpenAISession implements Session {
     })
   }
 
-  /** Appends items or replaces the last ones, once for each `operationId`. A `ConflictError` has changed nothing. */
+  /**
+   * Appends items or replaces the last ones. If the SDK repeats the `operationId` of one of the last 64
+   * transactions, the transaction is applied once. After a `ConflictError`, nothing has changed.
+   */
   async applyHistoryTransaction({ operationId, transaction }: SessionHistoryTransactionArgs): Promise<void> {
     const { type } = transaction
     if (typeof operationId !== "string" || !operationId.trim() || !["append_items", "replace_suffix"].includes(type)) {

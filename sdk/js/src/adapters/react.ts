@@ -25,7 +25,19 @@ export type {
 
 const loading: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 
-/** Returns the state and the actions of a chat, and follows what all devices do in it. */
+/**
+ * Returns the state and the actions of one chat, and follows what all devices do in it. It needs the types
+ * of the package `ai`, and a server with the option `history`.
+ *
+ * ```ts
+ * const { messages, status, send, stop } = useSharedChat({ id, user })
+ * ```
+ *
+ * The hook sends only the new message, and the model gets the others from the history, whatever the option
+ * `context` of your server is.
+ * [Update servers with version 0.2.0](older-interfaces.md#servers-and-tabs-with-version-020) before you
+ * deploy the hook.
+ */
 export function useSharedChat<M extends UIMessage = UIMessage>(
   options: SharedChatOptions<M>,
 ): SharedChatState<M> & SharedChatActions<M> {
@@ -55,7 +67,14 @@ export function useSharedChat<M extends UIMessage = UIMessage>(
   }
 }
 
-/** Returns the chats of the user, the one with the last change first, and follows their changes on all devices. */
+/**
+ * Returns the chats of the user, the one with the newest message first, and follows their changes on all
+ * devices. It does not need the package `ai`.
+ *
+ * ```ts
+ * const { chats, hasMore, error } = useChatList({ user })
+ * ```
+ */
 export function useChatList(
   options: ChatListOptions = {},
 ): ChatListState & Pick<ChatList, "loadMore" | "rename" | "remove" | "setMetadata"> {

@@ -15,14 +15,27 @@ import { incompleteText } from "./texts.ts"
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"
 
+/** The options of `createResumableStreamContext`. */
 export type ResumableStreamOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 
 /** Starts the source. The signal is aborted when a client stops the stream. */
 export type MakeStream = (abortSignal: AbortSignal) => ReadableStream<string>
 
+/** The options of `context.resumableStream` and `context.createNewResumableStream`. */
 export interface StartOptions {
+  /**
+   * Omits the beginning of a resumed stream, which the browser already has. You can also pass the number in
+   * place of the options.
+   *
+   * @defaultValue `0`.
+   */
   skipCharacters?: number
-  /** Is aborted when a client stops the stream. Use it for a model that has started before `makeStream`. */
+  /**
+   * The adapter aborts this controller when a client stops the stream. You need it if your model has started
+   * before the adapter calls your function, as in [this sample](#resumable-stream).
+   *
+   * @defaultValue none.
+   */
   abortController?: AbortController
 }
 
@@ -34,14 +47,24 @@ type Start = (
 
 /** The interface of the package `resumable-stream`, and `stopStream`. */
 export interface ResumableStreamContext {
-  /** Starts a stream, or resumes it if it exists. The result is `null` if the stream has ended. */
+  /**
+   * Starts a stream, or resumes it if it exists. The result is `null` if the stream has ended. This method
+   * and `createNewResumableStream` have the options `skipCharacters` and `abortController`.
+   */
   resumableStream: Start
-  /** Starts a stream, and replaces one with the same ID. */
+  /**
+   * Starts a stream, and returns its text. If a stream with this ID exists, the new one replaces it. Your
+   * function gets a signal that is aborted by a stop, and returns a `ReadableStream` of strings.
+   */
   createNewResumableStream: Start
-  /** The result is `null` if the stream has ended, and `undefined` if it does not exist. */
+  /**
+   * Returns the text of a running stream. The optional second argument is the number of characters to skip.
+   * The result is `null` if the stream has ended, and `undefined` if it does not exist.
+   */
   resumeExistingStream: (id: string, skipCharacters?: number) => Promise<ReadableStream<string> | null | undefined>
+  /** Returns `true` for a running stream, `"DONE"` for one that has ended, and `null` for a missing one. */
   hasExistingStream: (id: string) => Promise<null | true | "DONE">
-  /** Ends a stream and cancels its source, on whichever server it runs. */
+  /** Ends a stream and cancels its source, on whichever server it is running. */
   stopStream: (id: string) => Promise<void>
 }
 
@@ -55,8 +78,11 @@ const replaceAttemptsMax = 16
 const isAbort = (message: Message) => typeof message === "string" && message.startsWith('data: {"type":"abort"')
 
 /**
- * Replaces the function of the package `resumable-stream`. The publisher and subscriber of that package are no suitable
- * interface, because it keeps the text only in the memory of the writer.
+ * Returns a context with the four methods of the package `resumable-stream`, and with `stopStream`. It
+ * takes the [options of all adapters](#options-of-all-adapters).
+ *
+ * The adapter replaces the whole context, and not only its publisher and subscriber, because that package
+ * keeps the text only in the memory of the writer.
  */
 export function createResumableStreamContext(
   mainstem: Mainstem,

@@ -26,10 +26,12 @@ import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
+/** The options of `mainstemStream`. */
 export type RunOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 
+/** The result of `mainstemStream`. */
 export interface Run extends StreamDurability {
-  /** Check that the user may access this run. */
+  /** The ID of the run. Check that the user may access it. */
   readonly runId: string
   /** Is aborted when a client stops the run. Pass it to `chat` and to the response. */
   readonly abortController: AbortController
@@ -48,8 +50,17 @@ const stoppedText = "The run was stopped."
 const stopChunk = runError(stoppedText, "aborted")
 
 /**
- * Returns the durability adapter of TanStack AI for one request, like `memoryStream`. Each run is a stream. An offset
- * consists of the ID of the run and the number of the message, because a reconnection can have only the offset.
+ * Returns the durability adapter for one request. The second argument is the request, or an object with a
+ * `runId` and an optional `offset`. The third has the [options](#options-of-all-adapters).
+ *
+ * Each run is a stream. An offset consists of the ID of the run and the index of a message, because a
+ * reconnection can have only the offset.
+ *
+ * Call `stop` of the result in the route that the client has as its `cancelUrl`:
+ *
+ * ```ts
+ * await mainstemStream(mainstem, { runId: id }).stop()
+ * ```
  */
 export function mainstemStream(
   mainstem: Mainstem,

@@ -14,12 +14,22 @@ import { incompleteText } from "./texts.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
+/** The options of `createStreams`. */
 export interface StreamsOptions extends StorageOptions {
-  /** By default, the streams have no TTL, because a run can sleep for months. */
+  /**
+   * The nodes delete a stream when nobody has used it for this time. By default, these streams have no TTL,
+   * because a workflow can sleep for months. The world does not delete them either, so set `ttlSeconds` to a
+   * time that is longer than your longest pause.
+   *
+   * @defaultValue no TTL.
+   */
   ttlSeconds?: number | null
   /**
-   * The server ends a stream that gets no chunk for this time, and its readers get an error. By default, a stream waits
-   * for the retry of a step whose process has died.
+   * If the process of a step dies, Workflow repeats the step. By default, the readers wait for this
+   * repetition, and then get the chunks of the step again. With `idleSeconds`, a stream that gets no chunk
+   * for this time ends, and its readers get an error.
+   *
+   * @defaultValue no limit.
    */
   idleSeconds?: number
 }
@@ -29,7 +39,7 @@ type Message = string | { error: string }
 
 class IncompleteError extends MainstemError {}
 
-/** Returns the `streams` of a world of Vercel Workflow: `{ ...world, streams: createStreams(mainstem) }`. */
+/** Returns the `streams` of a world. Its options are `prefix`, `ttlSeconds` and `idleSeconds`. */
 export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}): Streamer["streams"] {
   const folderOf = (runId: string) => prefixOf(options, "workflow/") + path`${runId}/`
   const nameOf = (runId: string, name: string) => folderOf(runId) + path`${name}`

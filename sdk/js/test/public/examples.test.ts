@@ -42,7 +42,6 @@ import { testCredits, testUsage } from "./usage-recipe.ts"
 
 // React components need a browser, so only their types are checked.
 const components = [
-  "javascript-chats.md: With useChat",
   "guides/chats.md: Show the chat in the browser",
   "guides/chats.md: List and rename chats",
   "guides/chats.md: Edit a message, and switch between versions",

@@ -31,7 +31,7 @@ export const sources = new Map(
 export const examples = new Map<string, { file: string; code: string }>()
 for (const page of pages) {
   const text = read(page)
-  for (const { 1: extension, 2: code, index } of text.matchAll(/^```(tsx?)\b[^\n]*\n(.*?)^```/gms)) {
+  for (const { 1: extension, 2: code, index } of text.matchAll(/^```(tsx?)\b(?! signature)[^\n]*\n(.*?)^```/gms)) {
     const lines = text.slice(0, index).split("\n")
     const section = `${page}: ${lines.findLast((line) => /^#+ /.test(line))!.replace(/^#+ /, "")}`
     let name = section

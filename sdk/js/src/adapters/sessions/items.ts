@@ -10,10 +10,19 @@ import { noop, sleep } from "../../streams.ts"
 import { answerTimes, backoffMs } from "../../times.ts"
 import { checkKey, folderOf, segmentOf } from "./names.ts"
 
+/** The options of `ClaudeSessionStore` and `OpenAISession`. */
 export interface SessionOptions {
-  /** The folder of the sessions. Give each user their own. */
+  /**
+   * The folder of the sessions, with a slash at its end. Give each user their own folder.
+   *
+   * @defaultValue `"claude-sessions/"` or `"openai-sessions/"`.
+   */
   prefix?: string | undefined
-  /** The server deletes a new session after this time without use. By default, its rules apply. */
+  /**
+   * The nodes delete a session when nobody has used it for this time. The option applies only to new sessions.
+   *
+   * @defaultValue what the [rules](guides/rules.md) of the nodes say, or else no TTL.
+   */
   ttlSeconds?: number | undefined
 }
 

@@ -24,18 +24,52 @@ import { takeOver, type Takeover } from "./takeover.ts"
 
 export interface RunsControls {
   /**
-   * Checks the rights of the token, and from then on continues the runs of other servers. It ends with `handOver`. An
-   * outage of the nodes only goes to `onError`.
+   * Makes this server continue the runs of other servers, until `handOver`. After a crash, it does so when
+   * [`leaseSeconds`](javascript.md#leaseseconds-of-an-adapter) have passed. Call it once, when your server
+   * starts.
+   *
+   * It first checks the token, and throws if a right for `folder` is missing. If the chats have a `prefix`,
+   * it also throws if the token cannot read there.
+   *
+   * An outage of the nodes does not make it throw. It returns after five seconds at most, reports the outage
+   * to `onError`, and keeps trying. A mistyped host looks like an outage, so watch this error after a change
+   * of `url`.
    */
   start: () => Promise<void>
   /**
-   * Leaves all runs to other servers, also those of later requests. A running step gets `graceSeconds` (20) to
-   * finish. When it returns, the process can exit.
+   * Leaves all runs of this server to other servers, including the runs of requests that arrive later. It
+   * then ends the open responses of `runs.handle`. When it returns, your process can exit.
+   *
+   * ```ts
+   * process.once("SIGTERM", () => runs.handOver().then(() => process.exit()))
+   * ```
+   *
+   * Each run finishes its current step, and leaves if its loop asks for another one. `handOver` then aborts
+   * the signal of the model. Your `onAbort` and `onFinish` therefore run as after a stop, although the
+   * answer continues on another server.
+   *
+   * You cannot undo a hand-over. If a serverless function calls `handOver`, let it call `createRuns` in each
+   * invocation.
    */
-  handOver: (options?: { graceSeconds?: number }) => Promise<void>
-  /** Responds to the webhook of a subscription to the folder, for hosts without `start`. The runs go to `waitUntil`. */
+  handOver: (options?: {
+    /**
+     * How long `handOver` waits for the current steps. After that, a call of the model is dropped, and a tool
+     * is [interrupted](chat-behaviour.md#interrupted-tools). Choose less than the time after which your host
+     * kills the process.
+     *
+     * @defaultValue `20`.
+     */
+    graceSeconds?: number
+  }) => Promise<void>
+  /**
+   * Replaces `runs.start` on a serverless host, where no process is always running. It responds to the
+   * webhook of a [subscription](guides/subscriptions.md) to the closes of streams in `folder`. It verifies
+   * the signature, and continues the runs that have lost their server. If it cannot take a run, for example
+   * because of `maxRuns`, it responds with status 503, and the nodes call the webhook again. The work on the
+   * runs goes to `waitUntil`.
+   */
   handleWake: (request: Request) => Promise<Response>
-  /** Resolves when this object has no run. */
+  /** Waits until this object has no run, for example at the end of a test. */
   idle: () => Promise<void>
 }
 

@@ -7,37 +7,85 @@ import type { InterruptedCall } from "../format/progress.ts"
 import type { AttemptCause } from "../format/records.ts"
 import { Leases, leaseSecondsMax } from "./leases.ts"
 
-/** `Cause` also has "retry" with the option `modelRetrySeconds`. */
+/** The options of `createRuns`. `Cause` also has `"retry"` with the option `modelRetrySeconds`. */
 export interface RunsOptions<Cause = "lost" | "handover"> {
   /**
-   * The folder of the streams that show a dead server, such as `"runs/chat/"`. Give each function its own, outside the
-   * folders of users. The token needs the scopes `read`, `append`, `create` and `delete` there.
+   * Each running attempt has a small stream in this folder, which tells the other servers whether its server
+   * is alive. Give each function its own folder, outside the folders of your users, and end it with a slash.
+   * The token needs the scopes `read`, `append`, `create` and `delete` there.
    */
   folder: string
   /**
-   * A run fails when this many attempts have lost their server, or this many in a row have stored no step. Default: 10.
+   * Ends a run that crashes each server or makes no progress. The run fails when this many attempts have
+   * lost their server, or when this many attempts in a row have stored no step. If another run can have
+   * caused the last crash, the run gets up to three
+   * [further attempts](chat-behaviour.md#a-run-that-crashes-its-server).
+   *
+   * @defaultValue `10`.
    */
   maxAttempts?: number
-  /** A run is lost if it has no server for this time. Default: 600. */
+  /**
+   * If no server works on a run for this time, the run ends with the outcome `lost`. Choose more than the
+   * longest time in which all your servers are down. The value must be a whole number above `leaseSeconds`,
+   * and must exceed neither `ttlSeconds` nor a day.
+   *
+   * @defaultValue `600`.
+   */
   deadlineSeconds?: number
   /**
-   * For how long a run outlasts errors of its model that may pass, such as status 429 and 529. It pauses after each one.
-   * Default: 0, so the first error fails the run.
+   * For how long a run outlasts an [outage of its model](chat-behaviour.md#when-the-model-fails). After an
+   * error that may pass, the run pauses, and then gets another attempt. The time counts from the first of
+   * the errors in a row, and each finished step starts it anew. With 0, the first error fails the run.
+   *
+   * A paused run needs a server that has called `runs.start`, or the webhook of `runs.handleWake`. `onError`
+   * gets an error for each pause, with that of the model as its `cause`.
+   *
+   * The package must see the error itself, and not only its text. It does so in these cases:
+   *
+   * - Your function returns the result of `streamText`.
+   * - `streamText` has the `prepareStep` of [`run.prepare`](#runprepare). You can then convert or wrap its
+   *   result as you like. Choose the model of a step in the `prepareStep` that you pass to `run.prepare`.
+   * - Your function throws the error. While a tool call has no result, the error counts as that of the tool,
+   *   and fails the run.
+   *
+   * The option `timeout` of `streamText` aborts the answer, and leads to no pause. A run also fails if the
+   * provider asks for a pause of more than half the TTL of the answer or the chat, or more than twelve
+   * hours.
+   *
+   * @defaultValue `0`.
    */
   modelRetrySeconds?: number | undefined
-  /** The most runs on which this server works at a time. Others wait for a server with room. Default: no limit. */
+  /**
+   * The most runs on which this server works at a time. It stores a further request, and
+   * [leaves it to a server with room](chat-behaviour.md#limit-the-runs-of-a-server). With 0, this server
+   * never calls your function. Paused runs and waiting messages do not count.
+   *
+   * @defaultValue no limit.
+   */
   maxRuns?: number | undefined
-  /** Is called when this server begins the second or a later attempt of a run. */
+  /**
+   * Is called when this server begins the second or a later attempt of a run, for example for your log.
+   *
+   * @defaultValue none.
+   */
   onAttempt?: (attempt: AttemptInfo<Cause>) => void
 }
 
+/** The argument of `onAttempt`. */
 export interface AttemptInfo<Cause = "lost" | "handover"> {
   /** The prefix and the escaped ID of the chat. */
   chat: string
+  /** The ID of the answer, for `chats.stop`. */
   answerId: string
+  /** The number of the attempt that begins. */
   attempt: number
-  /** The lease of the last server has ended, this server has handed the run over, or its model has failed. */
+  /**
+   * `"lost"` after a crash, and `"handover"` after `handOver`. After a pause it is `"retry"`, or
+   * `"handover"` on a server without `modelRetrySeconds`. The type has `"retry"` only with this option:
+   * `AttemptInfo<"lost" | "handover" | "retry">`.
+   */
   cause: Cause
+  /** The [tool calls that were running](chat-behaviour.md#interrupted-tools) when the last attempt ended. */
   interrupted: InterruptedCall[]
 }
 

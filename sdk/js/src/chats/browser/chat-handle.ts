@@ -18,7 +18,7 @@ export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatAc
     this.#chat = new OpenChat(options)
   }
 
-  /** It is the same object until the next change. */
+  /** The current state. It is the same object until the next change. */
   get state(): SharedChatState<M> {
     return this.#chat.state
   }

@@ -4,23 +4,51 @@ import { change, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
 import { abandon, setUser } from "./tab.ts"
 
+/** The options of `useChatList` and `ChatList`. */
 export interface ChatListOptions {
-  /** The route that calls `serveList`. Default: `/api/chat`. */
+  /**
+   * The route that calls `chats.handle` or `chats.serveList`.
+   *
+   * @defaultValue `"/api/chat"`.
+   */
   api?: string | undefined
-  /** The ID of the signed-in user, as for `useSharedChat`. With another one, the hook starts from nothing. */
+  /**
+   * The ID of the signed-in [user](#user). If it changes, the hook starts with an empty list.
+   *
+   * @defaultValue none.
+   */
   user?: string | undefined
-  /** The number of chats at first, and that each `loadMore` adds. Default: 50. */
+  /**
+   * The number of chats at first, and the number that each `loadMore` adds.
+   *
+   * @defaultValue `50`.
+   */
   limit?: number | undefined
-  /** A function is called for each request. */
+  /**
+   * Headers for each request. A function is called for each request.
+   *
+   * @defaultValue none.
+   */
   headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>) | undefined
+  /**
+   * The same as [`credentials`](#credentials) of `useSharedChat`.
+   *
+   * @defaultValue that of `fetch`.
+   */
   credentials?: RequestCredentials | undefined
+  /**
+   * The function that sends the requests.
+   *
+   * @defaultValue the global `fetch`.
+   */
   fetch?: typeof fetch | undefined
 }
 
+/** The state that `useChatList` returns. */
 export interface ChatListState {
-  /** `undefined` until the first response. */
+  /** The chats, or `undefined` until the first response. */
   chats: ListedChat[] | undefined
-  /** `loadMore` has more chats. */
+  /** Whether `loadMore` has more chats. */
   hasMore: boolean
   /** Why the tab is not following the list at the moment. It keeps trying. */
   error: Error | undefined
@@ -33,7 +61,15 @@ interface ListResponse {
   position: string
 }
 
-/** Follows the chats of a user with one open request. */
+/**
+ * Follows the chats of a user with one open request, for a web page without React. The class has the
+ * options and the four functions of `useChatList`.
+ *
+ * ```ts
+ * const list = new ChatList({ user })
+ * const unfollow = list.follow(({ chats }) => show(chats))
+ * ```
+ */
 export class ChatList {
   readonly #api: string | undefined
   readonly #user: string | undefined
@@ -73,18 +109,23 @@ export class ChatList {
     }
   }
 
+  /** Adds older chats to the list. `hasMore` says whether there are any. */
   readonly loadMore = (): void => {
     this.#pages++
     this.#poller.reset()
   }
 
+  /**
+   * Sets the title of a chat, with at most 256 bytes. Unlike the actions of a chat, `rename`, `setMetadata`
+   * and `remove` reject if their request fails.
+   */
   readonly rename = (id: string, title: string): Promise<void> => change(this.#send, { id }, "PATCH", { title })
 
   /** Merges values into the metadata of a chat. `null` removes a key. */
   readonly setMetadata = (id: string, metadata: Record<string, unknown>): Promise<void> =>
     change(this.#send, { id }, "PATCH", { metadata })
 
-  /** Stops the answer of a chat, and deletes the chat. */
+  /** Stops the running answer of a chat, and deletes the chat. */
   readonly remove = async (id: string): Promise<void> => {
     await change(this.#send, { id }, "DELETE")
     abandon(urlOf({ api: this.#api }, id), this.#user)

@@ -8,38 +8,118 @@ import type { FileUIPart, UIMessage } from "ai"
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- The schema of the input is on the server.
 export type PageTool = (input: any, call: { toolCallId: string; abortSignal: AbortSignal }) => unknown
 
+/** The options of `useSharedChat` and `SharedChat`. */
 export interface SharedChatOptions<M extends UIMessage = UIMessage> {
-  /** The ID of the chat. */
+  /**
+   * The ID of the chat. Choose a random one for a new chat. If the ID changes, the hook starts again with an
+   * empty state.
+   */
   id: string
   /**
-   * The ID of the signed-in user. It keeps the messages and the unconfirmed actions of one user from the next user of
-   * the tab. It is not sent to the server. Omit it only if the application has no login.
+   * The ID of the signed-in user. It keeps the messages of one user from the
+   * [next user of the same tab](chat-behaviour.md#a-change-of-user), and is not sent to the server. Omit it
+   * only if your application has no login.
+   *
+   * @defaultValue none.
    */
   user?: string | undefined
-  /** The route that calls `handle`. Default: `/api/chat`. */
+  /**
+   * The path or URL of the route that calls `chats.handle`.
+   *
+   * @defaultValue `"/api/chat"`.
+   */
   api?: string | undefined
-  /** A function is called for each request. */
+  /**
+   * Headers for each request, for example for your login. A function is called for each request.
+   *
+   * ```ts
+   * useSharedChat({
+   *   id,
+   *   user,
+   *   headers: async () => ({ Authorization: `Bearer ${await fetchToken()}` }),
+   * })
+   * ```
+   *
+   * @defaultValue none.
+   */
   headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>) | undefined
+  /**
+   * Set it to `"include"` if your server has another origin and needs cookies.
+   *
+   * @defaultValue that of `fetch`, which is `"same-origin"`.
+   */
   credentials?: RequestCredentials | undefined
+  /**
+   * The function that sends the requests.
+   *
+   * @defaultValue the global `fetch`.
+   */
   fetch?: typeof fetch | undefined
-  /** Further fields for each request that starts an answer. A function is called for each request. */
+  /**
+   * Further fields for each request that starts an answer. On the server, `check` gets them as its argument,
+   * and `generate` has them in `run.body`. A function is called for each request.
+   *
+   * @defaultValue none.
+   */
   body?: object | (() => object | Promise<object>) | undefined
-  /** The messages to show until the chat has loaded, for example those of `history` in a web page from the server. */
+  /**
+   * The messages to show until the chat has loaded. If your server renders the web page, pass the messages
+   * of `chats.history`.
+   *
+   * @defaultValue none.
+   */
   messages?: M[] | undefined
-  /** Reports the tokens of an answer at most once in this number of milliseconds. Default: each token at once. */
+  /**
+   * The least time between two updates for new tokens, in milliseconds. Raise it if your component is too
+   * slow to render after each token.
+   *
+   * @defaultValue `0`.
+   */
   throttle?: number | undefined
-  /** The tools that run in the browser, by name. One of the open tabs runs each call. */
+  /**
+   * The functions of the [tools that run in the browser](chat-behaviour.md#tools-in-the-browser), by name.
+   * The model gets the result of the function, or the message of its error. The function gets the input
+   * of the call, and `{ toolCallId, abortSignal }`.
+   *
+   * ```ts
+   * useSharedChat({ id, user, tools: { getLanguage: () => navigator.language } })
+   * ```
+   *
+   * @defaultValue none.
+   */
   tools?: Record<string, PageTool> | undefined
-  /** How often one answer continues with results of `tools` before its user must repeat the action. Default: 20. */
+  /**
+   * How often one answer continues with the results of `tools` without the user. Each such result starts a
+   * new request, so `stopWhen` on your server cannot end this loop. At the limit, the results move to
+   * `failed`, and their `retry()` lets the answer go on.
+   *
+   * @defaultValue `20`.
+   */
   maxToolRounds?: number | undefined
-  /** Gets each data part of an answer that this tab has asked for, also a transient one. */
+  /**
+   * Gets each data part of an answer, including the transient ones. It is called only in the tab that has
+   * requested the answer.
+   *
+   * @defaultValue none.
+   */
   onData?: ((part: { type: `data-${string}`; id?: string; data: unknown }) => void) | undefined
-  /** How long an action is repeated while the server is unreachable. It then fails. Default: 60. */
+  /**
+   * How long the hook repeats an action while your server is unreachable. The action then
+   * [fails](chat-behaviour.md#failed-actions).
+   *
+   * @defaultValue `60`.
+   */
   retrySeconds?: number | undefined
-  /** Keeps the unconfirmed actions across a reload. Default: `sessionStorage`; `false`: nothing. */
+  /**
+   * Where the hook keeps unconfirmed actions, so that they survive a reload. With `false`, it stores
+   * nothing, and a reload loses them.
+   *
+   * @defaultValue `sessionStorage`.
+   */
   storage?: Pick<Storage, "getItem" | "setItem" | "removeItem"> | false | undefined
 }
 
+/** The `status` of a chat in the browser. */
 export type SharedChatStatus =
   /** The messages have not yet arrived. */
   | "loading"
@@ -53,6 +133,7 @@ export type SharedChatStatus =
 
 /** Something that the user has done, and that the server has not confirmed. */
 export interface PendingAction<M extends UIMessage = UIMessage> {
+  /** The ID of the action. */
   id: string
   /** `"results"` has the approvals and the results of tools for one answer. `continueAnswer` is a `"regenerate"`. */
   type: "send" | "edit" | "regenerate" | "results" | "stop" | "version" | "metadata"
@@ -64,27 +145,43 @@ export interface PendingAction<M extends UIMessage = UIMessage> {
 
 /** An action that has been undone. */
 export interface FailedAction<M extends UIMessage = UIMessage> extends PendingAction<M> {
+  /**
+   * Why the action has failed. After a refusal, its message is the body of the response, and its field
+   * `reason` has the [reason](chat-routes.md#refusals).
+   */
   error: Error
+  /** Sends the action again, and returns whether it was stored. */
   retry: () => Promise<boolean>
+  /** Removes the action from `failed`. */
   discard: () => void
 }
 
+/** The state that `useSharedChat` returns. */
 export interface SharedChatState<M extends UIMessage = UIMessage> {
   /** The stored messages with the running answer and the effects of `pending`. An unchanged one keeps its object. */
   messages: M[]
+  /**
+   * `"loading"`, `"submitted"`, `"streaming"`, `"error"` or `"ready"`. It describes the chat and not only
+   * this tab. For example, it is `"streaming"` on a phone while the answer to a message from a laptop
+   * arrives.
+   */
   status: SharedChatStatus
   /** Why the last action or the last answer has failed, or else why the tab is reconnecting. */
   error: Error | undefined
-  /** A request has failed, and the tab is repeating it. */
+  /** Whether the tab is repeating a request that has failed. */
   isReconnecting: boolean
-  /** The running answer waits before its next attempt, because its model has failed. */
+  /** Whether the running answer waits for its next attempt after an error of the model. */
   isPaused: boolean
+  /** The [actions](#failed-actions) that the server has not yet confirmed. */
   pending: PendingAction<M>[]
-  /** An action stays here until it is repeated or discarded, or until the chat shows that it has arrived after all. */
+  /**
+   * The actions that have failed. Each stays here until it is repeated or discarded, or until the chat shows
+   * that it has arrived after all.
+   */
   failed: FailedAction<M>[]
   /** The user messages of all tabs that follow when the running answer has ended. */
   waiting: M[]
-  /** `loadOlder` has more messages. */
+  /** Whether `loadOlder` has more messages. */
   hasOlder: boolean
   /** The messages that have several versions, by their ID. `index` counts from 0, and the oldest comes first. */
   versions: Record<string, { index: number; count: number }>
@@ -103,48 +200,123 @@ export interface SharedChatState<M extends UIMessage = UIMessage> {
   messageMetadata: Record<string, Record<string, unknown>>
 }
 
+/** The message for `chat.send` and `chat.edit`. */
 export interface NewQuestion<M extends UIMessage = UIMessage> {
+  /** The text of the message. */
   text?: string | undefined
-  /** They are stored once, outside the message. */
+  /** A `FileList`, or a list of files or file parts. Each file is stored once, outside the message. */
   files?: Iterable<Blob | FileUIPart> | ArrayLike<Blob | FileUIPart> | null | undefined
   /** The field `metadata` of the message. */
   metadata?: M["metadata"]
 }
 
+/** The options of an action that starts an answer. */
 export interface AskOptions {
-  /** Further fields for this request. */
+  /**
+   * Further fields for this one request. `send`, `edit`, `regenerate` and `continueAnswer` have this option.
+   *
+   * ```ts
+   * await chat.send({ text: "Think hard." }, { body: { model: "slow" } })
+   * ```
+   *
+   * @defaultValue none.
+   */
   body?: object | undefined
 }
 
+/** The argument of `chat.addToolOutput`. */
 export type ToolOutput = { toolCallId: string; tool?: string } & (
   { state?: "output-available"; output: unknown } | { state: "output-error"; errorText: string }
 )
 
 /**
- * An action returns `true` when it is stored, and `false` when it has failed. It does not wait for the answer. It never
- * rejects, because the state has its error.
+ * The functions with which a user changes a chat. Each returns `true` when the server has stored the
+ * action, and `false` if the action has failed. None of them waits for the end of the answer. Only
+ * `loadFile` can reject, so a button needs no `catch`.
  */
 export interface SharedChatActions<M extends UIMessage = UIMessage> {
-  /** Sends a user message. Without text and files, it does nothing. */
+  /**
+   * Sends a user message. Without text and files, the call does nothing and returns `false`.
+   *
+   * ```ts
+   * await chat.send({ text: "What is in this file?", files, metadata: { source: "web" } })
+   * ```
+   *
+   * Each call sends a new message. If you call `send` in an effect, make sure that you do so only once,
+   * because the `StrictMode` of React runs each effect twice.
+   */
   send: (message: NewQuestion<M>, options?: AskOptions) => Promise<boolean>
-  /** Stops the answer that the tab shows or has requested, on whichever server it runs. It cannot hit a later one. */
+  /**
+   * Stops the answer that this tab shows or has requested. It cannot hit a later answer. The user message
+   * stays in the chat.
+   */
   stop: () => Promise<boolean>
-  /** Sends a new version of a user message. What `message` omits stays as it is. */
+  /**
+   * Sends a new version of a user message, and requests an answer to it. What you omit stays as it was. For
+   * example, if you pass only `text`, the message keeps its files.
+   */
   edit: (messageId: string, message: NewQuestion<M>, options?: AskOptions) => Promise<boolean>
-  /** Requests a new version of an answer, or of the answer to a user message. Default: the last one. */
+  /**
+   * Requests a new version of an answer. Pass the ID of the answer or of its user message. Without an ID,
+   * the last answer is regenerated. Its tools run again.
+   */
   regenerate: (messageId?: string, options?: AskOptions) => Promise<boolean>
-  /** Continues the last answer from its finished steps, if it has failed, is lost or was stopped. */
+  /**
+   * Continues the last answer in the same message, if `outcomes` lists it. The answer
+   * [keeps its finished steps](chat-behaviour.md#continuing-an-incomplete-answer). While an answer is
+   * running, the call does nothing and returns `true`, so a second click or a second tab does no harm.
+   *
+   * The continuation is a new run, like the one after an approval. It has a new `answerId`, and gets the
+   * `body` and `data` of the new request. With `createRuns`, the `stopWhen` and `prepareStep` of
+   * `run.prepare` also get the finished steps, but without their `usage`. All other loops count their steps
+   * from 0 again. So if such a loop forces a tool in step 0, let it check that the last message is from the
+   * user.
+   *
+   * If the answer has no finished step or no message, the model answers the user message.
+   *
+   * In `pending` and `failed`, the action has the type `"regenerate"`. A server of version 0.3.0 refuses it,
+   * unless the answer is empty.
+   */
   continueAnswer: (options?: AskOptions) => Promise<boolean>
-  /** Responds to a request for approval. The answer continues when all of its calls have a response. */
+  /** Approves or denies a tool call. The answer continues when all of its calls have a response. */
   approve: (approvalId: string, approved: boolean, reason?: string) => Promise<boolean>
-  /** Supplies the result of a tool that `tools` lacks, such as a question to the user. */
+  /**
+   * Supplies the result of a tool that is not in `tools`, for example one that asks the user to choose.
+   *
+   * ```ts
+   * await chat.addToolOutput({ toolCallId, output: { seat: "12A" } })
+   * await chat.addToolOutput({ toolCallId, state: "output-error", errorText: "No seat." })
+   * ```
+   */
   addToolOutput: (result: ToolOutput) => Promise<boolean>
-  /** Continues the chat with another version of a message, on all tabs. */
+  /**
+   * Continues the chat with another version of a message, in all tabs. The oldest version has the index 0.
+   * The action fails while an answer is running.
+   */
   showVersion: (messageId: string, index: number) => Promise<boolean>
-  /** Merges values into the metadata of the chat or of a message. `null` removes a key. */
+  /**
+   * Merges values into the metadata of the chat, or of the message with the given ID. `null` removes a key.
+   * The limits are those of [`chats.setMetadata`](#chatssetmetadata).
+   *
+   * ```ts
+   * await chat.setMetadata({ pinned: true })
+   * await chat.setMetadata({ vote: "up" }, messageId)
+   * ```
+   *
+   * A chat exists only from its first message on. If you call `setMetadata` before that, it returns `true`
+   * at once, and the values wait in `pending`. They are stored after the first message, so the first answer
+   * can start without them. If your model needs a value, pass it in `body`.
+   */
   setMetadata: (values: Record<string, unknown>, messageId?: string) => Promise<boolean>
-  /** Adds the messages before the first one. */
+  /** A tab starts with the last 25 turns. Each call adds the 25 turns before them. */
   loadOlder: () => Promise<boolean>
-  /** Loads a file of a message with the option `headers`, which an element such as `img` cannot send. It can reject. */
+  /**
+   * Returns a file of a message as a `Blob`. You need it if your login uses `headers`, because an `img`
+   * element cannot send these.
+   *
+   * ```ts
+   * const src = URL.createObjectURL(await chat.loadFile(url))
+   * ```
+   */
   loadFile: (url: string) => Promise<Blob>
 }

@@ -1,6 +1,7 @@
 // The entries of a log from which messages are built. docs/chat-format.md is their specification.
 import type { UIMessage } from "ai"
 
+/** [How an answer has ended](chat-behaviour.md#how-an-answer-ends). */
 export type Outcome = "finished" | "stopped" | "failed" | "lost"
 
 /** What a browser has added to a tool call. */

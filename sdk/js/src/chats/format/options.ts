@@ -8,66 +8,140 @@ import { isUrlPrefix } from "./input/file-urls.ts"
 export type Overlap = "replace" | "wait" | "steer"
 
 export interface FileOptions {
-  /** The size of the largest file. A higher value also needs `limits.max_body_bytes` on the nodes. Default: 10 MiB. */
+  /**
+   * The size of the largest [file](guides/attachments.md) in a chat. For a higher value, also raise the
+   * setting `limits.max_body_bytes` of the nodes.
+   *
+   * @defaultValue 10 MiB.
+   */
   maxFileBytes?: number
-  /** The size of all files that one model gets. In place of older ones, it gets a note. Default: 32 MiB. */
+  /**
+   * The total size of the files that one call of a model gets. If a chat has more, the model gets a note in
+   * place of each older file.
+   *
+   * @defaultValue 32 MiB, or twice `maxContextBytes` if that is less.
+   */
   maxContextFileBytes?: number
   /**
-   * The prefixes of the URLs that a file in a message may have. Your server or the provider downloads such a file. `[]`
-   * permits only uploads and data URLs. Default: `["http://", "https://", "/"]`.
+   * The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your server
+   * or the provider downloads such a file. **Pass `[]`,** unless you keep
+   * [files in your own storage](guides/attachments.md#files-with-a-url).
+   *
+   * @defaultValue `["http://", "https://", "/"]`.
    */
   fileUrls?: readonly string[]
   /**
-   * Of the files in user messages, a model gets only PNG, JPEG, GIF, WebP and PDF. It gets the text of a text file, and
-   * a note for each other one. Default: it gets all files.
+   * Of the files in user messages, the model gets only PNG, JPEG, GIF, WebP and PDF, and those with a
+   * `providerReference`. It gets
+   * [the text of a text file, and a note](guides/attachments.md#what-the-model-gets) for each other one. The
+   * history keeps all files. Omit the option if your model reads more, such as audio.
+   *
+   * @defaultValue `false`.
    */
   commonFiles?: boolean
 }
 
+/** The options of `createChats`. */
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
-  /** Responds only with the name of the stream. The tab reads it from the nodes, with `directFetch`. */
+  /**
+   * Your server responds only with the name of a stream, and the browser reads the answer from the nodes. It
+   * then needs no open connection to your server. The transport of `useChat` must use
+   * [`directFetch`](#directfetch). This option implies [`storedOnly`](javascript.md#storedonly).
+   *
+   * @defaultValue `false`.
+   */
   direct?: boolean
-  /** Stores the user messages and the answers. Without its own `ttlSeconds`, the history has no TTL. */
+  /**
+   * Stores the user messages and the answers as a chat. Without it, the adapter stores only the stream of
+   * each answer, and you keep the messages in your own database. `chats.handle`, the hooks and all methods
+   * that read or change messages need this option.
+   *
+   * The history does not expire by default. To delete chats that nobody uses, give it a TTL here or with a
+   * [rule](guides/rules.md). Choose at least 30 seconds.
+   *
+   * ```ts
+   * createChats(mainstem, { history: { ttlSeconds: 90 * 86400 } })
+   * ```
+   *
+   * @defaultValue `false`.
+   */
   history?: boolean | { ttlSeconds?: number }
   /**
-   * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and no
-   * model starts without the nodes. Default: `"page"`.
+   * Where the messages for the model come from. With `"page"`, the model gets the messages that the browser
+   * has sent. With `"store"`, it gets the stored history, and only the last message of the request counts.
+   * No model then starts while the nodes are down. `"store"` needs `history`.
+   *
+   * **Choose `"store"` if your tools have effects,** because a browser can otherwise
+   * [invent an approval](chat-behaviour.md#what-a-browser-can-add). The requests of `useSharedChat` always
+   * use the stored history, but a user can send other requests to the same route.
+   *
+   * @defaultValue `"page"`.
    */
   context?: "page" | "store"
   /**
-   * The most user messages, each with its answer, that a model gets from the store. Beyond them, it loses a third at
-   * once, so that the beginning of its prompt stays the same for the next turns. Default: 50.
+   * The most turns that a model gets from the stored history. Lower it to save tokens.
+   * [What a model gets](chat-behaviour.md#what-a-model-gets) explains which turns of a longer chat are left
+   * out.
+   *
+   * @defaultValue `50`.
    */
   contextTurns?: number
   /**
-   * The most bytes of messages that a model gets from the store, and that a page of the history has. Both have at least
-   * one turn. A larger user message is refused. Default: no limit for a model, and 32 MiB for the page of a tab.
+   * The most [bytes](limits.md#chats) of messages that a model gets from the stored history. A page of the
+   * history has the same limit, and a larger user message gets status 413. A model and a page always get at
+   * least one turn. Set it if you do not trust your users, because each request holds these bytes in memory.
+   * 8 MiB hold a long book. With this option, the large requests of one prefix
+   * [take turns](limits.md#large-requests-at-once).
+   *
+   * @defaultValue no limit for a model, and 32 MiB for the page that a tab gets.
    */
   maxContextBytes?: number | undefined
   /**
-   * The names of all tools that run in the browser. With `context: "store"`, a browser can supply only their results.
-   * Default: the tools that a finished answer could have run, and has left without a result.
+   * The names of all tools that run in the browser. With `context: "store"`, a browser can supply results
+   * only for these tools, and a result for another tool gets status 409.
+   *
+   * The default is usually right, because your server would have run its own tools before the answer
+   * finished. Name the tools if one of them needs an approval, or if you set `sendFinish: false`.
+   *
+   * @defaultValue each tool whose call a finished answer has left without a result.
    */
   pageTools?: readonly string[]
   /**
-   * A user message stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`.
+   * What happens if a user message arrives while an answer is running. `"replace"` stops the running answer.
+   * `"wait"` answers the new message afterwards. `"steer"` passes it to the running model between two steps,
+   * with [`run.steer`](#runsteer). The last two need `history`.
+   * [The guide](guides/chats.md#send-a-message-during-an-answer) has an example.
+   *
+   * @defaultValue `"replace"`.
    */
   overlap?: Overlap
-  /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
+  /**
+   * If a model is silent for this time, the response gets a comment, so that proxies keep the connection
+   * open. `0` sends no comments.
+   *
+   * @defaultValue `15`.
+   */
   keepAliveSeconds?: number
   /**
-   * An answer fails if `generate` yields no chunk for this time, also during a tool. Default: 600 with `handle`, and
-   * otherwise 0, which sets no limit.
+   * An answer fails if your model yields no chunk for this time. This ends an answer whose provider hangs.
+   * The time also runs while a tool works, so choose more than your slowest tool needs.
+   *
+   * @defaultValue `600` with `chats.handle`, and otherwise `0`, which sets no limit.
    */
   silenceSeconds?: number | undefined
   /**
-   * For how long the request of a tab waits for a change. Lower it if your host ends functions earlier. Default and
-   * maximum: 25.
+   * An open tab follows its chat with a request that waits for a change. This is the longest time that the
+   * request waits, and cannot exceed 25. If your host ends functions after 10 seconds, set it to 8.
+   *
+   * @defaultValue `25`.
    */
   pollSeconds?: number
   /**
-   * The most live reads that the waiting tabs of the prefix hold in this process. Further chats are checked each second.
-   * Default: 32, or no limit as long as the client has served only one prefix.
+   * The most [live reads](limits.md#live-reads-of-tabs) that the open tabs of one prefix hold in this
+   * process. Further chats are checked each second. Raise it if hundreds of users share each of several
+   * prefixes.
+   *
+   * @defaultValue `32`, or no limit as long as the client has served only one prefix.
    */
   maxLiveReads?: number | undefined
 }

@@ -9,8 +9,11 @@ import { Tally } from "./tally.ts"
 
 /** A call whose server has stopped before its result was stored. It may or may not have taken effect. */
 export interface InterruptedCall {
+  /** The ID of the call. */
   toolCallId: string
+  /** The name of the tool. */
   toolName: string
+  /** The input that the model has given to the tool. */
   input: unknown
 }
 

@@ -4,9 +4,13 @@ import { type ToolPart, toolsOf } from "./results.ts"
 
 /** The body that `useChat` sends. */
 export interface ChatRequest<M extends UIMessage = UIMessage> {
+  /** The ID of the chat. */
   id: string
+  /** The messages that the tab has sent. */
   messages: M[]
+  /** `"submit-message"` or `"regenerate-message"`. */
   trigger?: string | undefined
+  /** The message that the request edits, regenerates or continues. */
   messageId?: string | undefined
   /** The IDs of the last messages that the tab has shown. `SharedChatTransport` adds them. */
   seen?: string[] | undefined

@@ -4,8 +4,10 @@
 /** @ts-ignore A program that uses only `useChatList` need not have the package. */
 import type { UIMessage } from "ai"
 
+/** The values that `setMetadata` stores. */
 export type Metadata = Record<string, unknown>
 
+/** The [versions](chat-routes.md#follow-a-chat) of one message. */
 export interface Versions {
   /** The position of the shown version in `branches`. */
   index: number
@@ -13,12 +15,13 @@ export interface Versions {
   branches: string[]
 }
 
+/** The result of `chats.history`. */
 export interface HistoryPage<M extends UIMessage = UIMessage> {
   /** The messages for `useChat`, oldest first. They omit a running answer. */
   messages: M[]
   /** The option `before` for the older page, or `undefined` if there is none. */
   before: string | undefined
-  /** An answer to the last message is running. Pass this value as `resume` to `useChat`. */
+  /** Whether an answer is running. Pass this value as `resume` to `useChat`. */
   isAnswering: boolean
   /** The ID of the running answer, for `stop`. */
   answerId?: string
@@ -34,20 +37,27 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   attempts?: Record<string, number>
   /** The versions of each message that has several, by its ID. An edit or a regeneration adds one. */
   versions?: Record<string, Versions>
-  /** What `setMetadata` has stored with the chat, and with each message by its ID. */
+  /** What `setMetadata` has stored with the chat. */
   metadata?: Metadata
+  /** What `setMetadata` has stored with each message, by its ID. */
   messageMetadata?: Record<string, Metadata>
 }
 
-/** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
+/** The `state` of a chat in the list. */
 export type ChatState = "idle" | "running" | "needs-approval" | "failed"
 
+/** A chat in the list. */
 export interface ListedChat {
+  /** The ID of the chat. */
   id: string
   /** The beginning of the first user message, until the chat is renamed. It is empty if no user message has a text. */
   title: string
   /** The time of the last message, by the clock of its server, in the format of `Date.toISOString`. */
   time: string
+  /**
+   * `"idle"`, `"running"`, `"needs-approval"` if the answer waits for its user, or `"failed"`. A chat whose
+   * server has died during the last answer is `"failed"` too.
+   */
   state: ChatState
   /** The state is `"needs-approval"` because the answer waits for the result of a tool of the browser. */
   needsResult?: true
@@ -57,8 +67,9 @@ export interface ListedChat {
   metadata?: Record<string, unknown>
 }
 
+/** The result of `chats.list`. */
 export interface ChatListPage {
-  /** The chat with the last change first. */
+  /** The chats, the one with the newest message first. */
   chats: ListedChat[]
   /** The option `before` for the next page, or `undefined` if there is none. */
   before: string | undefined

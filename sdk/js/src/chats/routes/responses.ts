@@ -44,8 +44,14 @@ async function* withUrls(
 }
 
 /**
- * Returns a `fetch` for `DefaultChatTransport` that reads the answers of a server with the option `direct` from the
- * nodes. The tab then needs no open connection to the application, and also receives the will of a killed server.
+ * Returns a `fetch` for a transport, if your server has the option [`direct`](#direct). It sends the
+ * request to your server, and then reads the answer from the nodes, with a `Reader` that has a
+ * [token](javascript.md#tokens-for-browsers). The tab thus also receives the will if your server dies. The
+ * optional second argument replaces the global `fetch` for the requests to your server.
+ *
+ * ```ts
+ * const transport = new DefaultChatTransport({ fetch: directFetch(reader) })
+ * ```
  */
 export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
   return async (input, init) => {

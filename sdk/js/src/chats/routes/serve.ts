@@ -23,21 +23,67 @@ import { responseOfView } from "./responses.ts"
 import { responseOfChanges, responseOfEvents, responseOfOlder } from "./resume.ts"
 import type { ChatScope } from "./scope.ts"
 
+/** The options of `chats.handle`. */
 export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**
-   * Gets the body of each valid user message, edit or approval before anything changes. Return a response to refuse it.
-   * The tab shows the text of this response.
+   * Gets the body of each valid request that would start an answer, before the chat changes. Return a
+   * response to refuse the request, and the hook shows its text as the error. `check` also gets edits,
+   * approvals and repeated requests, so [deduct a credit where the model starts](guides/database.md).
+   *
+   * @defaultValue none.
    */
   check?: (body: ChatBody<M>) => Response | undefined | void | Promise<Response | undefined | void>
-  /** The same for each upload, with the ID of its chat. It precedes the user message, and thus `check`. */
+  /**
+   * Gets each uploaded file before it is stored. Return a response to
+   * [refuse the file](guides/attachments.md#refuse-a-file). A browser uploads its files before it sends
+   * their message, so this function runs before `check`.
+   *
+   * ```ts
+   * await chats.handle(request, generate, {
+   *   checkFile(file) {
+   *     if (file.type !== "image/png") return new Response("Only PNG.", { status: 415 })
+   *   },
+   * })
+   * ```
+   *
+   * @defaultValue none.
+   */
   checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>
-  /** Replaces the option `overlap` of the chats. */
+  /**
+   * Replaces the option of the chats for this request. With a function, the user can choose.
+   *
+   * ```ts
+   * await chats.handle(request, generate, {
+   *   overlap: (body) => (body.isUrgent ? "replace" : "wait"),
+   * })
+   * ```
+   *
+   * @defaultValue the [`overlap`](#overlap) of the chats.
+   */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
-  /** The value of `run.data`, such as the user. With `createRuns`, it is stored as JSON of at most 16 KiB. */
+  /**
+   * A value of your server that `generate` gets as `run.data`, such as the user. You need it for
+   * [runs that continue](#runs-that-continue), because the next server does not have the request.
+   *
+   * For such runs, the value is stored as JSON of at most 16 KiB in the folder of the chat. If users can
+   * read this folder with a token, put no secret into it.
+   *
+   * @defaultValue `undefined`.
+   */
   data?: D | ((body: ChatBody<M>) => D | Promise<D>)
-  /** The path of the routes, such as "/api/chat". It is needed only if it ends with "/stream". */
+  /**
+   * The path of your route. With it, requests for other paths get status 404. You must set it if the path
+   * itself ends with `/stream`, because `handle` would take it for the route of one chat.
+   *
+   * @defaultValue any path.
+   */
   api?: string
-  /** The limit for a JSON body. Default: 32 MiB, because a tab of `useChat` sends all messages with their files. */
+  /**
+   * The size of the largest JSON body. The default is high because `useChat` sends all messages with their
+   * files in each request. If all your browsers use `useSharedChat`, you can lower it.
+   *
+   * @defaultValue 32 MiB.
+   */
   maxBodyBytes?: number
 }
 

@@ -27,39 +27,81 @@ export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Sourc
 export interface RunningAnswer {
   /** The earlier name of `answerId`. */
   id: string
-  /** Passes the user messages with `overlap: "steer"` from all servers to this object, and returns it. */
+  /**
+   * With `overlap: "steer"`, passes the user messages that arrive during this answer to the model, from
+   * whichever server receives them. It takes a steering object of version 7 of the AI SDK, and returns it.
+   * [The guide](guides/chats.md#send-a-message-during-an-answer) has a whole example.
+   *
+   * ```ts
+   * const experimental_steering = run.steer(experimental_createSteering())
+   * ```
+   */
   steer: <S extends Steering>(steering: S) => S
 }
 
 /** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
 export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
-  /** Its ID, for `stop`. */
+  /** The ID of the answer, for `chats.stop`. */
   answerId: string
-  /** The body of its request, with the fields that the application has added in the browser. */
+  /** The body of the request, with the fields that you have added in the browser. */
   body: Record<string, unknown>
-  /** The history has messages before those that the model gets. */
+  /** Whether the history has messages before those that the model gets. */
   hasOlder: boolean
-  /** Adds older user messages with their answers, by default 50, and returns all messages for the model. */
-  loadOlder: (options?: { limit?: number }) => Promise<M[]>
-  /** The prefix and the escaped ID of its chat. */
-  chat: string
-  /** The number of this attempt, from 1. Only a run of `createRuns` has several. */
-  attempt: number
-  /** The option `data` of its request, as JSON has stored it. */
-  data: D
   /**
-   * The calls that were running when the last attempt ended. In the messages, their error says that the outcome is
-   * unknown.
+   * Adds older turns from the history, and returns all messages for the model. Call it if `run.hasOlder` is
+   * true and your model needs more. `hasOlder` is always `false` if the model has started while the nodes
+   * were down.
+   *
+   * ```ts
+   * const all = run.hasOlder ? await run.loadOlder() : messages
+   * ```
    */
+  loadOlder: (options?: {
+    /**
+     * The number of turns to add. `Infinity` loads the whole chat. One call adds at most
+     * [`maxContextBytes`](#maxcontextbytes).
+     *
+     * @defaultValue `50`.
+     */
+    limit?: number
+  }) => Promise<M[]>
+  /** The prefix and the escaped ID of the chat. */
+  chat: string
+  /**
+   * The number of this attempt, from 1. Only a run of `createRuns` has several. The first call of your
+   * function [can have a higher number](chat-behaviour.md#what-can-happen-twice).
+   */
+  attempt: number
+  /** The option [`data`](#data) of the request. With `createRuns`, it has passed through JSON. */
+  data: D
+  /** The [tool calls that were running](chat-behaviour.md#interrupted-tools) when the last attempt ended. */
   interrupted: InterruptedCall[]
   /**
-   * Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each
-   * step.
+   * Waits until all chunks so far are stored, and makes the next attempt keep them. You need it only if your
+   * function is a generator. The next attempt normally keeps the chunks up to the last tool call, tool
+   * result or finished step. A loop without tools should call `save` after each of its steps.
    */
   save: () => Promise<void>
   /**
-   * Returns options for `streamText` whose tools wait for the store. With them, it repeats the interrupted calls of
-   * idempotent tools.
+   * Returns options for `streamText`. With them, a tool starts only when its call is stored, and the next
+   * step begins only when its result is stored. A tool that has finished therefore never runs again in a
+   * later attempt.
+   *
+   * ```ts
+   * const options = await run.prepare({ tools, stopWhen: stepCountIs(20) })
+   * const result = streamText({ model, ...options })
+   * ```
+   *
+   * For a `ToolLoopAgent`, pass `tools`, `prepareStep` and `stopWhen` to its constructor, and `messages` and
+   * `abortSignal` to `stream`.
+   *
+   * After a stop, a result that arrives within five seconds is kept, also without `createRuns`. The model
+   * gets such a late result only with [`context: "store"`](#context), and only from these tools or from
+   * [your own loop](#tools-in-your-own-loop). A tool that yields its results has no late result, because its
+   * last one can be a fragment. Any other tool should throw if the abort has cut its work.
+   *
+   * The prompt of a later attempt [differs in a few details](#what-the-stored-answer-changes) from that of
+   * the AI SDK alone.
    */
   prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
 }

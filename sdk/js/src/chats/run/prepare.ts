@@ -10,26 +10,83 @@ import {
 import { InvalidRequestError } from "../../errors.ts"
 import { nameOf, type ToolPart } from "../format/results.ts"
 
+/** The options of `run.prepare`. */
 export interface PrepareOptions<T extends ToolSet> {
+  /**
+   * Your tools. If a tool yields preliminary results, write its `execute` as an `async function*`. Other
+   * kinds of functions lose these results.
+   *
+   * @defaultValue no tools.
+   */
   tools?: T
   /**
-   * The tools that may run again after an interruption. The repetition has the same `toolCallId`, so use it as the key
-   * for the service behind the tool.
+   * The names of the tools that are safe to run twice. The next attempt repeats an interrupted call of such
+   * a tool, and the model gets its result instead of an error. The repetition has the same `toolCallId`, so
+   * use this ID as the idempotency key for the service behind the tool.
+   * [Some calls cannot be repeated](#tools-in-a-run-that-continues).
+   *
+   * Each name must be that of a tool with `execute`, or `prepare` throws an `InvalidRequestError`. If your
+   * users have different tools, build the list from those of the current user.
+   *
+   * @defaultValue none.
    */
   idempotent?: readonly (keyof T & string)[]
-  /** Your own function of this name. The result has one that first waits until the store has the last step. */
+  /**
+   * Your own `prepareStep`. Pass it here and not to `streamText`, where it would replace the function that
+   * waits for the storage of each step. Its `stepNumber` and `steps` cover all attempts.
+   *
+   * The `messages` and `instructions` that it returns hold for later steps, so the stream of the run stores
+   * them. The routes keep them from the browser, but a token for the user's folder can read them. A later
+   * attempt calls your function again only for these finished steps:
+   *
+   * - Step 0, so that the function can set its variables. The stored messages and instructions still apply.
+   * - A step whose tools this attempt runs.
+   * - A step in which it has returned a context, which is never stored.
+   * - A step in which it has returned messages or instructions that are not stored. This concerns instances of
+   *   classes, and the option [`direct`](#direct). To save quota, an attempt also stores at most 4,096 characters of
+   *   new instructions, and 16,384 of new messages. A summary of up to 256 KiB does not count, if it replaces at least
+   *   twice as much.
+   *
+   * Earlier steps lack files, contexts and the request. A result that has an instance of your own class is
+   * plain JSON. A step that a crash has cut has only plain JSON, and no sources. It keeps its `usage` and
+   * its metadata if you also pass [`stopWhen`](#stopwhen), unless your function has chosen the model by a
+   * string.
+   *
+   * If your function throws a `TypeError` without a `cause` in a later attempt, it is called once more with
+   * only the steps of this attempt, counted from 0. A tool that it has already forced is not forced again,
+   * and `onError` gets a warning.
+   *
+   * ```ts
+   * await run.prepare({
+   *   tools,
+   *   prepareStep: ({ stepNumber }) => (stepNumber > 10 ? { toolChoice: "none" } : {}),
+   * })
+   * ```
+   *
+   * @defaultValue none.
+   */
   prepareStep?: PrepareStepFunction<NoInfer<T>>
-  /** Your conditions for the end of the loop. The result has one that gives them the steps of all attempts. */
+  /**
+   * Your conditions for the end of the loop. They get the steps of all attempts, and the result then has the
+   * option `stopWhen` too. If the stored steps already meet a condition, the attempt ends the run without a
+   * call of the model. A `stopWhen` that you pass only to `streamText` counts the steps of one attempt.
+   *
+   * @defaultValue none.
+   */
   stopWhen?: StopCondition<NoInfer<T>> | StopCondition<NoInfer<T>>[]
 }
 
 /** Options for `streamText`. */
 export interface Prepared<T extends ToolSet> {
+  /** Your tools, which now wait until their call is stored. */
   tools: T
+  /** The messages, converted for the model. */
   messages: ModelMessage[]
+  /** The signal that stops the model. */
   abortSignal: AbortSignal
+  /** Waits until the last step is stored, and then calls your own `prepareStep`. */
   prepareStep: PrepareStepFunction<T>
-  /** It exists only if you have passed it. */
+  /** Your conditions, for the steps of all attempts. It exists only if you have passed it. */
   stopWhen?: StopCondition<T> | StopCondition<T>[]
 }
 

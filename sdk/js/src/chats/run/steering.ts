@@ -15,6 +15,7 @@ import type { Chat } from "../store/chat.ts"
 
 /** The result of `experimental_createSteering` of the AI SDK. */
 export interface Steering {
+  /** Passes a user message to the running model. */
   steer: (message: UserModelMessage, options: { id: string }) => unknown
 }
 

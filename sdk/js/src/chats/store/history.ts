@@ -25,20 +25,40 @@ import { branchOf, versionsOf } from "../log/versions.ts"
 import type { Chat } from "./chat.ts"
 import { oldCursorOf } from "./compat/old-format.ts"
 
+/** The options of `chats.history`. */
 export interface PageOptions {
+  /**
+   * For pagination, pass the `before` of the previous result.
+   *
+   * @defaultValue the end of the chat.
+   */
   before?: string | null | undefined
-  /** The number of user messages, each with its answer. Default: 25. */
+  /**
+   * The number of turns.
+   *
+   * @defaultValue `25`.
+   */
   limit?: number
-  /** The ID of a `Branch`, or one from `versions`. Default: the current branch. */
+  /**
+   * Reads another branch without switching to it. Pass an ID from `chats.branches` or from `versions`.
+   *
+   * ```ts
+   * const [other] = await chats.branches(id)
+   * if (other) show(await chats.history(id, { branch: other.id }))
+   * ```
+   *
+   * @defaultValue the current branch.
+   */
   branch?: string | null | undefined
 }
 
 /** A course of the chat that an edit or a regeneration has left. */
 export interface Branch<M extends UIMessage = UIMessage> {
+  /** The ID for `chats.openBranch`, and for the option `branch`. */
   id: string
   /** The ID of the last message that the current branch has too, if any. */
   after: string | undefined
-  /** The first message that differs. */
+  /** The first message that differs from the current branch. */
   message: M
 }
 

@@ -14,9 +14,19 @@ import { timeOfOldChat } from "./compat/old-times.ts"
 import { fileLabel } from "./files.ts"
 import { Polls } from "./polls.ts"
 
+/** The options of `chats.list`. */
 export interface ListChatsOptions {
+  /**
+   * For pagination, pass the `before` of the previous result. It is `undefined` after the last chat.
+   *
+   * @defaultValue the beginning of the list.
+   */
   before?: string | null | undefined
-  /** The number of chats. Default: 50. */
+  /**
+   * The number of chats.
+   *
+   * @defaultValue `50`.
+   */
   limit?: number | undefined
 }
 

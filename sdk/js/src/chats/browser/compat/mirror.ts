@@ -11,8 +11,9 @@ import { isHidden } from "../polling.ts"
 import { hasUserMessage, type Stored } from "../snapshot.ts"
 import { BrowserTools } from "../tools.ts"
 
+/** The argument of `onChange` of `transport.follow`. */
 export interface SharedState<M extends UIMessage = UIMessage> {
-  /** An answer is running, for this tab or for another one. */
+  /** Whether an answer is running, for this tab or for another one. */
   isAnswering: boolean
   /** The messages of other tabs that follow when the running answer has ended. */
   waiting: M[]
@@ -20,21 +21,40 @@ export interface SharedState<M extends UIMessage = UIMessage> {
   outcomes: NonNullable<HistoryPage["outcomes"]>
   /** The time of each stored message by its ID, as in the result of `history`. */
   times?: HistoryPage["times"]
-  /** `loadOlder` has more messages. */
+  /** Whether `loadOlder` has more messages. */
   hasOlder: boolean
   /** Why the tab is not following the chat at the moment, or that the server has not stored its last turn. */
   error: Error | undefined
 }
 
+/** The options of `transport.follow`. */
 export interface FollowOptions<M extends UIMessage = UIMessage> {
-  /** The ID of the chat. */
+  /** The ID of the chat. Pass the same one as to `useChat`. */
   id: string
-  /** The function of `useChat`. */
+  /** The function of this name that `useChat` returns. */
   setMessages: (update: (messages: M[]) => M[]) => void
+  /**
+   * Gets the part of the state that `useChat` lacks. For example, `status` of `useChat` covers only the
+   * requests of this tab, but `isAnswering` covers all devices.
+   *
+   * @defaultValue none.
+   */
   onChange?: ((state: SharedState<M>) => void) | undefined
   /**
-   * The function that `useChat` has too. With it, the tab takes over the calls that a closed tab has left open, and
-   * keeps other tabs from running its own calls.
+   * If you have tools in the browser, pass the same function as to `useChat`, and let the route of the chat
+   * accept `PATCH`. One open tab then runs each call,
+   * [as with the hook](chat-behaviour.md#tools-in-the-browser).
+   *
+   * ```ts
+   * const { setMessages } = useChat({ id, transport, onToolCall })
+   * transport.follow({ id, setMessages, onToolCall })
+   * ```
+   *
+   * Without this option, a call stays open if the user reloads while it runs. Also, if a call takes more
+   * than two seconds, another tab with `useSharedChat` runs it a second time. A tab with version 0.2.0 of
+   * this package has the same two problems.
+   *
+   * @defaultValue none.
    */
   onToolCall?: ChatOnToolCallCallback<M> | undefined
 }

@@ -23,7 +23,20 @@ export type { FollowOptions, SharedState }
 
 type SentRequest<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
 
-/** A transport for `useChat` that continues a broken response, and with `follow` shows what other devices do. */
+/**
+ * A transport for `useChat` that continues a broken response. It takes the options of
+ * `DefaultChatTransport`. For example, if your server has `context: "store"`, the browser needs to send
+ * only its last message:
+ *
+ * ```ts
+ * import { SharedChatTransport } from "@mainstem/sdk/ai-sdk"
+ *
+ * const transport = new SharedChatTransport({
+ *   prepareSendMessagesRequest: ({ id, messages, trigger, messageId }) =>
+ *     ({ body: { id, messages: messages.slice(-1), trigger, messageId } }),
+ * })
+ * ```
+ */
 export class SharedChatTransport<M extends UIMessage = UIMessage> implements ChatTransport<M> {
   readonly #options: HttpChatTransportInitOptions<M>
   readonly #own = new Set<OwnRequest>()
@@ -35,7 +48,10 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     this.#options = options
   }
 
-  /** Keeps the messages of the tab equal to the chat, until the returned function is called. */
+  /**
+   * Keeps the messages of `useChat` equal to the stored chat, until you call the function that it returns.
+   * It replaces all messages of the tab, so render a greeting outside of them.
+   */
   follow(options: FollowOptions<M>): () => void {
     const earlier = this.#mirror
     const mirror = new Mirror(options, this.#routeOf(options.id), this.#own)
@@ -45,17 +61,22 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     return () => mirror.close()
   }
 
-  /** Stops the answer that the tab shows, on whichever server it runs. It cannot hit a later one. */
+  /**
+   * Stops the answer that the tab shows, on whichever server it runs. It cannot hit a later answer. Use it
+   * for your stop button. The function `stop` of `useChat` only ends the request of this tab, and the model
+   * goes on.
+   */
   async stop(): Promise<void> {
     if (!this.#mirror) throw new InvalidRequestError("The transport has no chat. Call follow first.")
     await this.#mirror.stop()
   }
 
-  /** Adds the page of messages before the first one. */
+  /** Adds the 25 turns before the first message of the tab. */
   async loadOlder(): Promise<void> {
     await this.#mirror?.loadOlder()
   }
 
+  /** Sends a request, and returns the chunks of its answer. */
   async sendMessages(request: SentRequest<M>): Promise<ReadableStream<UIMessageChunk>> {
     const { chatId, abortSignal: signal, trigger, messageId } = request
     const message = request.messages.at(-1)
@@ -78,7 +99,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     }
   }
 
-  /** `follow` shows a running answer, so the option `resume` of `useChat` has no effect. */
+  /** Returns `null`. The option `resume` of `useChat` has no effect, because `follow` shows a running answer. */
   reconnectToStream(): Promise<null> {
     return Promise.resolve(null)
   }
