@@ -1,4 +1,5 @@
-// Lets the appends of several writers share one request.
+// Lets the appends of several writers share one request. Appends go alone with older nodes, with an authorisation
+// service, in browsers, in Cloudflare Workers, and behind a proxy that refuses /v1/appends.
 import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"

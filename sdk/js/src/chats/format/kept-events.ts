@@ -1,5 +1,12 @@
 // Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need
 // about as much room as the message. _chats/format/kept_events.py keeps the same events.
+//
+// - The deltas of a part become one event, also if those of other parts lie between them.
+// - Updates of metadata are merged.
+// - A result replaces the preliminary ones, a data part the one with its ID, and the whole input of a call its deltas.
+// - Transient parts, the text of a step that is reset, and all events after an error are omitted.
+// - Of server-sent events, only the text stays. AG-UI loses its state, snapshots, steps, and custom and raw events.
+// - An event of an unknown type stays, because a later reader can need it.
 import { GuessedText, Piece } from "./compat/guessed-text.ts"
 import { type Fields, isFields, typeOf } from "./fields.ts"
 import { beginsEvent, hasJsonLines, isAgUi, pieceOfLine, valuesOfBody } from "./formats.ts"

@@ -1,4 +1,7 @@
 // The small values that an application stores with a chat and with its messages.
+//
+// Those of a chat are in its state and its labels. Those of messages are a chain of entries in which each takes over
+// the smaller ones, as with deletions. A page of the history thus reads a logarithmic number of them.
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { isFields } from "../format/fields.ts"
 import { merged, type Metadata } from "../format/views.ts"

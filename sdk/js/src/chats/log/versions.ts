@@ -1,5 +1,8 @@
 // The versions of a message are the messages with the same parent. The log has no list of them. But each one is the
-// step that follows this parent, or a `branch` entry that opens it.
+// step that follows this parent, or a `branch` entry that opens it. An ordinary turn reads no such entry.
+//
+// The search is limited. A page of a very long chat can lack a version that was made much later than its messages and
+// then left again. `chats.branches` still lists it.
 import { GoneError, ignore } from "../../errors.ts"
 import { beginsMessage } from "../format/events.ts"
 import type { Versions } from "../format/views.ts"
