@@ -33,6 +33,7 @@ var (
 		"RUN_STARTED", "RUN_FINISHED", "RUN_ERROR", "TOOL_CALL_END", "TOOL_CALL_RESULT", // of AG-UI
 		"STREAMS_URL", "STREAMS_KEY", "MAINSTEM_ORIGIN", // of the examples of 0.2.0, which releases.md names
 		"server.ts", "server.py", // of the examples
+		"server.js", "NEXT_MANUAL_SIG_HANDLE", // of Next.js
 		"mainstem_server", "mainstem_node", // of the wheel
 		"transport.follow", "transport.stop", // of the JavaScript package
 		"no space left on device", "input/output error", "freeze of the leader"}
