@@ -4,9 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -187,6 +191,30 @@ func TestAStopEndsOnlyTheRunThatIsMeant(t *testing.T) {
 	if got := listedRuns(t, base, "runs/chat/"); !strings.Contains(got, "chats/a a running") || !strings.Contains(got, "full/chat a stopped") {
 		t.Errorf("got\n%swant only one stopped run", got)
 	}
+}
+
+func TestAStopWaitsForARunThatIsStarting(t *testing.T) {
+	_, base := dev(t)
+	w := runWriter{t: t, base: base}
+	w.lease("a.1", "", false)
+	node, _ := url.Parse(strings.TrimSuffix(base, "/v1/stream"))
+	var looks atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodHead && strings.HasSuffix(r.URL.Path, "/answers/a") {
+			switch looks.Add(1) { // The command finds no stream, then an empty one, and then the request.
+			case 2:
+				w.put("chats/a/answers/a", "", "")
+			case 3:
+				ofStreams(t, base, `{"mainstem":"job","job":{"key":"a"}}`, "append", "chats/a/answers/a")
+			}
+		}
+		httputil.NewSingleHostReverseProxy(node).ServeHTTP(out, r)
+	}))
+	defer proxy.Close()
+	works(t, proxy.URL+"/v1/stream", "", "stopped chats/a/answers/a", "runs", "runs/chat/", "--stop", "a")
+
+	w.lease("b.1", "", true)
+	works(t, base, "", "its state is deleted", "runs", "runs/chat/", "--stop", "b")
 }
 
 func TestRunsNamesTheMissingRight(t *testing.T) {

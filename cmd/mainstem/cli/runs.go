@@ -108,7 +108,7 @@ func (r *runsCommand) listRuns(ctx context.Context, c *client.Client, args []str
 	case len(args) > 0:
 		r.note("%s has no runs; `mainstem runs` without a folder lists all runs", folders[0])
 	default:
-		r.note("no runs were found among the streams that you may read; for packages of version 0.3.0, pass their folder")
+		r.note("no runs were found; the list omits runs that have ended, and folders that you may not read or that only 0.3.0 uses")
 	}
 	for _, run := range all {
 		err = cmp.Or(err, run.Refusal)

@@ -59,6 +59,9 @@ func leaseOf(info client.Info) (l lease, ok bool) {
 // stem is the name without the attempt.
 func (l lease) stem() string { return l.folder + l.key + "." }
 
+// canBeStarting reports whether the server of the lease may still be about to create the stream of the run.
+func (l lease) canBeStarting() bool { return !l.Closed && l.attempt <= 1 && !isPaused(l) }
+
 // listLeases returns the lease streams with some prefixes, grouped by their stem.
 func listLeases(ctx context.Context, c *client.Client, prefixes ...string) (map[string][]lease, error) {
 	groups := map[string][]lease{}

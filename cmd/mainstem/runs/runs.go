@@ -126,7 +126,7 @@ func (r *Run) readState(ctx context.Context, c *client.Client) error {
 		return err
 	case info.Closed:
 		r.State = outcomeOf(info)
-	case isMissing && (l.Closed || l.attempt > 1 || isPaused(l)):
+	case isMissing && !l.canBeStarting():
 		r.State = Deleted
 	case l.Closed:
 		r.State = Waiting

@@ -8,17 +8,27 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"time"
 
 	"mainstem/client"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
+
+const (
+	// startWait exceeds the default lease, after which a run whose server has died is no longer starting.
+	startWait  = 15 * time.Second
+	startPause = 200 * time.Millisecond
+)
+
+var errStarting = errors.New("the run is still starting, so nothing was stopped; repeat the command")
 
 // noRunError matches client.ErrNotFound.
 type noRunError struct{ answer string }
 
 func (e noRunError) Is(target error) bool { return target == client.ErrNotFound }
 func (e noRunError) Error() string {
-	return fmt.Sprintf("no run has the answer %q, so it may have ended; `mainstem runs FOLDER` lists the runs", e.answer)
+	return fmt.Sprintf("no run has the answer %q; it has ended, or this is no value from the column ANSWER of `mainstem runs`", e.answer)
 }
 
 // Stop stops the run with an answer ID, or with the name of its stream. It also accepts a run that has ended. In both cases,
@@ -43,7 +53,7 @@ func Stop(ctx context.Context, c *client.Client, answer string, folders ...strin
 		}
 		r.leases = append(r.leases, other.leases...)
 	}
-	if err := r.close(ctx, c); err != nil {
+	if err := r.closeWhenStarted(ctx, c); err != nil {
 		return nil, withRights(err, "a stop needs the scopes read and append for the chat")
 	}
 	if err := r.release(ctx, c); err != nil {
@@ -53,13 +63,44 @@ func Stop(ctx context.Context, c *client.Client, answer string, folders ...strin
 	return r, r.readState(ctx, c)
 }
 
-// close closes the stream of the run, unless it has ended. All formats of a run have the same last event. A lost run needs no
-// label `stop`, because an attempt aborts its model when its stream fails.
+// closeWhenStarted waits for a run whose server has created the lease stream, but has not stored the request yet.
+func (r *Run) closeWhenStarted(ctx context.Context, c *client.Client) error {
+	for deadline := time.Now().Add(startWait); ; {
+		// The lease comes first, because a server can store the request and release the run between the two requests.
+		isHeld, err := r.isHeldByRequest(ctx, c)
+		if err != nil {
+			return err
+		}
+		if err = r.close(ctx, c); !isHeld {
+			return ignore(err, errStarting)
+		}
+		if !errors.Is(err, errStarting) || time.Now().After(deadline) {
+			return err
+		}
+		if err := tasks.Sleep(ctx, startPause); err != nil {
+			return err
+		}
+	}
+}
+
+// isHeldByRequest reports whether the server that got the request still holds the lease.
+func (r *Run) isHeldByRequest(ctx context.Context, c *client.Client) (bool, error) {
+	l := newest(r.leases)
+	info, err := c.Head(ctx, l.Name)
+	l.Info = info
+	return err == nil && l.canBeStarting(), ignore(err, client.ErrNotFound)
+}
+
+// close closes the stream of the run, unless it has ended. It returns errStarting if the stream is missing or empty. All formats
+// of a run have the same last event. A lost run needs no label `stop`, because an attempt aborts its model when its stream fails.
 func (r *Run) close(ctx context.Context, c *client.Client) error {
 	info, err := c.Head(ctx, r.Stream)
-	if isAbsent(err) || info.Closed {
+	switch {
+	case info.Closed:
 		return nil
-	} else if err != nil {
+	case isAbsent(err), info.NextIndex != nil && *info.NextIndex == 0:
+		return errStarting
+	case err != nil:
 		return err
 	}
 	if info.Earliest == "" { // Otherwise a retention has removed the key.
@@ -88,8 +129,8 @@ func (r *Run) checkKey(ctx context.Context, c *client.Client) error {
 	if slices.ContainsFunc(r.leases, func(l lease) bool { return l.key == first.Job.Key }) {
 		return nil
 	}
-	return fmt.Errorf("%s does not belong to the lease stream %s, so nothing was stopped; repeat the command if the run is "+
-		"starting, and otherwise delete this lease stream", r.Stream, newest(r.leases).Name)
+	return fmt.Errorf("%s does not belong to the lease stream %s, so nothing was stopped; check that you have passed "+
+		"the folder of the application", r.Stream, newest(r.leases).Name)
 }
 
 // release lists the lease streams again, because a server can have taken the run before its close.

@@ -120,7 +120,7 @@ export async function stopRun({ name, leases }) {
   const stream = await getStreams({ name }).catch(ignore(404, 410))
   if (stream && !stream.closed) {
     // A forged lease stream must not lead an operator to the answer of another user. A retention can remove the key.
-    const key = stream.earliest_offset ? leases[0].key : (await readFirst(name))?.job?.key
+    const key = stream.earliest_offset ? leases[0].key : await keyOf(name)
     if (!leases.some((l) => l.key === key)) throw new Error("The answer does not belong to this lease stream, so nothing was stopped.")
     await close(name).catch(ignore(404, 409))
   }
@@ -129,6 +129,13 @@ export async function stopRun({ name, leases }) {
       if (lease.labels?.take_within) await write("PATCH", lease.name, { "Stream-Labels": "take_within=" }).catch(ignore(404))
     }
   }
+}
+
+/** @param {string} name */
+async function keyOf(name) {
+  const first = await readFirst(name)
+  if (first === undefined) throw new Error("The run is still starting, so nothing was stopped. Try again in a few seconds.")
+  return first?.job?.key
 }
 
 /** close omits the event, and then the label, if a quota or a disk is full. @param {string} name */

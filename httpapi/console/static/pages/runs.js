@@ -48,7 +48,7 @@ const rows = (runs, update) => table("Runs", runs, {
 })
 
 const confirmStop = (run, update) => dialog("Stop this run?", [h("p", userText(displayName(run.name))),
-  h("p.muted", "Its model is aborted, and no server continues it. The chat keeps what the run has written.")], "Stop", async () => {
+  h("p.muted", "Its model is aborted. The chat keeps what the run has written, and only its user can continue it.")], "Stop", async () => {
   await stopRun(run)
   toast("The run has ended.")
   await update()
