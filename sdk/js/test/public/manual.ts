@@ -59,12 +59,8 @@ declare const tools: { search: import("ai").Tool<{ query: string }, string> }
 export const agent: import("@mainstem/sdk/ai-sdk").GenerateRun = async (_signal, messages, run) =>
   streamWithUsage(messages, { model, ...(await run.prepare({ tools })) })`
 
-let compiled: ReturnType<typeof compile> | undefined
-
-/** Returns the program. All tests share it, because it takes seconds. */
-export const compileExamples = () => (compiled ??= compile())
-
-function compile() {
+/** Returns the program. */
+export function compileExamples() {
   const files = new Map([[join(root, "test/context.ts"), context]])
   for (const page of pages) {
     // Other tests run the examples that name a file.

@@ -28,7 +28,7 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**
    * Gets the body of each valid request that would start an answer, before the chat changes. Return a
    * response to refuse the request, and the hook shows its text as the error. `check` also gets edits,
-   * approvals and repeated requests, so [deduct a credit where the model starts](guides/database.md).
+   * approvals and repeated requests, so [deduct a credit where the model starts](guides/database.md#deduct-a-credit).
    *
    * @defaultValue none.
    */
