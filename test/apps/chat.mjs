@@ -164,7 +164,7 @@ const messages = texts.map((text, i) => ({ id: `${i}`, role: i % 2 ? "assistant"
 await createChats(admin, { prefix: `users/${user}/chats/`, history: { ttlSeconds: 3600 } }).addMessages("long", messages)
 await see(ada, turns[0])
 assert.deepEqual(await titles(ada), [turns[0], question])
-if (env.SCREENSHOTS === "true") await ada.setViewportSize({ width: 900, height: 720 }) // The README has about this width.
+if (env.SCREENSHOTS === "true") await ada.setViewportSize({ width: 980, height: 700 }) // The README has about this width.
 for (const colorScheme of ["dark", "light"]) {
   await ada.emulateMedia({ colorScheme })
   await screenshot(ada, colorScheme)
@@ -219,11 +219,11 @@ await tab.reload()
 for (const page of [ada, tab]) await see(page, "Stopped")
 await expectAnswer([ada, tab], "four")
 
-// A response of the model that breaks is an error.
+// An error of the model that is no outage fails the answer.
 call = await askMock(ada, "Fail")
 call.say("five")
 await expectAnswer([ada], "five")
-call.response.destroy()
+call.response.end(`data: ${JSON.stringify({ error: { type: "invalid_request_error", message: "Refused." } })}\n\n`)
 await see(ada, "The model has failed")
 await lists(tab, "Failed")
 await expectAnswer([ada], "five")
