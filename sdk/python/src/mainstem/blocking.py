@@ -11,7 +11,7 @@ import threading
 import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import AbstractContextManager, closing, suppress
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
@@ -608,10 +608,20 @@ class Runs:
         """Like `mainstem.Runs.idle`."""
         self._chats._mainstem._thread.run(self._runs.idle())
 
-    def _start_model(self, call: ModelCall) -> None:
+    def _start_model(self, call: ModelCall) -> asyncio.Future[None]:
         thread = next(one for one in self._chats._mainstem._threads.copy().values() if one._is_current())
-        context = frameworks.model_context(frameworks.framework_of_process())
-        thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context))
+        ended: asyncio.Future[None] = asyncio.Future()
+
+        @contextmanager
+        def context() -> Generator[None, None, None]:
+            try:
+                with frameworks.model_context(frameworks.framework_of_process()):
+                    yield
+            finally:
+                thread.call(functools.partial(ended.set_result, None))
+
+        thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context()))
+        return ended
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.

@@ -1,7 +1,8 @@
-"""Runs that their first server only reserves: `max_runs`, and `job` with `take`. test_celery.py has real workers."""
+"""Runs that their first server only reserves: `max_runs`, and `job` with `take`. See also test_celery_runs.py."""
 
 import asyncio
 import logging
+import signal
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -131,6 +132,48 @@ async def test_waiting_message_frees_the_only_worker_for_the_run_before_it(site:
     for name in names[1], names[0], names[1].replace(".new", ".1"):
         await runs.take(name)
     assert await site.settled() == (["q1", "a", "q2", "a"], [])
+
+
+async def test_broker_that_hangs_gets_few_calls_and_delays_no_end(site: Site) -> None:
+    names: list[str] = []
+
+    async def job(name: str) -> None:
+        names.append(name)
+        await asyncio.Event().wait()
+
+    runs, calls = site.server(job=job), []
+    for number in range(6):
+        site.name = f"{site.prefix}{number}"
+        calls.append(site.ask(runs))
+        await eventually(lambda: calls[-1].status)
+    await eventually(lambda: len(names) >= 4)
+    assert len(names) == 4
+    times.change(flush=0.01)
+    await runs.hand_over()
+    times.reset()
+    await site.server(saying("a")).start()
+    assert [text_in((await call).body) for call in calls] == ["a"] * 6
+
+
+async def test_web_server_does_not_wait_for_the_answers_of_workers(site: Site) -> None:
+    class Server:
+        should_exit = False
+
+        def on_signal(self, *_: object) -> None:
+            self.should_exit = True
+
+    times.change(keep_alive=0.01)
+    handler = signal.signal(signal.SIGTERM, Server().on_signal)
+    try:
+        asked = site.ask(site.server(job=lambda _: None))
+        await eventually(lambda: asked.status)
+        reading = site.get(f"/c/stream?answer={asked.headers['mainstem-answer']}&from=0")
+        await eventually(lambda: reading.status)
+        signal.raise_signal(signal.SIGTERM)
+        await eventually(lambda: reading.is_complete)
+    finally:
+        signal.signal(signal.SIGTERM, handler)
+    assert (reading.status, b"[DONE]" in reading.body) == (200, False)
 
 
 async def test_bad_arguments(site: Site) -> None:

@@ -53,11 +53,18 @@ class Settings:
     format: DeclaredFormat | None
     max_attempts: int
     grace_seconds: float
-    start_model: Callable[[StepwiseCall], None]
+    start_model: Callable[[StepwiseCall], asyncio.Future[None]]
+    """Its result is done when the model has returned."""
     on_start: Callable[[Cause, StepwiseCall], Awaitable[None]]
     max_runs: int | None
     queue: Queue | None
     model_retry_seconds: float
+
+
+@dataclass(frozen=True)
+class _Started:
+    attempt: Attempt
+    model: asyncio.Future[None]
 
 
 class Runner:
@@ -75,7 +82,7 @@ class Runner:
         # The backlog or the room has changed.
         self._changed = asyncio.Event()
         self._sendings = asyncio.Semaphore(_SENDINGS_MAX)
-        self._suspects = Suspects(settings.mainstem, self._give_turn)
+        self._suspects = Suspects(settings.mainstem, self._give_turn, settings.queue.forks if settings.queue else None)
         self._takeover = Takeover(
             settings.leases, settings.chat_of, settings.max_attempts, self._suspects, self.leaving
         )
@@ -109,12 +116,15 @@ class Runner:
         await reservation.enter()
         if self._settings.queue and reservation.needs_attempt and (lease := reservation.attempt.lease):
             self._track(self._start(self._send_first(lease.name)))
+            self._watch()
 
     async def take(self, name: str, release: asyncio.Event) -> None:
         """Returns when the attempt after this lease stream has ended, if it gets one. `release` hands it over."""
         if self._notice_shutdown() or not self.has_room:
             return
-        taken: list[Attempt] = []
+        if queue := self._settings.queue:
+            queue.forks.warn_if_unshared()
+        taken: list[_Started] = []
         try:
             await asyncio.shield(self._track(self._start(self._elect(name, taken.append))))
         except NoTurnError:
@@ -123,11 +133,14 @@ class Runner:
             # Only the closed lease stream remains, and its next task deletes it.
             if not taken:
                 raise
-        for attempt in taken:
+        for started in taken:
+            attempt = started.attempt
             attempt.run.task.add_done_callback(lambda _: release.set())
             await release.wait()
             self._hand_over(attempt)
             await asyncio.wait([attempt.run.task])
+            # A worker can exit directly after its task, while the model is still in a `finally`.
+            await asyncio.wait([started.model], timeout=_times.CLEANUP_SECONDS)
 
     def hand_over(self, grace_seconds: float | None) -> None:
         """A further call can shorten the grace."""
@@ -191,7 +204,7 @@ class Runner:
 
     def _watch(self) -> None:
         async def watch() -> None:
-            while (self._attempts or self._following) and not self._notice_shutdown():  # noqa: ASYNC110
+            while (self._work or self._following) and not self._notice_shutdown():  # noqa: ASYNC110
                 await asyncio.sleep(_times.RUNS_SIGNAL_SECONDS)
 
         if not self.leaving.is_set() and (not self._watching or self._watching.done()):
@@ -237,23 +250,33 @@ class Runner:
         assert name
         return self._send(name) if self._settings.queue else self._elect(name, is_spread=is_spread)
 
-    async def _send(self, name: str) -> None:
-        assert self._settings.queue
-        async with self._sendings:
-            if not self.leaving.is_set():
-                await self._settings.queue.send(name)
+    # A broker that hangs must neither occupy all threads of the event loop nor keep this process from ending.
+    async def _send(self, name: str, *, is_first: bool = False) -> None:
+        async def send() -> None:
+            assert self._settings.queue
+            async with self._sendings:
+                if is_first or not self.leaving.is_set():
+                    await self._settings.queue.send(name)
+
+        sending, leaving = asyncio.create_task(send()), asyncio.create_task(self.leaving.wait())
+        try:
+            await asyncio.wait([sending, leaving], return_when=asyncio.FIRST_COMPLETED)
+            if (await asyncio.wait([sending], timeout=_times.FLUSH_SECONDS))[0]:
+                sending.result()
+        finally:
+            sending.cancel()
+            leaving.cancel()
 
     # The reservation stands, so the answer is only late.
     async def _send_first(self, name: str) -> None:
-        assert self._settings.queue
         try:
-            await self._settings.queue.send(name)
+            await self._send(name, is_first=True)
         except Exception:
             logger.exception("job has failed for %s. A process that has called Runs.start sends it again.", name)
 
     # It keeps a place from its call on, and not only from the start of its result.
     def _elect(
-        self, name: str, on_taken: Callable[[Attempt], object] = lambda _: None, *, is_spread: bool = False
+        self, name: str, on_taken: Callable[[_Started], object] = lambda _: None, *, is_spread: bool = False
     ) -> Coroutine[Any, Any, None]:
         def start(won: Won) -> None:
             self._electing.discard(name)
@@ -281,7 +304,7 @@ class Runner:
             seconds = min(2 * seconds, _times.TAKE_RETRY_SECONDS_MAX)
         return None
 
-    def _continue(self, won: Won) -> Attempt:
+    def _continue(self, won: Won) -> _Started:
         own = self._settings.format
         format = own if own and stored_format(own) == stored_format(won.stored.job["format"]) else None
         attempt = Attempt.of_store(won.stored, Terms(won.number, won.kept, format=format), won.lease)
@@ -289,5 +312,4 @@ class Runner:
         won.suspect.is_waiting = lambda: attempt.run.state is State.WAITING
         attempt.run.task.add_done_callback(lambda _: self._suspects.remove(won.suspect))
         on_start = partial(self._settings.on_start, won.cause) if won.number > 1 else None
-        self._settings.start_model(StepwiseCall(attempt, on_start))
-        return attempt
+        return _Started(attempt, self._settings.start_model(StepwiseCall(attempt, on_start)))

@@ -200,12 +200,15 @@ class Runs:
             raise InvalidRequestError("job is no function. Pass one that sends a name to your queue, as task.delay.")
         if job is not None and max_runs is not None:
             raise InvalidRequestError("max_runs has no effect with job. Omit it, and limit the tasks of your workers.")
+        if job is not None:
+            # A web server only reads the answers of the workers, and need not call `start`.
+            shutdown.end_readers_too()
         self._chats = chats
         self._model = model
         self._deadline_seconds = deadline_seconds
         self._on_attempt = on_attempt
         # The blocking class replaces it.
-        self._start_model: Callable[[StepwiseCall], None] = self._start_task
+        self._start_model: Callable[[StepwiseCall], asyncio.Future[None]] = self._start_task
         self._settings = Settings(
             chats._mainstem,
             chats._chat,
@@ -368,8 +371,8 @@ class Runs:
             return text_reply(503, "This server has no room for these runs. Try again.")
         return json_reply({"done": True})
 
-    def _start_task(self, call: StepwiseCall) -> None:
-        keep(frameworks.start_model(frameworks.framework_of_process(), call.drive_alone(self._model)))
+    def _start_task(self, call: StepwiseCall) -> asyncio.Future[None]:
+        return keep(frameworks.start_model(frameworks.framework_of_process(), call.drive_alone(self._model)))
 
     async def _report(self, cause: Cause, call: StepwiseCall) -> None:
         turn = call.run.turn

@@ -1,8 +1,8 @@
 """Finds the server that runs this process, and reads its state. No server has an interface for this.
 
 The owner of the handler for SIGTERM is uvicorn or a worker of gunicorn, unless the application has replaced it. The
-stack of the main thread leads to the same objects, and to those of Hypercorn. A server that only runs beside the main
-program is not on this stack. If a later version renames something, this module finds nothing.
+stack of the main thread leads to the same objects, and to those of Hypercorn and Celery. A server that only runs beside
+the main program is not on this stack. If a later version renames something, this module finds nothing.
 """
 
 import copy
@@ -19,10 +19,13 @@ from typing import Any
 _VARIABLES = {
     ("asyncio.runners", "run"): ("coro", "main"),
     ("taskgroup.runners", "run"): ("coro",),
+    ("celery.worker.worker", "start"): ("self",),
     ("gunicorn.workers.base", "init_process"): ("self",),
     ("hypercorn.asyncio.run", "worker_serve"): ("context",),
     ("uvicorn.server", "serve"): ("self",),
 }
+# CLOSE and TERMINATE of celery.bootsteps.
+_CELERY_ENDING = (2, 3)
 
 
 class _Stack:
@@ -60,6 +63,9 @@ def is_ending() -> bool:
         return uvicorn.should_exit or any(not listener.is_serving() for listener in listeners)
     if worker := next(filter(_is_gunicorn, servers), None):
         return not worker.alive or (getattr(worker, "pid", None) == os.getpid() and worker.ppid != os.getppid())
+    if celery := next(filter(_is_celery, servers), None):
+        # SIGHUP and `celery control shutdown` end it without SIGTERM.
+        return celery.blueprint.state in _CELERY_ENDING
     return any(server.terminated.is_set() for server in servers if hasattr(server, "terminated"))
 
 
@@ -120,6 +126,10 @@ def _values_of(frame: FrameType) -> list[Any]:
 
 def _is_uvicorn(server: object) -> bool:
     return isinstance(getattr(server, "should_exit", None), bool)
+
+
+def _is_celery(server: object) -> bool:
+    return hasattr(getattr(server, "blueprint", None), "state")
 
 
 def _is_gunicorn(server: object) -> bool:
