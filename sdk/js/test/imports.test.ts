@@ -167,3 +167,24 @@ describe("the imports of the package", () => {
     assert.throws(() => importsOf("a.ts", "await import(name)"), /computes the name/)
   })
 })
+
+describe("the loops of the package", () => {
+  // Turbopack takes the update of such a loop for unreachable despite a `continue`, and does not bind its imports.
+  it("call nothing and read no field in their update if their body ends with a jump", () => {
+    const found: string[] = []
+    const isJump = (node?: ts.Node) =>
+      node && (ts.isReturnStatement(node) || ts.isThrowStatement(node) || ts.isBreakOrContinueStatement(node))
+    const visit = (node: ts.Node): void => {
+      if (ts.isForStatement(node) && ts.isBlock(node.statement) && isJump(node.statement.statements.at(-1))) {
+        const update = node.incrementor?.getText() ?? ""
+        if (/[.(]/.test(update)) found.push(`${node.getSourceFile().fileName}: ${update}`)
+      }
+      ts.forEachChild(node, visit)
+    }
+    for (const file of readdirSync(source, { recursive: true, encoding: "utf8" })) {
+      if (!file.endsWith(".ts")) continue
+      visit(ts.createSourceFile(file, readFileSync(join(source, file), "utf8"), ts.ScriptTarget.Latest, true))
+    }
+    assert.deepEqual(found, [])
+  })
+})

@@ -25,9 +25,10 @@ export async function unlessDown(store: Store, work: Promise<Response>, waitMs =
   const ended = work.then(noop, noop).then(() => end.abort())
   for (let ms = waitMs + times.patienceMs / 2; !(await within(ms, ended)); ms = times.patienceMs / 2) {
     const refusal = await refusalIfDown(store, end.signal)
-    if (!refusal || end.signal.aborted) continue
-    abandon(store, work)
-    return refusal
+    if (refusal && !end.signal.aborted) {
+      abandon(store, work)
+      return refusal
+    }
   }
   return work
 }
