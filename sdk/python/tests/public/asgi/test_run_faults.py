@@ -10,7 +10,7 @@ import httpx
 import pytest
 from aiohttp import web
 from chats import chunks_in, message, summary
-from test_answer import saying
+from test_answer import saying, text_in
 from test_runs import DONE, NEVER, WHOLE, Site, site
 from workers import eventually
 
@@ -222,6 +222,34 @@ async def test_run_begins_again_after_a_stall_has_outlasted_its_first_lease(site
     await site.server().start()
     asked = await site.ask(site.fragile_server())
     assert (await site.settled(), asked.is_complete, site.starts) == (WHOLE, True, [])
+
+
+@pytest.mark.parametrize("max_runs", [None, 0], ids=["attempt", "reservation"])
+async def test_repetition_gets_an_answer_after_a_stall_has_hidden_the_stream(site: Site, max_runs: int | None) -> None:
+    gate, created, fields = asyncio.Event(), asyncio.Event(), {"mainstem": {"answerId": "a" * 32}}
+
+    async def stall(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "PUT" and "/answers/" in request.path and not created.is_set():
+            headers = {name: value for name, value in request.headers.items() if name.startswith("Stream-")}
+            headers["Content-Type"] = request.content_type
+            await send_to_node("PUT", site.client.url(request.path.removeprefix("/v1/stream/")), headers)
+            created.set()
+        await gate.wait()
+        return await site.proxy.forward(request)
+
+    await (other := site.server()).start()
+    site.proxy.handle = stall
+    times.change(impatient=0.2)
+    runs = site.server(None, site.connect(site.proxy.url, retry_seconds=None), max_runs=max_runs)
+    first = site.ask(runs, fields=fields)
+    await eventually(lambda: first.status and created.is_set())
+    times.reset()
+    second = site.ask(other, fields=fields)
+    await eventually(lambda: second.status)
+    gate.set()
+    await eventually(lambda: second.is_complete)
+    assert (first.status, text_in(second.body), await site.settled()) == (503, "<a><b>end", WHOLE)
+    assert site.agent.effects == ["a", "b"]
 
 
 async def test_wait_for_the_store_is_no_silence(site: Site, errors: list[logging.LogRecord]) -> None:

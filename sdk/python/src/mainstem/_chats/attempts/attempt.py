@@ -80,7 +80,9 @@ class Attempt:
     @classmethod
     def of_request(cls, chat: Chat, request: ChatRequest, plan: Plan) -> "Attempt":
         turn = Turn(chat, request, stored_format(plan.format) if plan.format else "sse")
-        return cls(turn, job_of(turn, plan), Terms(0 if plan.is_reserved else 1), plan)
+        attempt = cls(turn, job_of(turn, plan), Terms(0 if plan.is_reserved else 1), plan)
+        attempt.run.outlasts_request = bool(plan.leases and request.answer_id)
+        return attempt
 
     @classmethod
     def of_store(cls, stored: StoredRun, terms: Terms, lease: InnerWriter | None = None) -> "Attempt":

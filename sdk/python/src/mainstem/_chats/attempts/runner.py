@@ -111,12 +111,21 @@ class Runner:
             self._hand_over(attempt)
         self._watch()
 
-    async def reserve(self, reservation: Reservation) -> None:
+    async def reserve(self, reservation: Reservation) -> bool:
+        """Returns False if the store is too slow for the sender. The reservation goes on then."""
+
+        async def enter() -> None:
+            await reservation.enter()
+            if self._settings.queue and reservation.needs_attempt and (lease := reservation.attempt.lease):
+                self._track(self._start(self._send_first(lease.name)))
+                self._watch()
+
         self._track(reservation.run.task)
-        await reservation.enter()
-        if self._settings.queue and reservation.needs_attempt and (lease := reservation.attempt.lease):
-            self._track(self._start(self._send_first(lease.name)))
-            self._watch()
+        entering = self._track(asyncio.create_task(enter()))
+        if await reservation.run.is_late():
+            return False
+        await asyncio.shield(entering)
+        return True
 
     async def take(self, name: str, release: asyncio.Event) -> None:
         """Returns when the attempt after this lease stream has ended, if it gets one. `release` hands it over."""

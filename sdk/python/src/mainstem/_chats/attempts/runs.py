@@ -20,7 +20,7 @@ from ..format.options import Options
 from ..format.progress import Cause
 from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
-from ..routes.answering import Answering
+from ..routes.answering import Answering, reply_to_delay
 from ..routes.responses import Reply, Request, header, json_reply, text_reply
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
@@ -334,13 +334,12 @@ class Runs:
 
     async def _answer(
         self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object
-    ) -> Answering | Reservation:
+    ) -> Answering | Reservation | Reply:
         is_reserved = bool(self._settings.queue) or not self._runner.has_room
         plan = Plan(format, self._deadline_seconds, data, self._settings.leases, is_reserved)
         if is_reserved:
             reservation = Reservation(chat, request, plan)
-            await self._runner.reserve(reservation)
-            return reservation
+            return reservation if await self._runner.reserve(reservation) else reply_to_delay()
         attempt = Attempt.of_request(chat, request, plan)
         self._runner.add(attempt)
         return Answering(StepwiseCall(attempt))

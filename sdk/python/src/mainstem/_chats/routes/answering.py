@@ -17,7 +17,7 @@ from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, Format, control_of, is_
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
 from ..format.request import ChatRequest
 from ..run.model_call import ModelCall
-from ..run.run import Run, State
+from ..run.run import NO_RESPONSE, Run, State
 from ..run.turn import Turn
 from ..store.chat import Chat
 from ..store.logger import logger
@@ -60,6 +60,10 @@ class Answering:
 
     async def reply(self) -> Reply:
         """Returns when the log has the user message, even if it waits there, or has refused it."""
+        if await self.run.is_late():
+            self.run.has_lost_sender = True
+            self._delivery.outbox.close()
+            return reply_to_delay()
         await self.run.placed()
         if self.run.state is State.REFUSED and (refusal := await reply_to_refusal(self.run)):
             # A repetition of the request must find its stream ended.
@@ -144,6 +148,11 @@ def failure_of_refusal(run: Run) -> Failure | None:
     if run.refusal == "unpermitted":
         return Failure("RESULT_NOT_ALLOWED", UNPERMITTED_TEXT)
     return failure_of(run.cause) if run.refusal in ("blocked", "unavailable") else None
+
+
+def reply_to_delay() -> Reply:
+    """Returns the response after `Run.is_late`."""
+    return refuse(*failure_of(NO_RESPONSE))
 
 
 async def reply_to_refusal(run: Run) -> Reply | None:

@@ -99,6 +99,9 @@ class Run:
         """The first failure of the store."""
         self.has_lost_sender = False
         """The sender has left, so no tab has more of the answer than its stream."""
+        self.outlasts_request = False
+        """It goes on entering after status 503. A stalled store can still create its stream, and the repetition of the
+        request would then read a stream that nobody writes."""
         self.failure = WILL
         """The last event of a run that fails."""
         self.is_silent = False
@@ -146,18 +149,14 @@ class Run:
 
     async def placed(self) -> None:
         """Returns when the model may start, the request waits for another run, or the run is no longer active."""
-
-        def is_placed() -> bool:
-            return self.state is not State.ENTERING
-
-        patience = self._patience()
-        # The wait for the tools of a stopped run is no failure of the store.
-        if not await self.until(is_placed, patience) and self.turn.tools_deadline:
-            await self.until(is_placed, self.turn.tools_deadline - time.monotonic() + (patience or 0))
-        if not is_placed():
+        if not await self._is_placed_within(self._patience()):
             self._fail(NO_RESPONSE)
             self.refuse("unavailable")
             self._cancel_entering()
+
+    async def is_late(self) -> bool:
+        """Waits like `placed`, and reports whether the sender gets status 503 while the run goes on."""
+        return self.outlasts_request and not await self._is_placed_within(patience_of(self.turn.chat))
 
     async def ready(self) -> None:
         """Returns when the model may start, or when the run is no longer active."""
@@ -339,13 +338,22 @@ class Run:
             self.end("failed")
             self._on_stop()
 
+    async def _is_placed_within(self, seconds: float | None) -> bool:
+        def is_placed() -> bool:
+            return self.state is not State.ENTERING
+
+        # The wait for the tools of a stopped run is no failure of the store.
+        if not await self.until(is_placed, seconds) and self.turn.tools_deadline:
+            await self.until(is_placed, self.turn.tools_deadline - time.monotonic() + (seconds or 0))
+        return is_placed()
+
     # No request waits for an attempt that has found its run in the store.
     def _patience(self) -> float | None:
         if self.turn.taken:
             return None
         # A tab that names its run repeats its request. Any other sender would lose its message.
         is_only_try = self.attempt and not self.turn.request.answer_id
-        return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try else 0)
+        return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try or self.outlasts_request else 0)
 
     async def _enter(self) -> None:
         if not await self._try_to_enter():
