@@ -39,10 +39,10 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	}
 }
 
-// TestRunsSurviveTheirSurroundings runs the other hosts of the guide through their orderly ends, a stalled store, outages
+// TestRunsSurviveTheirSurroundings runs the other hosts of the guides through their orderly ends, a stalled store, outages
 // of the model, and a run that always crashes its server. With -soak, the faults last longer, and it tries all hosts.
 func TestRunsSurviveTheirSurroundings(t *testing.T) {
-	fleets, stallSeconds, maxAttempts := []string{"nextjs,gunicorn"}, "5", "2"
+	fleets, stallSeconds, maxAttempts := []string{"nextjs,gunicorn", "celery"}, "5", "2"
 	if harness.Soak() {
 		fleets, stallSeconds, maxAttempts = append(fleets, "javascript,python"), "15", "4"
 	}
@@ -52,6 +52,9 @@ func TestRunsSurviveTheirSurroundings(t *testing.T) {
 	harness.Need(t, "examples/nextjs/node_modules")
 	for _, kinds := range fleets {
 		t.Run(kinds, func(t *testing.T) {
+			if kinds == "celery" {
+				harness.Need(t, "redis-server")
+			}
 			node := harness.NewNode(t, harness.Dir(t), "n1")
 			node.Start()
 			node.WaitReady()

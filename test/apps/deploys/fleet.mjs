@@ -1,4 +1,4 @@
-// Runs the servers of docs/guides/deploys.md, with the code of that page, behind a load balancer.
+// Runs the servers of docs/guides/deploys.md and jobs.md, with the code of these pages, behind a load balancer.
 import assert from "node:assert/strict"
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
@@ -20,20 +20,23 @@ process.on("exit", () => {
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 })
 })
 
-// A worker would outlive its master.
+// A worker of gunicorn would outlive its master. On Linux, the children of Celery die with their parent.
 function kill({ child, worker }) {
   if (child.kill("SIGKILL") && worker) try { process.kill(worker, "SIGKILL") } catch {}
 }
 
+// The model of jobs.md yields only text, and that guide logs no attempts.
+const withAgent = (code) => code.replace("import model", "$&, log").replace("job=", 'format="ai-sdk", on_attempt=log, $&')
+
 // Writes the files of some sections of the guide, and returns their directory.
 function writeGuide(isWanted, edit) {
   const dir = mkdtempSync(join(scratch, "guide-"))
-  const sections = readFileSync(join(root, "docs/guides/deploys.md"), "utf8").split(/^(?=##+ )/m)
+  const sections = ["deploys.md", "jobs.md"].flatMap((page) => readFileSync(join(root, "docs/guides", page), "utf8").split(/^(?=##+ )/m))
   for (const [, name, code] of sections.filter(isWanted).join("").matchAll(/`([^`\s]+\.(?:ts|py))`[^`]*:\n\n```\w+\n(.*?)^```/gms)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true })
-    writeFileSync(join(dir, name), edit(code))
+    writeFileSync(join(dir, name), edit(name === "tasks.py" ? withAgent(code) : code))
   }
-  for (const name of ["app.ts", "app.py"]) copyFileSync(join(import.meta.dirname, name), join(dir, name))
+  for (const name of ["app.ts", "app.py", "wsgi.py"]) copyFileSync(join(import.meta.dirname, name), join(dir, name))
   return dir
 }
 
@@ -77,6 +80,9 @@ export class Fleet {
   // The lines of onAttempt.
   attempts = []
   #requests = 0
+  // Promises for the hosts that all workers share.
+  #broker
+  #web
 
   // `ports` are free, and each serves one server.
   constructor(dir, world, env, ports) {
@@ -104,14 +110,28 @@ export class Fleet {
   }
 
   async start(kind) {
+    const server = await (hosts[kind].isWorker ? this.#startWorker(kind) : this.#spawn(kind))
+    this.servers.push(server)
+    return server
+  }
+
+  async #startWorker(kind) {
+    this.#broker ??= this.#spawn("redis", { PATH: process.env.PATH })
+    const env = { CELERY_BROKER_URL: `redis://127.0.0.1:${(await this.#broker).port}` }
+    this.#web ??= this.#spawn("django", env)
+    const [worker, { port }] = await Promise.all([this.#spawn(kind, env), this.#web])
+    return Object.assign(worker, { port })
+  }
+
+  async #spawn(kind, variables) {
     const port = this.ports.shift()
     const name = `${kind}-${port}`
     const [program, ...args] = hosts[kind].command(port)
-    const env = { ...this.env, ...hosts[kind].env, PORT: port, WORLD: `${this.world.url}/${name}` }
+    const env = { ...this.env, ...hosts[kind].env, ...variables, PORT: port, WORLD: `${this.world.url}/${name}` }
     const child = spawn(program, args, { cwd: this.dir, env, stdio: ["ignore", "pipe", "pipe"] })
     const server = { name, kind, port, child, log: [], exited: once(child, "exit") }
     started.add(server)
-    createInterface(child.stdout).on("line", (line) => line.startsWith("users/") && this.attempts.push(line))
+    createInterface(child.stdout).on("line", (line) => (line.startsWith("users/") ? this.attempts : server.log).push(line))
     createInterface(child.stderr).on("line", (line) => {
       console.error(`${name}: ${line}`)
       server.log.push(line)
@@ -119,9 +139,9 @@ export class Fleet {
     })
     await until(`the server ${name}`, () => {
       assert.equal(child.exitCode, null, `${name} has ended`)
+      if (hosts[kind].ready) return server.log.some((line) => line.includes(hosts[kind].ready))
       return fetch(`http://127.0.0.1:${port}/`).then((response) => response.text().then(() => true), () => false)
     })
-    this.servers.push(server)
     return server
   }
 

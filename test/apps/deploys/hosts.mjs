@@ -1,16 +1,16 @@
-// The kinds of servers that can run the code of docs/guides/deploys.md. Each has these fields:
+// The kinds of servers that can run the code of docs/guides/deploys.md and jobs.md. Each has these fields:
 //   command    returns its program and arguments for a port
 //   env        further variables
 //   keepsPort  it goes on listening after SIGTERM
 //   recycle    ends its worker in an orderly way, and the server starts another one; all others get SIGTERM
-//   lacks      what its package cannot do, so that surroundings.mjs leaves it out of this part
+//   ready      a text in its output that shows its start, if it serves no HTTP
+//   isWorker   it needs the hosts redis and django, and the latter gets its requests
 import { join } from "node:path"
 import { until } from "../expect.mjs"
 
 export const root = join(import.meta.dirname, "../../..")
 export const next = join(root, "examples/nextjs/node_modules/next/dist/bin/next")
 const python = [join(root, "sdk/python/.venv/bin/python"), "-u", "-m"]
-const pythonLacks = ["model retry", "suspects"]
 const maxRequests = 50
 
 export const hosts = {
@@ -23,7 +23,6 @@ export const hosts = {
   },
   python: {
     command: (port) => [...python, "uvicorn", "server:api", "--port", port, "--log-level=warning"],
-    lacks: pythonLacks,
   },
   // With --preload, the second worker need not import the frameworks again. A busy machine needs the long timeout.
   gunicorn: {
@@ -31,11 +30,19 @@ export const hosts = {
       ...python, "gunicorn", "server:api", "--worker-class=uvicorn.workers.UvicornWorker", `--bind=127.0.0.1:${port}`,
       "--preload", `--max-requests=${maxRequests}`, "--timeout=240", "--no-control-socket",
     ],
-    lacks: pythonLacks,
     // The last of these requests can have to wait for the next worker.
     async recycle({ name, port, log }) {
       for (let i = 0; i < maxRequests; i++) fetch(`http://127.0.0.1:${port}/`).then((response) => response.text()).catch(() => {})
       await until(`the last request of ${name}`, () => log.some((line) => line.includes("Maximum request limit")))
     },
+  },
+  celery: {
+    command: (port) => [...python, "celery", "--app=tasks", "worker", "--concurrency=4", `--hostname=${port}`, "--loglevel=info"],
+    ready: " ready.",
+    isWorker: true,
+  },
+  redis: { command: (port) => ["redis-server", "--bind", "127.0.0.1", "--port", port, "--save", ""], ready: "Ready to accept" },
+  django: {
+    command: (port) => [...python, "gunicorn", "wsgi", `--bind=127.0.0.1:${port}`, "--threads=32", "--preload", "--timeout=240", "--no-control-socket"],
   },
 }

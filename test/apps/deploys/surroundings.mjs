@@ -86,13 +86,6 @@ async function finish(ids) {
 
 const causesOf = (id) => fleet.attempts.filter((line) => line.startsWith(`users/ada/chats/${id} `)).map((line) => line.split(" ")[2])
 
-// Stops the servers whose package cannot do something.
-async function keepThoseWith(ability) {
-  const others = fleet.servers.filter(({ kind }) => hosts[kind].lacks?.includes(ability))
-  await Promise.all(others.map((server) => fleet.signal(server, "SIGTERM")))
-  assert.ok(fleet.servers.length, `no server has ${ability}`)
-}
-
 async function endHosts() {
   const { ids, release } = await startPayments("end")
   const [recycled, replaced] = [true, false].map((can) => fleet.servers.filter(({ kind }) => !!hosts[kind].recycle === can))
@@ -122,7 +115,6 @@ async function stallStore() {
 
 // Each outage begins after a payment. The frameworks themselves try a call three times.
 async function failModel() {
-  await keepThoseWith("model retry")
   const outages = { overloaded: [529, 529, 529, 503], limited: [429, 429, 429], cut: ["broken", "overloaded"] }
   const ids = await Promise.all(Object.entries(outages).map(async ([name, failures]) => {
     const { ids, release } = await startPayments(name)
@@ -137,7 +129,6 @@ async function failModel() {
 
 // The first tool of the guilty run kills its server. Up to the limit, the harmless runs are in each of these crashes.
 async function crashServers() {
-  await keepThoseWith("suspects")
   const order = fleet.servers.map(({ kind }) => kind)
   await Promise.all(fleet.servers.slice(1).map((server) => fleet.signal(server, "SIGTERM")))
   const harmless = (await Promise.all([startRuns("first", 2), startRuns("second", 3)])).flat()
