@@ -17,14 +17,16 @@ if __name__ == "__main__":
             from mainstem_server import start_node
 
             os.environ["DS_URL"] = stack.enter_context(start_node()).url
-        os.environ.setdefault("BROKER_DIR", stack.enter_context(tempfile.TemporaryDirectory()))
+        if "CELERY_BROKER_URL" not in os.environ:
+            os.environ["CELERY_CONFIG_MODULE"] = "directory_config"
+            os.environ.setdefault("BROKER_DIR", stack.enter_context(tempfile.TemporaryDirectory()))
         os.environ.setdefault("SECRET_KEY", secrets.token_hex(32))
         address = f"127.0.0.1:{os.environ.get('PORT', '8000')}"
         processes = []
-        # After SIGTERM, Celery would wait for the running answers. After SIGQUIT, it can wait for ever.
+        # Ctrl-C also ends the temporary node, so the worker could not hand its runs over.
         for stop, command in (
-            (signal.SIGQUIT, f"gunicorn app:application -b {address} --workers 2 --threads 32 --graceful-timeout 10"),
-            (signal.SIGKILL, "celery --app app.celery worker --pool threads --concurrency 32"),
+            (signal.SIGQUIT, f"gunicorn wsgi:application -b {address} --workers 2 --threads 32 --graceful-timeout 10"),
+            (signal.SIGKILL, "celery --app tasks worker --pool threads --concurrency 32"),
         ):
             process = subprocess.Popen([sys.executable, "-m", *command.split()], cwd=Path(__file__).parent)
             processes.append(stack.enter_context(process))

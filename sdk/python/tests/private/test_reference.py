@@ -100,5 +100,5 @@ def test_calls_in_the_samples_fit_the_signatures(page: str) -> None:
 
 
 def test_guide_for_jobs_shows_the_example() -> None:
-    example = (ROOT / "examples" / "django" / "app.py").read_text()
+    example = "".join(file.read_text() for file in (ROOT / "examples" / "django").glob("*.py"))
     assert [block for block in blocks_of(JOBS) if block not in example] == [block_with("@app.post", JOBS)]

@@ -1,4 +1,4 @@
-"""examples/django with a model that test_celery.py controls. Each user message is a directory."""
+"""job_app.py with a model that test_celery.py controls. Each user message is a directory."""
 
 import os
 import signal
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import app
+import job_app as app
 from django import urls
 from django.conf import settings
 from django.core.asgi import get_asgi_application

@@ -1,4 +1,4 @@
-"""Runs examples/django with gunicorn, uvicorn and Celery."""
+"""Runs job_app.py and examples/django with gunicorn, uvicorn and Celery."""
 
 import asyncio
 import json

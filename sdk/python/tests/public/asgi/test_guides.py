@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 from calls import Call, streaming
-from celery import Celery
 from chats import summary
 from fastapi import FastAPI, Request
 from fastapi.responses import StreamingResponse
@@ -178,16 +177,18 @@ async def test_erase_of_the_guide_removes_the_chats_of_a_user(client: Mainstem) 
 
 
 async def test_fastapi_sends_the_task_of_the_guide(client: Mainstem, cluster: Cluster) -> None:
+    names: dict[str, Any] = {"re": re, "parts": parts}
+    exec(f"from __future__ import annotations\n{block_with('def model', JOBS)}", names)
+    queue: list[str] = []
+    folder = f"runs/{uuid.uuid4().hex}/"
+    route = block_with("@app.post", JOBS).replace('"runs/chat/"', f'"{folder}", deadline_seconds=7200')
+    route = route.replace("from tasks import model, take_run", "")
+    server = Server(client, route, take_run=SimpleNamespace(delay=queue.append))
+    asked = server.ask("Count to 2")
+    await eventually(lambda: queue)
     with blocking.Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=120) as store:
-        names = {"celery": Celery(set_as_current=False), "chats": blocking.Chats(store), "re": re, "parts": parts}
-        names["__name__"] = "guide"
-        exec(f"from __future__ import annotations\n{block_with('celery.task', JOBS)}", names)
-        queue: list[tuple[str, str]] = []
-        task = SimpleNamespace(delay=lambda *arguments: queue.append(arguments))
-        server = Server(client, block_with("@app.post", JOBS), write_answer=task)
-        asked = server.ask("Count to 2")
-        await eventually(lambda: queue)
-        assert (await asyncio.to_thread(names["write_answer"].apply, queue[0])).result == "finished"
+        runs = blocking.Runs(blocking.Chats(store, lease_seconds=300), names["model"], folder=folder, job=queue.append)
+        await asyncio.to_thread(runs.take, queue[0])
     assert text_of(await asked) == "1 2 "
     await server.until_stored(["Count to 2", "1 2 "])
 
