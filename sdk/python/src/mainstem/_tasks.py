@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable
-from contextlib import suppress
 from typing import TypeVar
 
 A = TypeVar("A")
@@ -25,8 +24,14 @@ async def kept_tasks(seconds: float) -> None:
 
 
 async def is_set_within(seconds: float | None, event: asyncio.Event) -> bool:
-    with suppress(asyncio.TimeoutError):
-        await asyncio.wait_for(event.wait(), seconds)
+    if seconds is None:
+        return await event.wait()
+    # Before Python 3.12, `wait_for` loses a cancellation that arrives together with the event.
+    waiting = asyncio.create_task(event.wait())
+    try:
+        await asyncio.wait([waiting], timeout=seconds)
+    finally:
+        waiting.cancel()
     return event.is_set()
 
 
