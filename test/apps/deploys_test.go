@@ -65,7 +65,8 @@ func TestRunsSurviveTheirSurroundings(t *testing.T) {
 			}
 			for _, step := range []string{
 				"the guide is built", "the servers have started", "each orderly end has handed over",
-				"the runs have outlasted the store", "the runs have outlasted the model", "all checks passed",
+				"the runs have outlasted the store", "the runs have outlasted the model", "the crashes have reached the limit",
+				"all checks passed",
 			} {
 				p.waitOutput(t, step)
 			}

@@ -17,7 +17,7 @@ client = httpx.AsyncClient(timeout=None, trust_env=False, limits=httpx.Limits(ma
 
 async def call(ctx: RunContext[str], chat: str, step: int) -> str:
     body = {"chat": chat, "step": step, "name": ctx.tool_name, "user": ctx.deps, "key": ctx.tool_call_id}
-    return (await client.post(f"{WORLD}/tool", json=body)).text
+    return (await client.post(f"{WORLD}/tool", json={**body, "process": os.getpid()})).text
 
 
 agent = Agent(OpenAIChatModel("script", provider=OpenAIProvider(base_url=WORLD, api_key="dummy")), deps_type=str)

@@ -138,14 +138,18 @@ async function crashServers() {
   let crashes = 0
   for (;;) {
     const [server] = fleet.servers
-    const isInTool = () => world.toolCalls.some((call) => call.chat === "guilty" && call.server === server.name)
-    await until("the guilty run", () => isInTool() || hasEnded())
-    if (!isInTool()) break
+    const heldCall = () => world.toolCalls.find((call) => call.chat === "guilty" && call.isHeld)
+    await until("the guilty run", () => heldCall() || hasEnded())
+    if (!heldCall()) break
     if (crashes < maxAttempts) await until("the harmless runs", () => harmless.every((id) => world.lastCall(id).server === server.name))
-    await fleet.signal(server, "SIGKILL")
+    // Beyond the limit, a worker loses only the child with the tool, and replaces it.
+    const losesChild = hosts[server.kind].isWorker && crashes >= maxAttempts
+    if (losesChild) process.kill(heldCall().process, "SIGKILL")
+    else await fleet.signal(server, "SIGKILL")
     for (const call of world.toolCalls) call.isHeld = false
     if (++crashes === Number(maxAttempts)) world.limits.clear()
-    await fleet.start(order[crashes % order.length])
+    if (!losesChild) await fleet.start(order[crashes % order.length])
+    if (crashes === Number(maxAttempts)) console.log("the crashes have reached the limit")
   }
   await finish(harmless)
   assert.deepEqual(Object.values((await chats.history("guilty")).outcomes), ["failed"])
