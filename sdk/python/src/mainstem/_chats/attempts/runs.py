@@ -75,7 +75,7 @@ class Runs:
     in place of the model:
 
     ```python
-    runs = Runs(chats, model, folder="runs/chat/")
+    runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300)
 
     @asynccontextmanager
     async def lifespan(app):
@@ -141,7 +141,8 @@ class Runs:
             def log(start):
                 print(start.chat, start.attempt, start.cause)
 
-            runs = Runs(chats, model, folder="runs/chat/", on_attempt=log)
+            runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300,
+                        on_attempt=log)
             ```
         max_runs: The most attempts that this process makes at a time. Further runs
             [wait for a server with room](chat-behaviour.md#limit-the-runs-of-a-server). `None` means no limit.
@@ -150,7 +151,8 @@ class Runs:
             `take`. The function can block or be async.
 
             ```python
-            runs = Runs(chats, model, folder="runs/chat/", job=write_answer.delay)
+            runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300,
+                        job=write_answer.delay)
             ```
 
             A queue can lose a task. So each process that has called `start` sends the task again until a worker has
