@@ -124,6 +124,24 @@ describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
   )
 
   it(
+    "let 0.3.0 continue a run whose last attempt has no copy",
+    withSite(async (site) => {
+      const worker = new Worker()
+      const overloaded = Object.assign(new Error("Overloaded"), { statusCode: 529 })
+      worker.onStep = () => (worker.prompts.length === 2 ? Promise.reject(overloaded) : Promise.resolve())
+      const gate = worker.at("text 3")
+      const first = await site.start(worker.generate, {}, { modelRetrySeconds: 600 })
+      await site.ask(first)
+      await gate.reached
+      await site.stores('"mainstem":"retry"')
+      await site.crash(first)
+      const second = await site.start(worker.generate, {}, {}, old)
+      const { outcomes, texts } = await site.ended()
+      assert.deepEqual([outcomes, texts, worker.calls, second.errors], [undefined, ["q", whole], ["c1", "c2"], []])
+    }),
+  )
+
+  it(
     "leave a reservation to a server of today, whose run 0.3.0 continues",
     withSite(async (site) => {
       const [worker, attempts] = [new Worker(), [] as string[]]

@@ -78,6 +78,7 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
         await endPause(site)
         assert.deepEqual([(await site.ended()).texts, worker.calls], [whole, ["c1", "c2"]])
         const records = (await site.records()) as { mainstem?: string; type?: string; seconds?: number }[]
+        assert.equal(records.filter(({ type }) => type === "tool-output-available").length, 2, "no copy")
         const pauses = records.flatMap(({ mainstem, type, seconds }) =>
           mainstem === "pause" || type === "error" ? [seconds] : [],
         )
@@ -100,6 +101,27 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
       const page = openPage({ id: site.id, transport: new DefaultChatTransport({ fetch: site.fetch }) })
       await page.sendMessage({ text: "q" })
       assert.deepEqual([summary(page.messages), page.error, calls], [["q", "a"], undefined, 2])
+    }),
+  )
+
+  it(
+    "stores no copy and no empty step if its calls fail before their first token",
+    withSite(async (site) => {
+      const generate: GenerateRun = async function* (_, __, { attempt }) {
+        if (attempt === 1) yield* [{ type: "start-step" } as const, ...say("one"), { type: "finish-step" } as const]
+        yield { type: "start-step" }
+        if (attempt < 3) await Promise.reject(failure())
+        yield* say("two")
+      }
+      await site.ask(await site.start(generate, {}, retrying))
+      await endPause(site)
+      await endPause(site)
+      const { messages, attempts } = await site.ended()
+      const kinds = (await site.records()).flatMap(({ mainstem }) => mainstem ?? [])
+      assert.deepEqual(
+        [messages[1]!.parts.map(({ type }) => type).join(), Object.values(attempts!), kinds.join()],
+        ["step-start,text,step-start,text", [3], "job,pause,retry,pause,retry"],
+      )
     }),
   )
 

@@ -80,6 +80,8 @@ export class Steps {
   readonly #approvals = new Map<string, string>()
   readonly #waiters = new Set<() => void>()
   #hasStart: boolean
+  // An earlier attempt has stored the start of the next step.
+  #hasEmptyStep: boolean
   // The step that repeats calls, which continues the last kept step. It is due until its first call arrives.
   #repetition: "due" | "running" | undefined
   // The number of events so far, whether the last one is on its way to the store, and whether its step goes on.
@@ -91,6 +93,7 @@ export class Steps {
     this.#owner = owner
     this.#unknown = new Map([...kept.interrupted, ...kept.unstarted].map((call) => [call.toolCallId, call]))
     this.#hasStart = kept.events.some(({ type }) => type === "start")
+    this.#hasEmptyStep = !!kept.inPlace?.hasEmptyStep
     delivery.recording.signal.addEventListener("abort", () => this.#wake())
   }
 
@@ -364,6 +367,10 @@ export class Steps {
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type === "start-step") this.#held.clear()
     if (event.type === "start-step" || event.type === "finish-step") this.#pump.isInStep = event.type === "start-step"
+    if (event.type === "start-step" && this.#hasEmptyStep) {
+      this.#hasEmptyStep = false
+      return []
+    }
     if (this.#holds(event)) {
       this.#held.add(event.toolCallId)
       return [{ mainstem: "held", toolCallId: event.toolCallId } as unknown as UIMessageChunk, event]

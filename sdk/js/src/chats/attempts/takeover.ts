@@ -5,6 +5,7 @@ import { ClosedError, ConflictError, errorOf, GoneError, ignore, isBlocked, NotF
 import { labelHeaders } from "../../labels.ts"
 import { noRules } from "../../reader.ts"
 import { leaseHeaders, type Writer } from "../../writer.ts"
+import { firstRecordsOf } from "../format/progress.ts"
 import { controlOf, type Job } from "../format/records.ts"
 import type { NextAttempt } from "../format/tally.ts"
 import { isDamage } from "../log/log.ts"
@@ -173,9 +174,7 @@ async function begin(
       writerOptions(chat, runId, id.number, epoch, job.deadline),
     )
     try {
-      const held = kept.unstarted.length ? kept.unstarted.map(({ toolCallId }) => toolCallId) : undefined
-      const record = { mainstem: "attempt", number: id.number, cause: next.cause, kept: kept.events.length, held }
-      await append(writer, [record, ...kept.events], {
+      await append(writer, firstRecordsOf(kept, id.number, next.cause), {
         "If-Match": `"${offset}"`,
         ...labelHeaders(id.number > 1 ? { attempt: `${id.number}` } : undefined),
         ...(next.cause === "retry" && leaseHeaders({ leaseSeconds: job.deadline })),

@@ -3,7 +3,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, sleep } from "../../streams.ts"
 import { times } from "../../times.ts"
-import { controlOf, Copies, isAttempt } from "../format/records.ts"
+import { beginsAttempt, controlOf, Copies, isAttempt } from "../format/records.ts"
 import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
 import { LiveMessage } from "./live-message.ts"
 import { type Need, Poller } from "./polling.ts"
@@ -237,9 +237,9 @@ export class Follower {
           timer ??= setTimeout(show, 0, true)
         }
         const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record)
+        if (beginsAttempt(event)) answer.attempt = event.number
         if (isAttempt(event)) {
           if (timer) show(true)
-          answer.attempt = event.number
           answer.error = undefined
           live = new LiveMessage(first)
           for (const one of kept) live.add(one)

@@ -4,7 +4,7 @@ import type { Outcome } from "./entries.ts"
 import { isFields, typeOf } from "./fields.ts"
 import { KeptEvents, type RunEvent } from "./kept-events.ts"
 import { type Late, settleCalls } from "./open-calls.ts"
-import { controlOf, isAttempt } from "./records.ts"
+import { beginsAttempt, controlOf } from "./records.ts"
 import { Starts } from "./starts.ts"
 
 /** The events that the end of a run keeps. */
@@ -26,7 +26,7 @@ export class Events {
   add(record: unknown): void {
     const control = controlOf(record)
     if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
-    if (isAttempt(record) && typeof record.number === "number") this.attempts = record.number
+    if (beginsAttempt(record) && typeof record.number === "number") this.attempts = record.number
     this.#starts.add(record)
     this.#kept.add(record)
   }

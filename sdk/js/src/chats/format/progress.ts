@@ -3,7 +3,7 @@ import type { UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { typeOf } from "./fields.ts"
 import { KeptEvents } from "./kept-events.ts"
-import { controlOf, Copies, isAttempt } from "./records.ts"
+import { type AttemptCause, type AttemptRecord, controlOf, Copies, isAttempt, type RetryRecord } from "./records.ts"
 import { Starts } from "./starts.ts"
 import { Tally } from "./tally.ts"
 
@@ -39,6 +39,8 @@ export interface Kept {
   notes: Map<number, StepNote>
   /** The attempt only ends the run, without the model. */
   isComplete: boolean
+  /** The stream shows no more than `events`, so the attempt needs no copy. It can have begun an empty step. */
+  inPlace?: { hasEmptyStep: boolean } | undefined
 }
 
 const endTypes = ["finish", "error", "abort"]
@@ -54,9 +56,11 @@ export class Progress {
   #finished = new KeptEvents()
   #unfinished: UIMessageChunk[] = []
   #hasEvents = false
+  #endsWithPause = false
 
   add(record: unknown): void {
     this.tally.add(record)
+    this.#endsWithPause = controlOf(record) === "pause"
     const [first, ...copy] = this.#copies.add(record)
     this.#starts.add(first)
     if (controlOf(first) === "step") {
@@ -84,13 +88,23 @@ export class Progress {
       return { events, interrupted: [], unstarted: [], notes, isComplete: true }
     const { running, waits } = callsOf(events, this.#hasEvents ? approved : [])
     const isHeld = ({ toolCallId }: Call) => this.#starts.held.has(toolCallId)
+    const ends = endsOfOpenText(events)
+    const isSettled = !running.length && !waits && !ends.length && !finished.some(isHalf)
     return {
-      events: [...events, ...endsOfOpenText(events)],
+      events: [...events, ...ends],
       interrupted: running.filter((call) => !isHeld(call)),
       unstarted: running.filter(isHeld),
       notes,
       isComplete: waits,
+      inPlace: isSettled ? this.#inPlace() : undefined,
     }
+  }
+
+  // Only after a pause is it certain that the sender has got no event that the stream lacks.
+  #inPlace(): Kept["inPlace"] {
+    const rest = this.#unfinished.filter(changesParts).map(({ type }) => type)
+    const isEmpty = ["", "start-step", "finish-step"].includes(rest.join())
+    return this.#endsWithPause && isEmpty ? { hasEmptyStep: rest[0] === "start-step" } : undefined
   }
 
   #addEvent(event: UIMessageChunk): void {
@@ -125,6 +139,14 @@ export class Progress {
     this.#hasEvents = true
     this.tally.onStep(events.at(-1)?.type !== "reset-step" && events.some(isContent))
   }
+}
+
+/** Returns the records with which an attempt begins. */
+export function firstRecordsOf(kept: Kept, number: number, cause: AttemptCause | undefined): unknown[] {
+  if (kept.inPlace) return [{ mainstem: "retry", number } satisfies RetryRecord]
+  const held = kept.unstarted.length ? kept.unstarted.map(({ toolCallId }) => toolCallId) : undefined
+  const record: AttemptRecord = { mainstem: "attempt", number, cause, kept: kept.events.length, held }
+  return [record, ...kept.events]
 }
 
 /** Returns the interrupted calls as the application gets them. */
@@ -186,6 +208,10 @@ function callsOf(events: UIMessageChunk[], approved: Call[]): { running: Call[];
 
 function isStart({ type }: UIMessageChunk): boolean {
   return type === "start"
+}
+
+function changesParts(event: UIMessageChunk): boolean {
+  return !isStart(event) && event.type !== "message-metadata" && !("transient" in event && event.transient)
 }
 
 function isContent(event: UIMessageChunk): boolean {

@@ -51,6 +51,12 @@ export interface PauseRecord {
   spent: number
 }
 
+/** Begins an attempt that discards nothing, and so needs no copy. Version 0.3.0 ignores it. */
+export interface RetryRecord {
+  mainstem: "retry"
+  number: number
+}
+
 export const format = "ai-sdk"
 export const abortChunk: UIMessageChunk = { type: "abort" }
 export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
@@ -69,6 +75,11 @@ export function controlOf(record: unknown): string | undefined {
 
 export function isAttempt(record: unknown): record is AttemptRecord {
   return (record as AttemptRecord | null)?.mainstem === "attempt"
+}
+
+/** Reports whether an attempt begins with this record, with or without a copy. */
+export function beginsAttempt(record: unknown): record is Pick<AttemptRecord, "number" | "cause"> {
+  return isAttempt(record) || controlOf(record) === "retry"
 }
 
 /**

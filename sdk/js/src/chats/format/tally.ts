@@ -1,5 +1,5 @@
 // Counts the attempts of a run, and decides about the next one. sdk/attempt-cases.json has these rules as data.
-import { type AttemptCause, controlOf, isAttempt, type Job, type PauseRecord } from "./records.ts"
+import { type AttemptCause, beginsAttempt, controlOf, type Job, type PauseRecord } from "./records.ts"
 
 /** How the lease stream of the last attempt was closed. */
 export interface LeaseEnd {
@@ -47,7 +47,7 @@ export class Tally {
       this.pauses = { count: this.pauses.count + 1, spent: (record as Partial<PauseRecord>).spent ?? 0 }
       this.#isPaused = true
     }
-    if (!isAttempt(record) || record.number === this.number) return
+    if (!beginsAttempt(record) || record.number === this.number) return
     this.#counts = this.#countsAfter(record.cause)
     this.number = record.number ?? this.number + 1
     this.#hasAdvanced = false

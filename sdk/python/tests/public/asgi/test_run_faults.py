@@ -79,6 +79,25 @@ async def test_run_fails_when_it_has_waited_long_enough(
     assert errors.pop().exc_info[0] is httpx.HTTPStatusError
 
 
+@pytest.mark.parametrize("last", ["tool-output-available", "finish-step", "start-step"])
+async def test_failure_before_the_first_token_stores_no_copy(site: Site, last: str) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        call = {"type": "tool-input-available", "toolCallId": f"c{run.attempt}", "toolName": "pay", "input": {}}
+        result = {"type": "tool-output-available", "toolCallId": f"c{run.attempt}", "output": "paid"}
+        yield {"type": "start-step"}
+        for event in [call, result, {"type": "finish-step"}, {"type": "start-step"}][: 4 if run.attempt == 1 else 3]:
+            yield event
+            if run.attempt == 1 and event["type"] == last:
+                raise overloaded()
+
+    await (runs := site.server(model, format="ai-sdk", model_retry_seconds=NEVER)).start()
+    id = (await site.ask(runs)).headers["mainstem-answer"]
+    assert await site.settled() == (["q", f"{DONE} {DONE}"], [])
+    kinds = Counter(record.get("type") for record in await site.records(id))
+    attempts = (await site.chats.history(site.name)).attempts
+    assert (kinds["tool-output-available"], kinds["start-step"], [*attempts.values()]) == (2, 2, [2])
+
+
 async def test_error_during_a_tool_fails_the_run(site: Site, errors: list[logging.LogRecord]) -> None:
     await site.ask(site.server(saying(parts.ToolCall("c", "pay", {}), overloaded()), model_retry_seconds=NEVER))
     assert ((await site.settled())[1], errors.pop().exc_info[0]) == (["failed"], httpx.HTTPStatusError)

@@ -42,6 +42,7 @@ class StepwiseCall(ModelCall):
             self.unstarted, self.held = turn.taken.unstarted, turn.taken.held
         self._on_start = on_start
         self._has_start = any(event["type"] in STARTS for event in terms.kept)
+        self._has_empty_step = bool(turn.taken and turn.taken.has_empty_step)
         self._has_events = bool(terms.kept)
         self._has_end = False
         self._generator: Any = None
@@ -145,6 +146,9 @@ class StepwiseCall(ModelCall):
             self._leave_if_due()
         for record in records:
             if self._has_start and type_of(record) in STARTS:
+                continue
+            if self._has_empty_step and type_of(record) == "start-step":
+                self._has_empty_step = False
                 continue
             super()._add_all(self._admit(record) if self._is_ordered else [record])
         # A loop that does not say when it asks for another step continues from the results of its last one.

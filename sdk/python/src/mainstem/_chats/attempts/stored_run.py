@@ -45,6 +45,7 @@ class StoredRun:
         self.notes = Notes()
         self.writer: InnerWriter | None = None
         """The writer of the last call of `append_attempt`."""
+        self._has_empty_step = False
         self._offset = "-1"
         self._length = 0
 
@@ -91,12 +92,14 @@ class StoredRun:
         }
         if held := self.held_in(kept):
             record["held"] = held
+        is_in_place = self.progress.is_in_place(kept)
+        self._has_empty_step = is_in_place and self.progress.has_empty_step
         headers = label_headers({ATTEMPT_LABEL: str(number), RETRY_LABEL: ""} if number > 1 else None)
         if is_exact:
             # A pause or `renew` has given the lease another duration.
             headers |= {"If-Match": f'"{self._offset}"', **self._lease(self.job["deadline"]).headers()}
         try:
-            for messages in _appends_of([record, *kept]):
+            for messages in _appends_of([{"mainstem": "retry", "number": number}] if is_in_place else [record, *kept]):
                 await writer.add(messages, headers)
                 headers = {}
         except BaseException as error:
@@ -144,6 +147,7 @@ class StoredRun:
             has_started=self.progress.has_started,
             held=set(self.progress.held),
             unstarted=set(self.held_in(kept)),
+            has_empty_step=self._has_empty_step,
         )
         turn.take_over(taken)
         return turn

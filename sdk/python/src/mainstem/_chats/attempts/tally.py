@@ -7,7 +7,7 @@ from typing import Any, Literal
 from ... import _times
 from ..format.fields import Json
 from ..format.progress import Cause
-from ..format.records import control_of, is_attempt, number_of
+from ..format.records import begins_attempt, control_of, number_of
 
 _FURTHER_ATTEMPTS_MAX = 3
 
@@ -66,7 +66,7 @@ class Tally:
             self._is_paused, self._pauses = True, self._pauses + 1
             self._spent_seconds = record["spent"] if type(record.get("spent")) is int else self._spent_seconds
         # A server repeats its attempt if it has got no response.
-        elif is_attempt(record) and (number := number_of(record) or self._number + 1) > self._number:
+        elif begins_attempt(record) and (number := number_of(record) or self._number + 1) > self._number:
             self._counts, self._number = self._counts_after(record.get("cause")), number
             self._has_stored_step = self._is_paused = False
 

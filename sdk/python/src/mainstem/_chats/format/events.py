@@ -7,7 +7,7 @@ from .fields import Json, type_of
 from .kept_events import KeptEvents
 from .own_messages import Notes
 from .progress import CALLS, is_result
-from .records import WILL, Copies, control_of, is_attempt, number_of
+from .records import WILL, Copies, begins_attempt, control_of, number_of
 from .results import UNSTARTED_TEXT
 from .starts import Starts
 
@@ -37,7 +37,7 @@ class Events:
         control = control_of(record)
         if control in ("response", "complete"):
             self._lacks_end = control == "response"
-        if is_attempt(record):
+        if begins_attempt(record):
             self.attempts = max(self.attempts, number_of(record))
         self.notes.add(record)
         records = self._copies.add(record)

@@ -7,7 +7,7 @@ from typing import Any, Literal
 from .fields import Json, present, type_of
 from .formats import chunks_of_events, has_effect
 from .kept_events import KeptEvents
-from .records import Copies, control_of, is_attempt, number_of
+from .records import Copies, begins_attempt, control_of, is_attempt, number_of
 from .starts import Starts
 
 Cause = Literal["lost", "handover", "retry"]
@@ -72,6 +72,7 @@ class Progress:
         # The events that an attempt would drop.
         self._rest: list[Json] = []
         self._on_step = on_step
+        self._ends_with_pause = False
 
     @property
     def held(self) -> set[str]:
@@ -83,8 +84,20 @@ class Progress:
         """The next attempt drops something that a reader has shown."""
         return any(event["type"] not in _BOUNDS for event in self._rest)
 
+    @property
+    def has_empty_step(self) -> bool:
+        return self._dropped_types() == ["start-step"]
+
+    def is_in_place(self, kept: list[Json]) -> bool:
+        """Reports whether the stream shows no more than these events, so that their attempt needs no copy."""
+        # Only after a pause is it certain that the sender has got no event that the stream lacks.
+        if not self._ends_with_pause or self._dropped_types() not in ([], ["start-step"], ["finish-step"]):
+            return False
+        return kept == self._kept.events() and not (is_complete(kept) or interrupted_ids(kept, [*self.held]))
+
     def add(self, message: Any) -> None:
-        if is_attempt(message):
+        self._ends_with_pause = control_of(message) == "pause"
+        if begins_attempt(message):
             self.number = max(self.number, number_of(message) or self.number + 1)
         records = self._copies.add(message)
         if records:
@@ -113,6 +126,9 @@ class Progress:
                 results.append(event)
             seen.add(event.get("toolCallId"))
         return [*(event for event in events[:1] if event["type"] in STARTS), *results] if results else []
+
+    def _dropped_types(self) -> list[str]:
+        return [one["type"] for one in self._rest if one["type"] != "message-metadata" and not one.get("transient")]
 
     def _add_event(self, record: Any) -> None:
         kind, is_saved = type_of(record), control_of(record) in ("saved", "started")

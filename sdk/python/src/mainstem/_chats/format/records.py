@@ -78,6 +78,11 @@ def is_attempt(record: object) -> bool:
     return isinstance(record, dict) and record.get("mainstem") == "attempt"
 
 
+def begins_attempt(record: object) -> bool:
+    """An attempt that discards nothing begins with "retry", and has no copy. Version 0.3.0 ignores this message."""
+    return control_of(record) in ("attempt", "retry")
+
+
 def has_direct_sender(record: object) -> bool:
     """Reports whether a message begins a run of `Runs`, whose first attempt sends its events directly to the sender."""
     job = record.get("job") if isinstance(record, dict) and "mainstem" in record else None

@@ -31,6 +31,8 @@ class Taken:
     """The calls whose tools have certainly not started."""
     unstarted: set[str]
     """Those of them that `events` has without a result."""
+    has_empty_step: bool
+    """The stream has the start of the next step."""
     _errors: dict[str, str] = field(default_factory=dict)
 
     def interrupt(self, continued: Json | None) -> list[parts.InterruptedCall]:
