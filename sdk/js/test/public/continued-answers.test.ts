@@ -60,6 +60,24 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
   )
 
   it(
+    "follows a stop at once, also if fetch cannot read an empty response after its request",
+    withTabs(async (site, open) => {
+      const worker = new Worker()
+      site.add(worker.generate)
+      const tab = open(async (url, init) => {
+        const response = await site.fetch(url, init)
+        const text = () => Promise.resolve("").finally(() => init?.signal?.throwIfAborted())
+        return response.status === 204 ? Object.assign(response, { text }) : response
+      })
+      worker.at("text 2")
+      await tab.chat.send({ text: "q" })
+      await tab.shows("q", `${firstStep} step `)
+      assert.deepEqual([await tab.chat.stop(), await tab.chat.continueAnswer()], [true, true])
+      await tab.rests("q", whole)
+    }),
+  )
+
+  it(
     "outlasts a crash of the run that continues",
     withTabs(async (site, open) => {
       const worker = failingWorker(1)
@@ -204,6 +222,36 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
 })
 
 describe("isPaused", { timeout }, () => {
+  for (const endsAtPause of [false, true]) {
+    it(
+      `comes without an error if the first response ${endsAtPause ? "ends at the pause" : "goes on"}`,
+      withTabs(async (site, open) => {
+        const generate: GenerateRun = async function* (_, __, run) {
+          yield* say(`try ${run.attempt}`)
+          if (run.attempt > 1) return
+          await run.save()
+          yield* say("half")
+          throw new TypeError("terminated")
+        }
+        await site.start(generate, {}, { modelRetrySeconds: 3000 })
+        const transform = (bytes: Uint8Array, output: TransformStreamDefaultController) => {
+          output.enqueue(bytes)
+          if (Buffer.from(bytes).includes('"pause"')) output.terminate()
+        }
+        const tab = open(async (url, init) => {
+          const response = await site.fetch(url, init)
+          if (!endsAtPause || init?.method !== "POST") return response
+          return new Response(response.body!.pipeThrough(new TransformStream({ transform })), response)
+        })
+        const errors: Error[] = []
+        const unsubscribe = tab.chat.subscribe(({ error }) => error && errors.push(error))
+        await tab.chat.send({ text: "q" })
+        await tab.rests("q", "try 1 try 2").finally(unsubscribe)
+        assert.deepEqual(errors, [])
+      }),
+    )
+  }
+
   it(
     "lasts until the next attempt or a stop, for the sender and for a later tab",
     withTabs(async (site, open) => {

@@ -190,8 +190,10 @@ export async function* recordsOfRun(
         attempt.count++
         failures = 0
         last = record
-        expander?.note(record)
+        if (!(first && isPlaceholder(record))) expander?.note(record)
         yield record
+        // A server can end its first response here, which is no failure.
+        if (first && answer && mainstem === "pause") break
       }
       // The first response does not show whether a proxy has ended it early.
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
@@ -206,6 +208,11 @@ export async function* recordsOfRun(
       await pause(failures++, signal)
     }
   }
+}
+
+// The first response has this chunk in place of a record that is no event.
+function isPlaceholder(record: UIMessageChunk): boolean {
+  return record?.type === "message-metadata" && record.messageMetadata === null
 }
 
 /** Returns the records of a response with SSE. The server writes each as one line of data. */
@@ -228,10 +235,10 @@ export async function* recordsOf(response: Response, signal: AbortSignal): Async
 export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
   const { body } = response
   // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its
-  // request.
+  // request. Node.js then also refuses to read a response without a body.
   if (!body || response.status === 204) {
     onEnd()
-    return body ? new Response(null, response) : response
+    return response.status === 204 ? new Response(null, response) : response
   }
   async function* chunks(cancelled: AbortSignal) {
     const end = childOf(cancelled)

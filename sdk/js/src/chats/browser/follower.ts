@@ -232,7 +232,7 @@ export class Follower {
     try {
       for await (const record of records) {
         // The timer hides the earlier pauses from a tab that catches up.
-        if (isPause(record) !== !!answer.isPaused) {
+        if ((controlOf(record) === "pause") !== !!answer.isPaused) {
           answer.isPaused = !answer.isPaused
           timer ??= setTimeout(show, 0, true)
         }
@@ -264,9 +264,4 @@ export class Follower {
       if (timer) show(true)
     }
   }
-}
-
-// The response to a POST has a chunk in place of the record. Python's has only the fields that `useChat` knows.
-function isPause(record: UIMessageChunk): boolean {
-  return controlOf(record) === "pause" || (record?.type === "data-mainstem" && record.data === "pause")
 }

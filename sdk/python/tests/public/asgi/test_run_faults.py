@@ -57,7 +57,8 @@ async def test_pause_holds_no_process_and_counts_for_no_limit(site: Site) -> Non
     assert (lease.closed, lease.labels["paused"], b"error" in asked.body) == (False, "true", False)
     # The tab resumes after the messages that it has counted.
     records = await site.records(id := asked.headers["mainstem-answer"])
-    assert records[len(chunks_in(asked.body)) :] == [{"mainstem": "pause", "seconds": 1000, "spent": 1000}]
+    assert chunks_in(asked.body)[-1]["mainstem"] == "pause"
+    assert records[len(chunks_in(asked.body)) - 1 :] == [{"mainstem": "pause", "seconds": 1000, "spent": 1000}]
 
     await site.server(model, model_retry_seconds=NEVER, max_attempts=1).start()
     await lose(site, lease.name)

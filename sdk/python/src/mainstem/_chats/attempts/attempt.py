@@ -143,7 +143,6 @@ class Attempt:
         fits = record["seconds"] <= min(ttl_seconds / 2, _times.LEASE_SPARE_SECONDS)
         if run.is_active and not (fits and record["spent"] <= self.model_retry_seconds):
             return False
-        # The sender gets no placeholder, so its tab reads the message itself when it resumes.
         run.add(record)
         await run.flush()
         if run.is_active:

@@ -53,9 +53,10 @@ def control_of(record: object) -> str | None:
     return record.get("mainstem") if isinstance(record, dict) else None
 
 
-def placeholder_of(record: object) -> Json:
-    """Returns the chunk that the sender gets for a message that is no event. The hook shows a pause."""
-    return {**PLACEHOLDER, "data": "pause"} if control_of(record) == "pause" else PLACEHOLDER
+def placeholder_of(record: object, body: Json) -> Json:
+    """Returns the chunk that the sender gets for a message that is no event. `body` is that of its request."""
+    # Only the hook shows a pause, and `useChat` can reject an unknown field.
+    return {**PLACEHOLDER, "mainstem": "pause"} if control_of(record) == "pause" and "mainstem" in body else PLACEHOLDER
 
 
 def outcome_of_event(record: object) -> Outcome | None:

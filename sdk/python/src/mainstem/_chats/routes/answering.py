@@ -75,6 +75,8 @@ class Answering:
         run, delivery = self.run, self._delivery
         if run.attempt and run.refusal == "unavailable":
             logger.error("The answer %s cannot begin. %s", run.turn.chat.name, run.cause)
+        if run.attempt and run.attempt.is_paused and delivery.can_resume:
+            delivery.add_placeholder({"mainstem": "pause"})
         interruption: Interruption | None = interruption_of(run)
         # The request has waited, so the status has left.
         if run.state is State.REFUSED and (failure := failure_of_refusal(run)):
@@ -180,7 +182,7 @@ async def reply_from_stream(turn: Turn) -> Reply:
         if is_attempt(record) and has_events:
             raise BrokenResponseError
         has_events |= bool(type_of(record))
-        return placeholder_of(record) if control_of(record) else record
+        return placeholder_of(record, turn.request.body) if control_of(record) else record
 
     try:
         reply = await impatiently(resume.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))

@@ -108,7 +108,8 @@ class Delivery:
 
     def add_placeholder(self, record: object = None) -> None:
         if self.format == "ai-sdk":
-            self.outbox.add(sse.text_of("ai-sdk", placeholder_of(record)) + b"\n\n", self.count)
+            chunk = placeholder_of(record, self._turn.request.body)
+            self.outbox.add(sse.text_of("ai-sdk", chunk) + b"\n\n", self.count)
 
     async def room(self) -> None:
         """Waits for room in the buffers. The end of the answer ends the wait."""
