@@ -114,6 +114,8 @@ export class Writer<T = unknown> {
   readonly #attempt: LeaseOptions["attempt"]
   readonly #aborted = new AbortController()
   readonly #heartbeats = new AbortController()
+  // The start of the last successful heartbeat.
+  #renewedAt = performance.now()
   // Ends the repetitions of a heartbeat that is in flight.
   readonly #ended = new AbortController()
   readonly #connection: Connection
@@ -251,6 +253,12 @@ export class Writer<T = unknown> {
   /** Stores the remaining messages and ends the lease. The stream stays open, so another writer can continue it. */
   release(): Promise<void> {
     return (this.#closing ??= this.leaveFor(0))
+  }
+
+  /** @internal Sends a heartbeat if the lease can have ended. If it has, `signal` is aborted afterwards. */
+  async confirmLease(): Promise<void> {
+    const isOverdue = performance.now() - this.#renewedAt >= Number(this.#lease["Stream-Lease"]) * 1000
+    if (isOverdue && !this.#heartbeats.signal.aborted) await this.#beat()
   }
 
   /** @internal Stores the waiting messages, ends the heartbeats, and gives the lease its last duration. */
@@ -395,11 +403,13 @@ export class Writer<T = unknown> {
   // Sends a heartbeat, and returns whether it has succeeded.
   async #beat(hasLease = true): Promise<boolean> {
     const leaseMs = Number(this.#lease["Stream-Lease"]) * 1000
+    const startedAt = performance.now()
     try {
       if (hasLease) await this.#checkStream(leaseMs / 10)
       // A node that hangs must leave time to reach another one.
       const headers = { ...this.#lease, ...this.#producer.headers }
       await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3, signal: this.#ended.signal })
+      this.#renewedAt = startedAt
       return true
     } catch (error) {
       // After close, a heartbeat can find the stream closed before the response to the last append arrives.

@@ -440,6 +440,34 @@ describe("a run whose store is away", { concurrency: 4, timeout }, () => {
   )
 
   it(
+    "leaves a tool to the next attempt if its lease ends while it stores the start",
+    withSite((site) =>
+      withLimits([2, 16], async (leaseSeconds) => {
+        const [worker, back, id] = [new Worker(), deferred(), `c${leaseSeconds}`]
+        let isAway = false
+        site.connection.fetch = async (url, init) => {
+          if (isAway && init?.method === "POST" && (url as string).includes(site.folder)) await back.promise
+          if (!worker.calls.length && (await new Response(init?.body).text()).includes('"started"')) {
+            isAway = true
+            await until("the end of the lease", async () => (await site.leases()).every(({ closed }) => closed))
+            await sleep(100) // The clock of the writer can have started a little later.
+            isAway = false
+          }
+          return fetch(url, init)
+        }
+        const first = site.add(worker.generate, { leaseSeconds })
+        await site.post(first, { id, messages: [message("q")] })
+        await first.runs.idle().finally(back.resolve)
+        assert.deepEqual(worker.calls, [])
+        site.connection.fetch = fetch
+        await site.start(worker.generate)
+        await site.ended()
+        assert.deepEqual([summary((await site.chats.history(id)).messages), worker.calls], [whole, ["c1", "c2"]])
+      }),
+    ),
+  )
+
+  it(
     "does not take the wait for the silence of its model",
     withSite(async (site) => {
       setTimes({ beatMs: 20 })

@@ -495,6 +495,11 @@ class InnerWriter(Writer):
         self._on_abort = lambda: None
         self._abort(error)
 
+    async def confirm_lease(self) -> None:
+        """Sends a heartbeat if the lease can have ended. If it has, the writer is aborted afterwards."""
+        if time.monotonic() - self._renewed_at >= self._lease.seconds:
+            await self._beat(has_lease=True)
+
     def end_heartbeats(self) -> None:
         """Lets the lease run out."""
         self._end_heartbeats()

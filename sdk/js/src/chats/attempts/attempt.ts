@@ -85,6 +85,7 @@ export class LeasedAttempt implements Attempt {
       isDirect: !!run.chat.options.direct,
       isLeaving: () => !!this.#handOver,
       leave: () => this.#leave(),
+      confirmLease: async () => (await this.#lease)?.confirm(),
       onRest: () => this.#leaveIfDue(),
       onUnprepared: () => this.#warnOfUnprepared(),
     })
@@ -185,6 +186,7 @@ export class LeasedAttempt implements Attempt {
     if (error && !isFenced(error)) this.#report(error)
     this.state = "left"
     this.#error = error
+    this.#steps.takeBackStarts()
     this.#left.abort()
     this.#run.delivery.leave(this.isFollowed)
   }

@@ -141,6 +141,11 @@ export class Lease {
     else signal.addEventListener("abort", () => listener(signal.reason))
   }
 
+  /** Lets `onLoss` report now what the next heartbeat would find after an outage. */
+  confirm(): Promise<void> {
+    return this.#writer.confirmLease()
+  }
+
   async isOpen(): Promise<boolean> {
     return (await this.#mainstem.info(this.#writer.name))?.closed === false
   }

@@ -37,6 +37,8 @@ interface Owner {
   /** Reports whether a hand-over has begun. */
   isLeaving: () => boolean
   leave: () => void
+  /** Ends the attempt if an outage has outlasted its lease. Its appends succeed until the next attempt begins. */
+  confirmLease: () => Promise<void>
   /** Is called when the source may have come to rest between two steps. */
   onRest: () => void
   /** Is called for each result of a tool that a framework has run, and that `prepare` has not got. */
@@ -57,6 +59,8 @@ export class Steps {
   // The approved calls of the continued message that are not held yet.
   #approved: Call[] = []
   readonly #held = new Set<string>()
+  // The calls that have the record "started", and whose tools still wait for the store.
+  readonly #starting = new Set<string>()
   // A tool has started in the current step.
   #hasStartedTool = false
   #isHalted = false
@@ -223,13 +227,21 @@ export class Steps {
       this.#hasStartedTool = true
       // The record keeps the call of the model, so it must follow all events of that call.
       if (this.#held.delete(toolCallId)) await this.#drain()
+      if (!this.kept.interrupted.some((call) => call.toolCallId === toolCallId)) this.#starting.add(toolCallId)
       await this.#add({ mainstem: "started", toolCallId })
-      return this.#flush()
+      await this.#flush()
+      this.#starting.delete(toolCallId)
+      return this.#throwIfEnded()
     }
     const remedy = "Return the result of streamText, or all its chunks, from the function of the run."
     throw new InvalidRequestError(
       `The answer has no event for the tool call ${toolCallId}, so the tool has not run. ${remedy}`,
     )
+  }
+
+  /** Is called just before the attempt leaves. The next one can then run the tools that were about to start. */
+  takeBackStarts(): void {
+    for (const toolCallId of this.#starting) void this.#add({ mainstem: "held", toolCallId })
   }
 
   /** Waits until the store has the result of each tool that has started, and of each call of the repetition. */
@@ -419,7 +431,9 @@ export class Steps {
   }
 
   async #flush(): Promise<void> {
-    await this.#delivery.recording.stored()
+    const { recording } = this.#delivery
+    await recording.stored()
+    await recording.waitFor(this.#owner.confirmLease())
     this.#throwIfEnded()
   }
 

@@ -4,17 +4,21 @@ import asyncio
 import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
+from functools import partial
 from typing import Any
 
 import httpx
 import pytest
 from aiohttp import web
 from chats import chunks_in, message, summary
+from pydantic_ai import Agent
+from pydantic_ai.models.test import TestModel
 from test_answer import saying, text_in
 from test_runs import DONE, NEVER, WHOLE, Site, site
 from workers import eventually
 
 from mainstem import Chats, InvalidRequestError, ModelRun, Runs, blocking, parts
+from mainstem.frameworks import pydantic_ai
 
 import times
 from cluster import Cluster
@@ -284,6 +288,35 @@ async def test_wait_for_the_store_is_no_silence(site: Site, errors: list[logging
     await chats.answer(site.name, "q", runs)
     assert await site.settled() == (["q", DONE], ["failed"])
     assert "silence_seconds" in errors.pop().getMessage()
+
+
+async def test_tool_is_left_to_the_next_attempt_if_the_lease_ends_at_its_start(site: Site) -> None:
+    agent, paid, back, is_away = Agent(TestModel(custom_output_text="end")), [], asyncio.Event(), False
+
+    @agent.tool_plain
+    async def pay() -> None:
+        paid.append(len(site.starts) + 1)
+
+    async def has_expired() -> bool:
+        return all([lease.closed async for lease in site.client.list(site.folder)])
+
+    async def stall(request: web.BaseRequest) -> web.StreamResponse:
+        nonlocal is_away
+        if is_away and site.folder in request.path:
+            await back.wait()
+        if b'"started"' in await request.read():
+            is_away = True
+            await asyncio.gather(eventually(has_expired), asyncio.sleep(2))
+            is_away = False
+        return await site.proxy.forward(request)
+
+    site.proxy.handle, model = stall, partial(pydantic_ai.stream, agent)
+    chats = Chats(site.connect(site.proxy.url), lease_seconds=2)
+    await chats.answer(site.name, "q", runs := Runs(chats, model, folder=site.folder, format="ai-sdk"))
+    await runs.idle()
+    back.set()
+    await site.server(model, format="ai-sdk").start()
+    assert (await site.settled(), paid) == ((["q", f"{DONE} end"], []), [2])
 
 
 async def test_other_server_adds_the_end_after_an_outage(site: Site, errors: list[logging.LogRecord]) -> None:

@@ -163,6 +163,9 @@ class Attempt:
     def leave(self, cause: object = None) -> None:
         if self.run.is_active:
             self.state, self.run.cause = "left", self.run.cause or cause
+            # The next attempt can run the tools that were about to start.
+            for record in self.run.tools.hold(self.run.tools.starting):
+                self.run.add(record)
             self.run.leave()
 
     async def end(self) -> None:

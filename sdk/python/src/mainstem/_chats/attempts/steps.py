@@ -140,6 +140,9 @@ class StepwiseCall(ModelCall):
 
     async def _store(self) -> None:
         await self.run.flush()
+        # After an outage has outlasted the lease, appends succeed until the next attempt begins.
+        if self.attempt.lease and self.run.is_active:
+            await self.run.from_store(self.attempt.lease.confirm_lease())
 
     def _add_all(self, records: list[Json]) -> None:
         if self._is_due and any(type_of(record) not in _LAST_EVENTS for record in records):

@@ -375,9 +375,15 @@ class ModelCall:
         return bool(record)
 
     async def start_tool(self, id: str) -> None:
-        if self.run.tools.holds:
-            self._add_records(self.run.tools.start([id]))
-            await self._store()
+        tools = self.run.tools
+        if tools.holds:
+            if id not in tools.running and (id in self.unstarted or all(call.id != id for call in self.interrupted)):
+                tools.starting.add(id)
+            self._add_records(tools.start([id]))
+            try:
+                await self._store()
+            finally:
+                tools.starting.discard(id)
         if not self.run.is_active:
             raise ClosedError("This attempt has ended, so it must start no tool.")
 

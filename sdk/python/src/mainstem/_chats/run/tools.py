@@ -12,6 +12,8 @@ class Tools:
         self.holds = False
         """The model calls `start` before each tool. Otherwise a tool counts as started with its call."""
         self.running: set[str] = set()
+        self.starting: set[str] = set()
+        """The running calls whose tools still wait for the store, and have never started before."""
         self.results: dict[str, Json] = {}
         """The results of the started calls of the last step. A stop can have kept them from the stream."""
         self.is_over = False
