@@ -163,6 +163,27 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
   )
 
   it(
+    "keeps a tool that has followed an error, also without the stream of the run",
+    withTabs(async (site, open) => {
+      const pay = (toolCallId: string): UIMessageChunk[] => [
+        { type: "tool-input-available", toolCallId, toolName: "pay", input: {} },
+        { type: "tool-output-available", toolCallId, output: "paid" },
+      ]
+      const server = site.add(async function* (_, messages) {
+        const first = [...pay("a"), { type: "error", errorText: "overloaded" } as const, ...pay("b")]
+        yield* await Promise.resolve(messages[1] ? say(`after ${messages[1].parts.length}`) : first)
+      })
+      await site.ask(server)
+      await site.ended()
+      await site.mainstem.delete((await site.chats.lastAnswer(site.id))!)
+      const tab = open()
+      await tab.rests("q", "output-available")
+      await tab.chat.continueAnswer()
+      await tab.rests("q", "output-available output-available after 2")
+    }),
+  )
+
+  it(
     "continues once after a lost response and a reload, also if the model fails again",
     withTabs(async (site, open) => {
       const worker = failingWorker(2)

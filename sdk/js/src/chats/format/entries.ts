@@ -33,6 +33,8 @@ export type Step =
       outcome: Outcome
       messageId: string
       events: unknown[]
+      /** The calls and results that have followed an error. No tab shows them, but a continuation needs them. */
+      afterError?: unknown[] | undefined
       steered?: string[]
       attempts?: number
       /** A tool goes on after the stop. The writer replaces this entry when it has the result. */

@@ -1,10 +1,11 @@
 // The events of a run: in its own stream while it runs, and afterwards in the log.
+import { hasEffect } from "../../adapters/effects.ts"
 import { incompleteText } from "../../adapters/texts.ts"
 import type { Outcome } from "./entries.ts"
 import { isFields, typeOf } from "./fields.ts"
 import { KeptEvents, type RunEvent } from "./kept-events.ts"
 import { type Late, settleCalls } from "./open-calls.ts"
-import { beginsAttempt, controlOf } from "./records.ts"
+import { beginsAttempt, controlOf, isAttempt } from "./records.ts"
 import { Starts } from "./starts.ts"
 
 /** The events that the end of a run keeps. */
@@ -17,6 +18,8 @@ export class Events {
   // For a run in another format: it is not complete.
   #lacksEnd: boolean | undefined
   readonly #kept = new KeptEvents()
+  #hasError = false
+  #afterError: unknown[] = []
 
   get list(): RunEvent[] {
     return this.#kept.list
@@ -29,13 +32,15 @@ export class Events {
     if (beginsAttempt(record) && typeof record.number === "number") this.attempts = record.number
     this.#starts.add(record)
     this.#kept.add(record)
+    this.#followError(record)
   }
 
   /** Returns the fields of an end with this outcome. */
-  endOf(outcome: Outcome): { events: unknown[]; running?: true } {
+  endOf(outcome: Outcome): { events: unknown[]; afterError?: unknown[]; running?: true } {
     if (outcome === "finished") return { events: this.list }
     const { events, isRunning } = settleCalls(this.list, this.#starts, this.late)
-    return { events, ...(isRunning && (outcome === "stopped" || this.late) && { running: true }) }
+    const hidden = this.#afterError.length > 0 && this.#hasError && { afterError: [...this.#afterError] }
+    return { events, ...hidden, ...(isRunning && (outcome === "stopped" || this.late) && { running: true }) }
   }
 
   ofType(...types: string[]): Record<string, unknown>[] {
@@ -56,6 +61,13 @@ export class Events {
     if (error) return error.errorText === incompleteText ? "lost" : "failed"
     const lacksEnd = this.#lacksEnd ?? (expectsLabel && !this.ofType("finish").length)
     return lacksEnd || this.ofType("abort").length ? "stopped" : "finished"
+  }
+
+  // The copy of an attempt ends at the error, so only an attempt that starts again forgets what has followed it.
+  #followError(record: unknown): void {
+    if (isAttempt(record) && !record.kept) this.#afterError = []
+    if (this.#hasError && typeOf(record).startsWith("tool-") && hasEffect(record)) this.#afterError.push(record)
+    this.#hasError = typeOf(record) === "error" || (this.#hasError && !isAttempt(record))
   }
 }
 

@@ -46,7 +46,7 @@ export async function placeUnfinished(chat: Chat, log: Log, { messages }: ChatRe
   }
   moveHead(log, node.last)
   log.state.head = end.parent
-  log.extend({ ...end, events, ...(waits && { outcome: "finished", running: undefined }) })
+  log.extend({ ...end, events, afterError: undefined, ...(waits && { outcome: "finished", running: undefined }) })
   return waits ? "late" : "placed"
 }
 
@@ -62,10 +62,10 @@ async function lastShown(log: Log): Promise<{ node?: Node; outcome?: Node["outco
   return {}
 }
 
-// Only the stream shows what `run.save` has kept, and what has followed an error. Only the end has the late results,
-// and the stream expires.
+// Only the stream shows what `run.save` has kept, and the text after an error. Only the end has the late results, and
+// the stream expires.
 async function finishedEvents(chat: Chat, runId: string, end: End, unstarted: Set<unknown>): Promise<UIMessageChunk[]> {
-  const all = end.events as UIMessageChunk[]
+  const all = withHidden(end.events as UIMessageChunk[], (end.afterError ?? []) as UIMessageChunk[])
   const calls = new Map(all.map((event) => [typeOf(event) === "tool-input-available" && callIdOf(event), event]))
   const held = new Map([...unstarted].map((id) => [calls.get(id as string), { mainstem: "held", toolCallId: id }]))
   const ofEnd = await keptOf(all.flatMap((event) => (held.has(event) ? [held.get(event), event] : [event])))
@@ -81,6 +81,16 @@ async function finishedEvents(chat: Chat, runId: string, end: End, unstarted: Se
   const hasStart = kept.some(({ type }) => type === "start")
   const opening = hasStart ? [] : [{ type: "start", messageId: end.messageId } as const]
   return [...opening, ...kept, ...steering(all).slice(steering(kept).length)]
+}
+
+// The end can have the result of a hidden call before its error, and so before the call.
+function withHidden(shown: UIMessageChunk[], hidden: UIMessageChunk[]): UIMessageChunk[] {
+  const idsOf = (events: UIMessageChunk[]) =>
+    new Set(events.filter((event) => typeOf(event) === "tool-input-available").map(callIdOf))
+  const [ofShown, ofHidden] = [idsOf(shown), idsOf(hidden)]
+  const isEarly = (event: UIMessageChunk) =>
+    typeOf(event).startsWith("tool-output-") && ofHidden.has(callIdOf(event)) && !ofShown.has(callIdOf(event))
+  return [...shown.filter((event) => !isEarly(event)), ...hidden, ...shown.filter(isEarly)]
 }
 
 // Returns the IDs of the calls whose tools have certainly not started. A later step can use an ID again.

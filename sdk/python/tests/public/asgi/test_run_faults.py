@@ -117,6 +117,21 @@ async def test_plain_sender_reads_on_unless_it_has_shown_too_much(site: Site, at
     assert await site.settled() == WHOLE
 
 
+async def test_continuation_keeps_a_tool_after_an_error_without_the_stream(site: Site) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        for id in "ab" if len(run.messages) == 1 else "":
+            yield {"type": "tool-input-available", "toolCallId": id, "toolName": "pay", "input": {}}
+            yield {"type": "tool-output-available", "toolCallId": id, "output": "paid"}
+            yield {"type": "error", "errorText": "overloaded"}
+
+    id = (await site.ask(runs := site.server(model, format="ai-sdk"))).headers["mainstem-answer"]
+    assert await site.settled() == (["q", DONE], ["failed"])
+    await site.client.delete(f"{site.name}/answers/{id}")
+    messages = [{"id": id, "role": "assistant", "parts": []}]
+    await site.ask(runs, fields={"messages": messages, "mainstem": {"answerId": "a" * 32, "continues": True}})
+    assert await site.settled() == (["q", f"{DONE} {DONE}"], [])
+
+
 async def test_blocking_model_pauses(site: Site, cluster: Cluster) -> None:
     def model(run: blocking.ModelRun) -> Iterator[str]:
         yield f"attempt {run.attempt}"

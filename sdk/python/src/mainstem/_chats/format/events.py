@@ -4,10 +4,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from .fields import Json, type_of
+from .formats import has_effect
 from .kept_events import KeptEvents
 from .own_messages import Notes
 from .progress import CALLS, is_result
-from .records import WILL, Copies, begins_attempt, control_of, number_of
+from .records import WILL, Copies, begins_attempt, control_of, is_attempt, kept_of, number_of
 from .results import UNSTARTED_TEXT
 from .starts import Starts
 
@@ -31,6 +32,8 @@ class Events:
         self._late: list[Json] = []
         # A stop can come between a call and the message before it.
         self._just_held: str | None = None
+        self._has_error = False
+        self._after_error: list[Any] = []
 
     def add(self, record: object) -> None:
         """Takes over a message of the stream of a run."""
@@ -40,6 +43,7 @@ class Events:
         if begins_attempt(record):
             self.attempts = max(self.attempts, number_of(record))
         self.notes.add(record)
+        self._follow_error(record)
         records = self._copies.add(record)
         if records:
             self._starts.add(records[0])
@@ -57,6 +61,11 @@ class Events:
     @property
     def has_running_tools(self) -> bool:
         return bool(self._running)
+
+    @property
+    def after_error(self) -> list[Json]:
+        """The calls and results that have followed an error. No tab shows them, but a continuation needs them."""
+        return [*self._after_error] if self._has_error else []
 
     def joined(self) -> list[Any]:
         return self._kept.events()
@@ -95,6 +104,14 @@ class Events:
             return "lost"
         lacks_end = expects_label and not self.of_type("finish") if self._lacks_end is None else self._lacks_end
         return "stopped" if lacks_end or self.of_type("abort") else "finished"
+
+    # The copy of an attempt ends at the error, so only an attempt that starts again forgets what has followed it.
+    def _follow_error(self, record: object) -> None:
+        if is_attempt(record) and not kept_of(record):
+            self._after_error = []
+        if self._has_error and type_of(record).startswith("tool-") and has_effect(record):
+            self._after_error.append(record)
+        self._has_error = type_of(record) == "error" or (self._has_error and not is_attempt(record))
 
     def _follow_calls(self, record: Json) -> None:
         kind, id = control_of(record) or type_of(record), str(record.get("toolCallId"))

@@ -51,7 +51,8 @@ async def place_unfinished(chat: Chat, log: Log, request: ChatRequest) -> Placem
             )
     move_head(log, node.last)
     log.state["head"] = end["parent"]
-    log.extend({**end, "events": events, **({"outcome": "finished", "running": None} if waits else {})})
+    finished = {"outcome": "finished", "running": None} if waits else {}
+    log.extend({**end, "events": events, "afterError": None, **finished})
     return "late" if waits else "placed"
 
 
@@ -66,10 +67,10 @@ async def _last_shown(log: Log) -> tuple[Node | None, str | None]:
     return None, None
 
 
-# Only the stream shows what `run.save` has kept, and what has followed an error. Only the end has the late results, and
+# Only the stream shows what `run.save` has kept, and the text after an error. Only the end has the late results, and
 # the stream expires.
 async def _finished_events(chat: Chat, run_id: str, end: Json, unstarted: set[str]) -> list[Json]:
-    events = [*filter(type_of, end["events"])]
+    events = _with_hidden([one for one in end["events"] if type_of(one) not in ("", "error")], end.get("afterError", []))
     calls = {event.get("toolCallId"): event for event in events if event["type"] == "tool-input-available"}
     progress = Progress()
     for event in takewhile(lambda event: event["type"] not in ENDS, events):
@@ -84,6 +85,16 @@ async def _finished_events(chat: Chat, run_id: str, end: Json, unstarted: set[st
     opening = [] if has_start else [{"type": "start", "messageId": end["messageId"]}]
     # The log has no other copy of a user message that has steered the dropped step.
     return [*opening, *kept, *_steering(events)[len(_steering(kept)) :]]
+
+
+# The end can have the result of a hidden call before its error, and so before the call.
+def _with_hidden(shown: list[Json], hidden: list[Json]) -> list[Json]:
+    def ids_of(events: list[Json]) -> set[object]:
+        return {event.get("toolCallId") for event in events if event["type"] == "tool-input-available"}
+
+    ids = ids_of(hidden) - ids_of(shown)
+    early = [event for event in shown if event["type"].startswith("tool-output-") and event.get("toolCallId") in ids]
+    return [*(event for event in shown if event not in early), *hidden, *early]
 
 
 # Returns what an attempt would keep if the run had lost its server in place of its end.

@@ -177,6 +177,7 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
         "outcome": outcome,
         "messageId": message_id,
         "events": kept,
+        "afterError": events.after_error or None,
         "own": events.notes.list or None,
     }
     if outcome == "stopped" and events.has_running_tools:
