@@ -15,6 +15,7 @@ const inStream = (type: string) =>
   new Response(`data: ${JSON.stringify({ type: "error", error: { type, code: type, message: "No." } })}\n\n`)
 const reset = () =>
   new TypeError("terminated", { cause: Object.assign(new Error("closed"), { code: "UND_ERR_SOCKET" }) })
+const selfSigned = Object.assign(new Error("self-signed certificate"), { code: "DEPTH_ZERO_SELF_SIGNED_CERT" })
 
 const cases: Record<string, [() => Response, number | undefined]> = {
   "529": [() => refusal(529, "overloaded_error"), 0],
@@ -22,6 +23,11 @@ const cases: Record<string, [() => Response, number | undefined]> = {
   "429 with milliseconds": [() => refusal(429, "", { "Retry-After": "2", "retry-after-ms": "1500" }), 1.5],
   "503 with a past date": [() => refusal(503, "", { "Retry-After": new Date(0).toUTCString() }), 0],
   "an exhausted quota": [() => refusal(429, "insufficient_quota"), undefined],
+  "429 with a delay in the body": [
+    () => Response.json({ error: { message: '{"retryDelay": "37s"}' } }, { status: 429 }),
+    37,
+  ],
+  "a bad certificate": [() => assert.fail(new TypeError("fetch failed", { cause: selfSigned })), undefined],
   "400": [() => refusal(400, "invalid_request_error"), undefined],
   "401": [() => refusal(401, "authentication_error"), undefined],
   "an overload in the stream": [() => inStream("overloaded_error"), 0],

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
+import { createAnthropic } from "@ai-sdk/anthropic"
+import { createOpenAI } from "@ai-sdk/openai"
 import {
   APICallError,
   createUIMessageStream,
@@ -177,11 +179,45 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
     )
   }
 
+  const sending = (...events: object[]) => ({
+    baseURL: "http://127.0.0.1:9/v1",
+    apiKey: "dummy",
+    fetch: () => Promise.resolve(new Response(events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join(""))),
+  })
+  const anthropic = sending(
+    { type: "message_start", message: { id: "m", usage: { input_tokens: 1 } } },
+    { type: "content_block_start", index: 0, content_block: { type: "text", text: "" } },
+    { type: "content_block_delta", index: 0, delta: { type: "text_delta", text: "half" } },
+  )
+  const responses = sending(
+    { type: "response.output_item.added", output_index: 0, item: { type: "message", id: "m" } },
+    { type: "response.output_text.delta", item_id: "m", delta: "half" },
+  )
+  const completions = sending({ choices: [{ index: 0, delta: { content: "half" } }] })
+  for (const [name, model, options, want] of [
+    ["Anthropic", createAnthropic(anthropic)("claude-sonnet-4-5"), retrying, "whole"],
+    ["Anthropic without an event", createAnthropic(sending())("claude-sonnet-4-5"), retrying, "whole"],
+    ["Anthropic without the option", createAnthropic(anthropic)("claude-sonnet-4-5"), {}, "half"],
+    ["the Responses API", createOpenAI(responses).responses("gpt-5"), retrying, "whole"],
+    ["Chat Completions", createOpenAI(completions).chat("gpt-5"), retrying, "half"],
+  ] as const) {
+    it(
+      `ends ${want} after a response without an end, from ${name}`,
+      withSite(async (site) => {
+        const generate: GenerateRun = async (_, __, run) =>
+          run.attempt > 1 ? answer("whole")() : streamText({ model, onError() {}, ...(await run.prepare({ tools: {} })) })
+        await site.ask(await site.start(generate, {}, options))
+        assert.deepEqual((await site.ended()).texts, ["q", want])
+      }),
+    )
+  }
+
   const endings: Record<string, [Error, UIMessageChunk[], object]> = {
     "without the option": [failure(), [], {}],
     "after an error that stays": [failure(401), [], retrying],
     "after an error of a tool": [failure(), [call], retrying],
     "if the provider asks for too long a pause": [failure(429, 3001), [], retrying],
+    "if the provider asks for over an hour": [failure(429, 3601), [], { modelRetrySeconds: 9000 }],
   }
   for (const [name, [error, events, options]] of Object.entries(endings)) {
     it(

@@ -36,6 +36,8 @@ export interface Held extends Taken {
 /** A request brings `data`, and a takeover `taken`. Without a seat, the attempt only reserves the run. */
 export type Origin = { seat: Seat | undefined } & ({ data: unknown; taken?: undefined } | { taken: Held })
 
+// A run fails if its provider asks for a longer pause.
+const askedSecondsMax = 3600
 const nothingKept: Kept = { events: [], interrupted: [], unstarted: [], notes: new Map(), isComplete: false }
 // The settings of the functions that have got the warning about their tools.
 const warned = new WeakSet<Settings>()
@@ -219,7 +221,7 @@ export class LeasedAttempt implements Attempt {
     const record = stored?.progress.tally.pauseAfter(tookSeconds, askedSeconds, Math.random())
     // Nobody renews the streams of the chat during a pause.
     const ttlSeconds = Math.min(ttlOf(chat.options).ttlSeconds || Infinity, chat.ttlSeconds || Infinity)
-    const fits = record && record.seconds <= Math.min(ttlSeconds, leaseSecondsMax) / 2
+    const fits = record && record.seconds <= Math.min(ttlSeconds / 2, askedSecondsMax)
     return fits && record.spent <= this.#settings.modelRetrySeconds ? record : undefined
   }
 
@@ -230,7 +232,7 @@ export class LeasedAttempt implements Attempt {
     await delivery.add(record as unknown as UIMessageChunk)
     await delivery.recording.stored().catch(noop)
     if (delivery.recording.hasEnded) return
-    const text = `The model of ${chat.runs.nameOf(turn.id)} has failed. The run continues in ${record.seconds} s.`
+    const text = `The run ${chat.runs.nameOf(turn.id)} has met an error that may pass. It continues in ${record.seconds} s.`
     this.#report(new Error(text, { cause }))
     this.#leave()
   }

@@ -6,7 +6,7 @@ import { packForRecord } from "./packing.ts"
 
 export type Model = Extract<LanguageModel, { specificationVersion: "v3" }>
 type Part = Awaited<ReturnType<Model["doStream"]>>["stream"] extends ReadableStream<infer P> ? P : never
-type Finish = Extract<Part, { type: "finish" }>
+export type Finish = Extract<Part, { type: "finish" }>
 
 /** Returns a model that calls `onEnd` before the loop gets the end of a response. */
 export function observed(own: Exclude<LanguageModel, string>, onEnd: (note: StepNote) => Promise<void>): LanguageModel {

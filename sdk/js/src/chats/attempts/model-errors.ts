@@ -11,6 +11,8 @@ const layersMax = 16
 // Providers send some of these with status 429, but no pause helps.
 const exhausted =
   /insufficient_(quota|credit|balance)|billing_(error|hard_limit|not_active)|credit balance|"quotaId": *"\w+PerDay/i
+// The codes of Node.js, and the text of Deno.
+const badCertificate = /^(\w+_)?CERT(_\w+)?$|^UNABLE_TO_VERIFY_LEAF_SIGNATURE$|invalid peer certificate/
 const passingTypes = /^(overloaded_error|api_error|rate_limit_(error|exceeded)|server_error|server_is_overloaded)$/
 const networkCodes =
   /^(ECONN(RESET|REFUSED|ABORTED)|E(PIPE|TIMEDOUT|AI_AGAIN|NETUNREACH|HOSTUNREACH)|UND_ERR_(SOCKET|\w+_TIMEOUT))$/
@@ -22,11 +24,11 @@ const passingTexts = /^(overloaded|internal server error|service unavailable)\.?
 /** Returns the seconds that the provider wants to be left alone, or 0. It has no result if a retry cannot help. */
 export function waitAfter(error: unknown): number | undefined {
   const layers = layersOf(error)
-  if (layers.some((layer) => layer instanceof MainstemError || isExhausted(layer))) return undefined
+  if (layers.some((layer) => layer instanceof MainstemError || isLasting(layer))) return undefined
   // An error within a stream can have the status 200 of its response.
   const status = layers.map(statusOf).find((status) => status !== undefined)
   const mayPass = status ? status === 408 || status === 429 || status >= 500 : layers.some(looksPassing)
-  return mayPass ? Math.max(0, ...layers.map(askedSecondsOf)) : undefined
+  return mayPass ? Math.max(0, ...layers.map(askedSecondsOf), ...layers.flatMap(delaysOf)) : undefined
 }
 
 function layersOf(error: unknown): Fields[] {
@@ -43,8 +45,8 @@ function isFields(value: unknown): value is Fields {
   return typeof value === "object" && value !== null
 }
 
-function isExhausted({ type, code, message, responseBody }: Fields): boolean {
-  return [type, code, message, responseBody].some((text) => matches(text, exhausted))
+function isLasting({ type, code, message, responseBody }: Fields): boolean {
+  return [type, code, message, responseBody].some((text) => matches(text, exhausted) || matches(text, badCertificate))
 }
 
 function statusOf({ statusCode, status, code }: Fields): number | undefined {
@@ -64,6 +66,12 @@ function looksPassing(layer: Fields): boolean {
 
 function matches(text: unknown, form: RegExp): boolean {
   return typeof text === "string" && form.test(text)
+}
+
+// Gemini names its wait in the body.
+function delaysOf({ message, responseBody }: Fields): number[] {
+  const texts = [message, responseBody].filter((text) => typeof text === "string")
+  return texts.map((text) => Number(/retryDelay\W+(\d{1,9}(?:\.\d+)?)s/.exec(text)?.[1] ?? 0))
 }
 
 function askedSecondsOf({ responseHeaders, headers = responseHeaders }: Fields): number {

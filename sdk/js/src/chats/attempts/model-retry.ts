@@ -7,7 +7,7 @@ import { callIdOf } from "../format/progress.ts"
 import type { PauseRecord } from "../format/records.ts"
 import type { ModelSource } from "../run/attempt-interface.ts"
 import { sourceOf } from "../run/sources.ts"
-import { type Model, withStream } from "./model-end.ts"
+import { type Finish, type Model, withStream } from "./model-end.ts"
 import { waitAfter } from "./model-errors.ts"
 import type { Steps } from "./steps.ts"
 
@@ -47,12 +47,18 @@ export class ModelRetry {
     const onFinish = () => (this.#isCallWhole = true)
     // A stream that breaks would take along the results of the tools that are running.
     async function* parts(stream: Awaited<ReturnType<Model["doStream"]>>["stream"], ended: AbortSignal[]) {
+      let hasEnd = false
       try {
         for await (const part of valuesOf(stream, ended[0])) {
+          if (part.type === "finish" && !hasEnd && isInvented(part, model.provider)) break
+          hasEnd ||= part.type === "finish" || part.type === "error"
           if (part.type === "error") note(part.error)
           if (part.type === "finish") onFinish()
           yield part
         }
+        // A gateway can end a response in an orderly way, and the AI SDK would take half an answer for a whole one.
+        if (!hasEnd && !ended.some(({ aborted }) => aborted))
+          throw Object.assign(new Error("The response of the model has ended before its last event."), { isRetryable: true })
       } catch (error) {
         if (ended.some(({ aborted }) => aborted) || waitAfter(error) === undefined) throw error
         note(error)
@@ -128,4 +134,10 @@ export class ModelRetry {
   get #running(): string[] {
     return this.#steps.running.filter((id) => !this.#callsOfProvider.has(id))
   }
+}
+
+// A provider's package adds the end that a response lacks. Anthropic's API and the Responses API always send their own,
+// but some servers for Chat Completions never do.
+function isInvented({ finishReason: { unified, raw } }: Finish, provider: string): boolean {
+  return (unified as string) === "interrupted" && !raw && /\.(messages|responses)$/.test(provider)
 }

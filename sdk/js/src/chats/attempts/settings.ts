@@ -49,8 +49,7 @@ export interface RunsOptions<Cause = "lost" | "handover"> {
    *   and fails the run.
    *
    * The option `timeout` of `streamText` aborts the answer, and leads to no pause. A run also fails if the
-   * provider asks for a pause of more than half the TTL of the answer or the chat, or more than twelve
-   * hours.
+   * provider asks for a pause of more than half the TTL of the answer or the chat, or more than an hour.
    *
    * @defaultValue `0`.
    */

@@ -130,6 +130,11 @@ class Loop:
         """A hand-over waits for `next_step`."""
         return self._call.is_leaving
 
+    def report_cut(self) -> None:
+        """Says that a response certainly lacks its end. It raises an error if the run retries its model."""
+        if self._call.retries_model:
+            raise ConnectionError("The response of the model has ended before its last event.")
+
     async def next_step(self, *, keeps_text: bool = True) -> None:
         """Says that the loop has checked its conditions for stopping, and is about to call the model.
 

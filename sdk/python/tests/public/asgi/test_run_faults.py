@@ -1,6 +1,7 @@
 """A run of `Runs` outlasts errors of its model, the crashes of its neighbours, and a store that stalls."""
 
 import asyncio
+import json
 import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
@@ -12,7 +13,11 @@ import pytest
 from aiohttp import web
 from chats import chunks_in, message, summary
 from pydantic_ai import Agent
+from pydantic_ai.models.anthropic import AnthropicModel
+from pydantic_ai.models.openai import OpenAIResponsesModel
 from pydantic_ai.models.test import TestModel
+from pydantic_ai.providers.anthropic import AnthropicProvider
+from pydantic_ai.providers.openai import OpenAIProvider
 from test_answer import saying, text_in
 from test_runs import DONE, NEVER, WHOLE, Site, site
 from workers import eventually
@@ -130,6 +135,34 @@ async def test_continuation_keeps_a_tool_after_an_error_without_the_stream(site:
     messages = [{"id": id, "role": "assistant", "parts": []}]
     await site.ask(runs, fields={"messages": messages, "mainstem": {"answerId": "a" * 32, "continues": True}})
     assert await site.settled() == (["q", f"{DONE} {DONE}"], [])
+
+
+@pytest.mark.parametrize(("api", "seconds", "text"), [("anthropic", 60, "2"), ("responses", 60, "2"), ("anthropic", 0, "1")])
+async def test_response_without_its_end_is_an_outage(site: Site, api: str, seconds: int, text: str) -> None:
+    async def respond(_: web.BaseRequest) -> web.StreamResponse:
+        said, head = str(len(site.starts) + 1), {"id": "resp_1", "model": "m"}
+        usage = {"input_tokens": 1, "output_tokens": 1}
+        events: list[Any] = [
+            {"type": "message_start", "message": {**head, "content": [], "usage": usage}},
+            {"type": "content_block_start", "index": 0, "content_block": {"type": "text", "text": said}},
+            {"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": usage},
+        ]
+        if api == "responses":
+            events = [
+                {"type": "response.created", "response": {**head, "output": [], "status": "in_progress"}},
+                {"type": "response.output_text.delta", "item_id": "m", "content_index": 0, "delta": said},
+                {"type": "response.completed", "response": {**head, "output": [], "status": "completed"}},
+            ]
+        lines = [f"event: {event['type']}\ndata: {json.dumps(event)}\n\n" for event in events]
+        return web.Response(text="".join(lines if site.starts else lines[:-1]), content_type="text/event-stream")
+
+    site.proxy.handle = respond
+    kinds: Any = (AnthropicModel, AnthropicProvider) if api == "anthropic" else (OpenAIResponsesModel, OpenAIProvider)
+    async with Agent(kinds[0]("m", provider=kinds[1](base_url=site.proxy.url, api_key="dummy"))) as agent:
+        runs = site.server(partial(pydantic_ai.stream, agent), format="ai-sdk", model_retry_seconds=seconds)
+        await runs.start()
+        await site.ask(runs)
+        assert await site.settled() == (["q", text], [])
 
 
 async def test_blocking_model_pauses(site: Site, cluster: Cluster) -> None:

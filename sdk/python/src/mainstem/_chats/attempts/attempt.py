@@ -30,6 +30,9 @@ from .leases import Ticket
 from .start import Plan, create_stream, job_of
 from .stored_run import StoredRun, record_end
 
+# A run fails if its provider asks for a longer pause.
+_ASKED_SECONDS_MAX = 3600
+
 
 @dataclass(frozen=True)
 class Terms:
@@ -140,14 +143,14 @@ class Attempt:
         record = stored.tally.pause_after(took_seconds, asked_seconds, random.random())
         # Nobody renews the TTL of a stream during a pause.
         ttl_seconds = min(chat.options.ttl_seconds, chat.options.log_ttl_seconds or math.inf)
-        fits = record["seconds"] <= min(ttl_seconds / 2, _times.LEASE_SPARE_SECONDS)
+        fits = record["seconds"] <= min(ttl_seconds / 2, _ASKED_SECONDS_MAX)
         if run.is_active and not (fits and record["spent"] <= self.model_retry_seconds):
             return False
         run.add(record)
         await run.flush()
         if run.is_active:
             self._pause_seconds = record["seconds"]
-            text = "The model of %s has failed, so its run continues in %d s. %r"
+            text = "The run of %s has met an error that may pass. It continues in %d s. %r"
             logger.warning(text, chat.name, self._pause_seconds, error)
             self.leave()
         return True

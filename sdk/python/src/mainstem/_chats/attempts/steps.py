@@ -69,6 +69,10 @@ class StepwiseCall(ModelCall):
     def is_leaving(self) -> bool:
         return self.attempt.is_leaving
 
+    @property
+    def retries_model(self) -> bool:
+        return bool(self.attempt.model_retry_seconds)
+
     async def next_step(self, keeps_text: bool) -> None:
         if keeps_text and self._has_open_step and self._is_between_tools():
             await self.save()

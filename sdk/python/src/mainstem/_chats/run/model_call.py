@@ -399,6 +399,10 @@ class ModelCall:
     def is_leaving(self) -> bool:
         return False
 
+    @property
+    def retries_model(self) -> bool:
+        return False
+
     async def next_step(self, keeps_text: bool) -> None:
         if not self.run.is_active:
             raise ClosedError("This attempt has ended, so it must not call the model.")

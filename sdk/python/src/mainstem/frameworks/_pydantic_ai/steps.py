@@ -164,6 +164,8 @@ class Steps:
         elif isinstance(node, CallToolsNode):
             self._response = node.model_response
             self._is_kept = all(id(part) in self._known for part in self._response.parts) and bool(self._response.parts)
+            if not self._is_kept and _is_cut(self._response):
+                self._loop.report_cut()
             self._results = self._results if self._is_kept else {}
             if self._retries and context.tool_manager and context.tool_manager.ctx:
                 context.tool_manager.ctx.retries.update(self._retries)
@@ -308,6 +310,13 @@ class Steps:
         rest = [one for one in earlier if all(one is not other for other in placed)]
         parts = [part for one in [*rest, *messages[index + 1 :]] for part in one.parts]
         return [*messages[:index], response, *placed, ModelRequest(in_order_of_calls(parts, response))]
+
+
+# Anthropic's API and the Responses API always say why a response ends. Some servers for Chat Completions never do.
+def _is_cut(response: ModelResponse) -> bool:
+    is_of_responses = response.provider_name in ("openai", "azure") and str(response.provider_response_id)[:5] == "resp_"
+    has_reason = response.finish_reason or (response.provider_details or {}).get("finish_reason")
+    return (is_of_responses or response.provider_name == "anthropic") and not has_reason
 
 
 def _last_response(messages: list[ModelMessage]) -> int:
