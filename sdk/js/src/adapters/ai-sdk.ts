@@ -458,7 +458,7 @@ interface Linked {
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
   generate: GenerateRun<M, D>,
-  options: RunsOptions<"lost" | "handover" | "retry"> & { modelRetrySeconds: number },
+  options: RunsOptions<"lost" | "handover" | "retry"> & { modelRetrySeconds: number | undefined },
 ): Runs<M, D>
 /** Without `modelRetrySeconds`, no attempt has the cause "retry". */
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(

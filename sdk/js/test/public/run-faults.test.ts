@@ -386,7 +386,8 @@ describe("the runs of one server", { concurrency: 4, timeout }, () => {
         assert.throws(() => createRuns(chats, answer("a"), { folder, ...wrong }), new RegExp(Object.keys(wrong)[0]!))
       }
       await createRuns(chats, answer("a"), { folder, onAttempt: ({ cause }): "lost" | "handover" => cause }).idle()
-      await createRuns(chats, answer("a"), { folder, ...retrying, onAttempt: ({ cause }) => cause === "retry" }).idle()
+      const perhaps = { modelRetrySeconds: 60 as number | undefined }
+      await createRuns(chats, answer("a"), { folder, ...perhaps, onAttempt: ({ cause }) => cause === "retry" }).idle()
     }),
   )
 })
