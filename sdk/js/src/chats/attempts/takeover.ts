@@ -214,7 +214,7 @@ async function fail({ chat, runId }: Candidate, error: unknown): Promise<undefin
 
 async function giveUp({ chat, runId }: Candidate, maxAttempts: number): Promise<undefined> {
   const text = `The answer is incomplete, because its server has stopped in ${maxAttempts} attempts.`
-  const last: UIMessageChunk = { type: "error", errorText: `${text} Ask again.` }
+  const last: UIMessageChunk = { type: "error", errorText: text }
   report(
     new Error(`${text} It is ${chat.runs.nameOf(runId)}. Check whether it crashes its servers, or raise maxAttempts.`),
     chat.options,

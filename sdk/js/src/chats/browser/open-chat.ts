@@ -414,7 +414,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   }
 }
 
-const failedAnswer = /* @__PURE__ */ new Error("The answer has failed. Ask again.")
+const failedAnswer = /* @__PURE__ */ new Error("The answer has failed.")
 
 function withMetadata(stored: Stored, { saved: { change } }: Action): Stored {
   if (change.type !== "metadata") return stored

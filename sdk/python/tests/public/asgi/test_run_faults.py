@@ -109,7 +109,9 @@ async def test_failure_before_the_first_token_stores_no_copy(site: Site, last: s
 
 
 async def test_error_during_a_tool_fails_the_run(site: Site, errors: list[logging.LogRecord]) -> None:
-    await site.ask(site.server(saying(parts.ToolCall("c", "pay", {}), overloaded()), model_retry_seconds=NEVER))
+    asked = await site.ask(site.server(saying(parts.ToolCall("c", "pay", {}), overloaded()), model_retry_seconds=NEVER))
+    # Asking again would repeat the payment.
+    assert chunks_in(asked.body)[-1]["errorText"] == "The answer is incomplete, because its last attempt has failed."
     assert ((await site.settled())[1], errors.pop().exc_info[0]) == (["failed"], httpx.HTTPStatusError)
 
 

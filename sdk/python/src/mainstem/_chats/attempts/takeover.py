@@ -157,7 +157,7 @@ class Takeover:
                 logger.error(
                     "The answer %s has failed. %s Raise max_attempts if it needs more.", stored.chat.name, text
                 )
-                failure = {"type": "error", "errorText": f"{text} Ask again."}
+                failure = {"type": "error", "errorText": text}
                 await close_stream(stored.chat.mainstem, stored.name, failure, "failed")
             else:
                 try:

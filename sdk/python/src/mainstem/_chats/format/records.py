@@ -12,7 +12,7 @@ Outcome = Literal["finished", "stopped", "failed"]
 ABORT = {"type": "abort"}
 WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
 # The end of a job whose last attempt has failed. With the will, a reader would record the answer as lost.
-FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
+FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed."}
 COMPLETE = {"mainstem": "complete"}
 ATTEMPT_LABEL = "attempt"
 SAVED = {"mainstem": "saved"}
