@@ -152,10 +152,11 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
     it(
       `lets a running tool finish after ${fault}, with version ${stream === streamText ? 7 : 6}`,
       withSite(async (site) => {
-        const [started, runs] = [deferred(), [] as unknown[]]
+        const [started, failed, runs] = [deferred(), deferred<unknown>(), [] as unknown[]]
         const execute = async (_: unknown, { abortSignal }: { abortSignal?: AbortSignal }) => {
           started.resolve()
-          await sleep(500, undefined, { signal: abortSignal })
+          await failed.promise
+          abortSignal?.throwIfAborted()
           return `did ${runs.push(0)}`
         }
         async function* parts() {
@@ -170,7 +171,7 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
         const tools = { work: { inputSchema: jsonSchema({ type: "object" }), execute } }
         const generate: GenerateRun = async (_, __, run) => {
           if (run.attempt > 1) return answer("done")()
-          return wrapped({ model, onError() {}, stopWhen: stepCountIs(9), ...(await run.prepare({ tools })) }, stream)
+          return wrapped({ model, onError: failed.resolve, stopWhen: stepCountIs(9), ...(await run.prepare({ tools })) }, stream)
         }
         await site.ask(await site.start(generate, {}, retrying))
         const { texts, outcomes } = await site.ended()

@@ -328,16 +328,22 @@ async def test_repetition_gets_an_answer_after_a_stall_has_hidden_the_stream(sit
 
 async def test_wait_for_the_store_is_no_silence(site: Site, errors: list[logging.LogRecord]) -> None:
     async def model(run: ModelRun) -> AsyncIterator[Any]:
-        asyncio.get_running_loop().call_later(2.5, site.proxy.hold().set)
+        asyncio.get_running_loop().call_later(run.data * 1.25, site.proxy.hold().set)
         yield parts.ToolCall("c", "pay", {})
         yield parts.ToolResult("c", "ok")
         await asyncio.Event().wait()
 
-    chats = Chats(site.connect(site.proxy.url), lease_seconds=NEVER, silence_seconds=2)
-    runs = Runs(chats, model, folder=site.folder, format="parts", deadline_seconds=2 * NEVER)
-    await chats.answer(site.name, "q", runs)
-    assert await site.settled() == (["q", DONE], ["failed"])
-    assert "silence_seconds" in errors.pop().getMessage()
+    # On a busy machine, the model can really be silent for the first of these times.
+    for seconds in 1, 8:
+        site.name = f"{site.prefix}{seconds}"
+        chats = Chats(site.connect(site.proxy.url), lease_seconds=NEVER, silence_seconds=seconds)
+        runs = Runs(chats, model, folder=site.folder, format="parts", deadline_seconds=2 * NEVER)
+        await chats.answer(site.name, "q", runs, data=seconds)
+        texts, outcomes = await site.settled()
+        assert "silence_seconds" in errors.pop().getMessage()
+        if DONE in texts:
+            break
+    assert (texts, outcomes) == (["q", DONE], ["failed"])
 
 
 async def test_tool_is_left_to_the_next_attempt_if_the_lease_ends_at_its_start(site: Site) -> None:
