@@ -171,7 +171,10 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
         const tools = { work: { inputSchema: jsonSchema({ type: "object" }), execute } }
         const generate: GenerateRun = async (_, __, run) => {
           if (run.attempt > 1) return answer("done")()
-          return wrapped({ model, onError: failed.resolve, stopWhen: stepCountIs(9), ...(await run.prepare({ tools })) }, stream)
+          return wrapped(
+            { model, onError: failed.resolve, stopWhen: stepCountIs(9), ...(await run.prepare({ tools })) },
+            stream,
+          )
         }
         await site.ask(await site.start(generate, {}, retrying))
         const { texts, outcomes } = await site.ended()
@@ -206,7 +209,9 @@ describe("a run whose model fails", { concurrency: 4, timeout }, () => {
       `ends ${want} after a response without an end, from ${name}`,
       withSite(async (site) => {
         const generate: GenerateRun = async (_, __, run) =>
-          run.attempt > 1 ? answer("whole")() : streamText({ model, onError() {}, ...(await run.prepare({ tools: {} })) })
+          run.attempt > 1
+            ? answer("whole")()
+            : streamText({ model, onError() {}, ...(await run.prepare({ tools: {} })) })
         await site.ask(await site.start(generate, {}, options))
         assert.deepEqual((await site.ended()).texts, ["q", want])
       }),

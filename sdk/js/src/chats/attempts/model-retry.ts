@@ -58,7 +58,9 @@ export class ModelRetry {
         }
         // A gateway can end a response in an orderly way, and the AI SDK would take half an answer for a whole one.
         if (!hasEnd && !ended.some(({ aborted }) => aborted))
-          throw Object.assign(new Error("The response of the model has ended before its last event."), { isRetryable: true })
+          throw Object.assign(new Error("The response of the model has ended before its last event."), {
+            isRetryable: true,
+          })
       } catch (error) {
         if (ended.some(({ aborted }) => aborted) || waitAfter(error) === undefined) throw error
         note(error)

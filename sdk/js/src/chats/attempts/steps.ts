@@ -97,7 +97,7 @@ export class Steps {
     this.#owner = owner
     this.#unknown = new Map([...kept.interrupted, ...kept.unstarted].map((call) => [call.toolCallId, call]))
     this.#hasStart = kept.events.some(({ type }) => type === "start")
-    this.#hasEmptyStep = !!kept.inPlace?.hasEmptyStep
+    this.#hasEmptyStep = !!kept.inPlace?.some(({ type }) => type === "start-step")
     delivery.recording.signal.addEventListener("abort", () => this.#wake())
   }
 

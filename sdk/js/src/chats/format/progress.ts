@@ -39,8 +39,8 @@ export interface Kept {
   notes: Map<number, StepNote>
   /** The attempt only ends the run, without the model. */
   isComplete: boolean
-  /** The stream shows no more than `events`, so the attempt needs no copy. It can have begun an empty step. */
-  inPlace?: { hasEmptyStep: boolean } | undefined
+  /** If the attempt needs no copy: the events without content that follow `events` in the stream, and remain valid. */
+  inPlace?: UIMessageChunk[] | undefined
 }
 
 const endTypes = ["finish", "error", "abort"]
@@ -104,7 +104,7 @@ export class Progress {
   #inPlace(): Kept["inPlace"] {
     const rest = this.#unfinished.filter(changesParts).map(({ type }) => type)
     const isEmpty = ["", "start-step", "finish-step"].includes(rest.join())
-    return this.#endsWithPause && isEmpty ? { hasEmptyStep: rest[0] === "start-step" } : undefined
+    return this.#endsWithPause && isEmpty ? this.#unfinished.filter((event) => !isStart(event)) : undefined
   }
 
   #addEvent(event: UIMessageChunk): void {

@@ -89,7 +89,8 @@ export class Turn {
     this.#overlap = isNewUserMessage(request) ? overlap : "replace"
     this.#messageId = this.continues
     this.events.attempts = attempt?.number ?? 1
-    for (const event of attempt?.taken?.kept.events ?? []) this.events.add(event)
+    const { events = [], inPlace = [] } = attempt?.taken?.kept ?? {}
+    for (const event of [...events, ...inPlace]) this.events.add(event)
   }
 
   /** The tab has chosen the ID, so a stop or a repetition of the request can come first. */
