@@ -139,7 +139,9 @@ async def test_continuation_keeps_a_tool_after_an_error_without_the_stream(site:
     assert await site.settled() == (["q", f"{DONE} {DONE}"], [])
 
 
-@pytest.mark.parametrize(("api", "seconds", "text"), [("anthropic", 60, "2"), ("responses", 60, "2"), ("anthropic", 0, "1")])
+@pytest.mark.parametrize(
+    ("api", "seconds", "text"), [("anthropic", 60, "2"), ("responses", 60, "2"), ("anthropic", 0, "1")]
+)
 async def test_response_without_its_end_is_an_outage(site: Site, api: str, seconds: int, text: str) -> None:
     async def respond(_: web.BaseRequest) -> web.StreamResponse:
         said, head = str(len(site.starts) + 1), {"id": "resp_1", "model": "m"}
@@ -313,7 +315,7 @@ async def test_repetition_gets_an_answer_after_a_stall_has_hidden_the_stream(sit
 
     await (other := site.server()).start()
     site.proxy.handle = stall
-    times.change(impatient=0.2)
+    times.change(impatient=0.2, entry=0.2)
     runs = site.server(None, site.connect(site.proxy.url, retry_seconds=None), max_runs=max_runs)
     first = site.ask(runs, fields=fields)
     await eventually(lambda: first.status and created.is_set())

@@ -347,13 +347,13 @@ class Run:
             await self.until(is_placed, self.turn.tools_deadline - time.monotonic() + (seconds or 0))
         return is_placed()
 
-    # No request waits for an attempt that has found its run in the store.
+    # No request waits for an attempt that has found its run in the store, or that outlasts its request.
     def _patience(self) -> float | None:
-        if self.turn.taken:
+        if self.turn.taken or self.outlasts_request:
             return None
         # A tab that names its run repeats its request. Any other sender would lose its message.
         is_only_try = self.attempt and not self.turn.request.answer_id
-        return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try or self.outlasts_request else 0)
+        return max(patience_of(self.turn.chat), _times.ENTRY_SECONDS if is_only_try else 0)
 
     async def _enter(self) -> None:
         if not await self._try_to_enter():

@@ -70,7 +70,9 @@ async def _last_shown(log: Log) -> tuple[Node | None, str | None]:
 # Only the stream shows what `run.save` has kept, and the text after an error. Only the end has the late results, and
 # the stream expires.
 async def _finished_events(chat: Chat, run_id: str, end: Json, unstarted: set[str]) -> list[Json]:
-    events = _with_hidden([one for one in end["events"] if type_of(one) not in ("", "error")], end.get("afterError", []))
+    events = _with_hidden(
+        [one for one in end["events"] if type_of(one) not in ("", "error")], end.get("afterError", [])
+    )
     calls = {event.get("toolCallId"): event for event in events if event["type"] == "tool-input-available"}
     progress = Progress()
     for event in takewhile(lambda event: event["type"] not in ENDS, events):

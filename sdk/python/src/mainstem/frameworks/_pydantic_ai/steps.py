@@ -314,7 +314,9 @@ class Steps:
 
 # Anthropic's API and the Responses API always say why a response ends. Some servers for Chat Completions never do.
 def _is_cut(response: ModelResponse) -> bool:
-    is_of_responses = response.provider_name in ("openai", "azure") and str(response.provider_response_id)[:5] == "resp_"
+    is_of_responses = (
+        response.provider_name in ("openai", "azure") and str(response.provider_response_id)[:5] == "resp_"
+    )
     has_reason = response.finish_reason or (response.provider_details or {}).get("finish_reason")
     return (is_of_responses or response.provider_name == "anthropic") and not has_reason
 
