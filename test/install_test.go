@@ -349,11 +349,11 @@ func (in *snapshotTest) finish() {
 			t.Errorf("writer %d got no acknowledgement", i)
 		}
 	}
+	in.checkContents()
 	in.c.Nodes = append(in.c.Nodes, in.newNode)
 	sum := in.c.WaitEqual()
 	t.Logf("%d appends were acknowledged; the replicas of %d nodes are equal at log index %d and have %d MiB",
 		total, len(in.c.Nodes), sum.Applied, sum.Bytes>>20)
-	in.checkContents()
 	for _, n := range in.c.Nodes {
 		n.Stop()
 		n.Start()

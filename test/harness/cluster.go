@@ -144,12 +144,14 @@ func (c *Cluster) URLs() []string {
 // databases differ, and returns the common checksum.
 func (c *Cluster) WaitEqual() Sum {
 	c.t.Helper()
-	var sums []Sum
-	Eventually(c.t, settleWithin, "equal applied indexes", func() error {
-		var err error
-		sums, err = c.sums()
-		return err
-	})
+	// With a large database, the first try outlasts the limit, and shows only the indexes at its start.
+	sums, err := c.sums()
+	if err != nil {
+		Eventually(c.t, settleWithin, "equal applied indexes", func() error {
+			sums, err = c.sums()
+			return err
+		})
+	}
 	for i, s := range sums {
 		if s != sums[0] {
 			c.t.Fatalf("at log index %d, the database of %s has checksum %+v and that of %s has %+v",
