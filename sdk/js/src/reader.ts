@@ -137,6 +137,12 @@ export interface Folder {
   folders: string[]
 }
 
+/** @internal An event of a folder. A listing has all its pages. */
+export type FolderChange =
+  | { type: "listing"; data: Listing }
+  | { type: "stream"; data: StreamEntry }
+  | { type: "folder" | "deleted"; data: { name: string } }
+
 /** The options of `reader.list` and `reader.follow`. */
 export interface ListOptions extends Abortable {
   /**
@@ -323,27 +329,18 @@ export class Reader {
    */
   async *follow(prefix: string, options: ListOptions = {}): AsyncGenerator<Folder, void> {
     const { signal } = options
-    const path = listPath(prefix, options)
     let streams = new Map<string, StreamEntry>()
-    const folders = new Set<string>()
+    let folders = new Set<string>()
     let last: Folder | undefined
     try {
-      for await (const events of this.#liveReads.follow(this.#folderRead(prefix, options), signal)) {
-        for (const event of events) {
-          const data = JSON.parse(event.data) as Listing & StreamEntry
-          if (event.type === "stream") streams.set(data.name, data)
-          if (event.type === "folder") folders.add(data.name)
-          if (event.type === "deleted" && !streams.delete(data.name)) folders.delete(data.name)
-          if (event.type !== "listing") continue
-          const known = streams
-          const add = (page: Listing) => {
-            for (const entry of page.streams) streams.set(entry.name, reuse(known.get(entry.name), entry))
-            for (const name of page.prefixes ?? []) folders.add(name)
-          }
-          streams = new Map()
-          folders.clear()
-          add(data)
-          for await (const page of this.#listings(path, data.next, signal)) add(page)
+      for await (const changes of this.folderChanges(prefix, options)) {
+        for (const { type, data } of changes) {
+          if (type === "stream") streams.set(data.name, data)
+          if (type === "folder") folders.add(data.name)
+          if (type === "deleted" && !streams.delete(data.name)) folders.delete(data.name)
+          if (type !== "listing") continue
+          streams = new Map(data.streams.map((entry) => [entry.name, reuse(streams.get(entry.name), entry)]))
+          folders = new Set(data.prefixes)
         }
         // Each new connection and each poll has a listing, also without a change.
         const sorted = selected(
@@ -357,6 +354,22 @@ export class Reader {
       }
     } catch (error) {
       if (!signal?.aborted) throw error
+    }
+  }
+
+  /** @internal Yields the events that arrive together. Unlike `follow`, it keeps no list. */
+  async *folderChanges(prefix: string, options: ListOptions): AsyncGenerator<FolderChange[], void> {
+    for await (const events of this.#liveReads.follow(this.#folderRead(prefix, options), options.signal)) {
+      const changes = events.map(({ type, data }) => ({ type, data: JSON.parse(data) as unknown }) as FolderChange)
+      for (const { type, data } of changes) {
+        if (type !== "listing") continue
+        data.prefixes ??= []
+        for await (const page of this.#listings(listPath(prefix, options), data.next, options.signal)) {
+          data.streams.push(...page.streams)
+          data.prefixes.push(...(page.prefixes ?? []))
+        }
+      }
+      yield changes
     }
   }
 

@@ -21,7 +21,7 @@ LONG_SECONDS = 100
 LIMITS = """
     request_silence live_silence retry impatient first_contact token_call explain will cleanup rescue precedence
     unlogged stall settle local_run end release known_run blocked keep_alive tool_call flush stop closing
-    middleware_keep_alive shutdown memory_held start entry
+    middleware_keep_alive shutdown memory_held start entry backlog
 """.split()  # noqa: SIM905
 # The package only waits for these times, and then looks again. They are ten times shorter.
 PAUSES = """

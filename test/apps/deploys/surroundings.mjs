@@ -127,7 +127,7 @@ async function failModel() {
   console.log("the runs have outlasted the model")
 }
 
-// The first tool of the guilty run kills its server. Up to the limit, the harmless runs are in each of these crashes.
+// The first tool of the guilty run kills its server. Until they take turns, the harmless runs are in each of these crashes.
 async function crashServers() {
   const order = fleet.servers.map(({ kind }) => kind)
   await Promise.all(fleet.servers.slice(1).map((server) => fleet.signal(server, "SIGTERM")))
@@ -135,19 +135,20 @@ async function crashServers() {
   world.on("tool", (call) => call.chat === "guilty" && (call.isHeld = true))
   await ask("guilty", fleet.servers[0])
   const hasEnded = async () => !(await chats.history("guilty")).isAnswering || void (await sleep(200))
+  const sharedCrashes = Math.min(maxAttempts, 3)
   let crashes = 0
   for (;;) {
     const [server] = fleet.servers
     const heldCall = () => world.toolCalls.find((call) => call.chat === "guilty" && call.isHeld)
     await until("the guilty run", () => heldCall() || hasEnded())
     if (!heldCall()) break
-    if (crashes < maxAttempts) await until("the harmless runs", () => harmless.every((id) => world.lastCall(id).server === server.name))
+    if (crashes < sharedCrashes) await until("the harmless runs", () => harmless.every((id) => world.lastCall(id).server === server.name))
     // Beyond the limit, a worker loses only the child with the tool, and replaces it.
     const losesChild = hosts[server.kind].isWorker && crashes >= maxAttempts
     if (losesChild) process.kill(heldCall().process, "SIGKILL")
     else await fleet.signal(server, "SIGKILL")
     for (const call of world.toolCalls) call.isHeld = false
-    if (++crashes === Number(maxAttempts)) world.limits.clear()
+    if (++crashes === sharedCrashes) world.limits.clear()
     if (!losesChild) await fleet.start(order[crashes % order.length])
     if (crashes === Number(maxAttempts)) console.log("the crashes have reached the limit")
   }

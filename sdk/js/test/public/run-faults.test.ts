@@ -311,6 +311,30 @@ class Chats {
   }
 }
 
+const closedLeases = (site: Site, count: number) =>
+  until(`${count} closed leases`, async () => (await site.leases()).filter(({ closed }) => closed).length === count)
+
+/** Returns a list that gets the chat of each run whose deadline the server renews without an attempt. */
+function renewalsOf(server: Server): string[] {
+  const chats: string[] = []
+  server.freezesAt = (request, { headers }) => {
+    const sent = Object.fromEntries(new Headers(headers))
+    // A heartbeat has the will, and an append its producer.
+    const isRenewal = sent["stream-lease"] === "600" && !sent["stream-will"] && !sent["producer-id"]
+    if (request.startsWith("POST") && isRenewal) chats.push(/(\w+)\/answers/.exec(request)![1]!)
+    return false
+  }
+  return chats
+}
+
+/** Leaves a started run without a server. */
+async function strand(site: Site, id = site.id): Promise<void> {
+  const server = site.add(answer("a"))
+  await server.handOver(0)
+  await new Chats(site).ask(server, id)
+  await server.runs.idle()
+}
+
 describe("the runs of one server", { concurrency: 4, timeout }, () => {
   it(
     "fail only if they crash alone, and wait for their turn with a renewed deadline",
@@ -326,16 +350,11 @@ describe("the runs of one server", { concurrency: 4, timeout }, () => {
       assert.deepEqual(await shared(), ["true", "true"])
       await site.crash(server)
 
-      let isRenewed = false
       server = site.add(chats.generate, {}, options)
-      server.freezesAt = (request, { headers }) => {
-        const { "stream-lease": lease, "producer-id": producer } = Object.fromEntries(new Headers(headers))
-        isRenewed ||= request.startsWith("POST") && lease === "600" && !producer
-        return false
-      }
+      const renewed = renewalsOf(server)
       await server.runs.start()
       const guilty = await chats.called(5)
-      await until("the renewal", () => isRenewed)
+      await until("the renewal", () => renewed.length)
       assert.deepEqual([chats.calls.length, (await shared()).sort()], [5, ["true", undefined]])
       await site.crash(server)
 
@@ -347,13 +366,121 @@ describe("the runs of one server", { concurrency: 4, timeout }, () => {
     }),
   )
 
+  for (const isLong of [false, true]) {
+    it(
+      `take turns after their third crash${isLong ? ", but not for long" : ""}`,
+      withSite(async (site) => {
+        setTimes({ spreadMs: 0, ...(isLong && { backlogMs: 200 }) })
+        const chats = new Chats(site)
+        let server = site.add(chats.generate)
+        let renewed: string[] = []
+        for (const id of "ab") await chats.ask(server, id)
+        for (const count of [2, 4, 6]) {
+          await chats.called(count)
+          await site.crash(server)
+          assert.deepEqual(renewed.slice(), [])
+          server = site.add(chats.generate)
+          renewed = renewalsOf(server)
+          await server.runs.start()
+        }
+        const first = await chats.called(7)
+        if (!isLong) {
+          await until("the second run", () => renewed.length || chats.calls[7])
+          assert.equal(chats.calls.length, 7)
+          chats.end(first)
+        }
+        assert.notEqual(await chats.called(8), first)
+      }),
+    )
+  }
+
+  it(
+    "are not blamed for a crash beside a first attempt",
+    withSite(async (site) => {
+      const [chats, options] = [new Chats(site), { maxAttempts: 2 }]
+      await strand(site, "a")
+      const server = await site.start(chats.generate, {}, options)
+      await chats.called(1)
+      await chats.ask(server, "x")
+      await chats.called(2)
+      await site.crash(server)
+      await site.start(answer("a"), {}, options)
+      await site.ended()
+      assert.equal(await chats.outcomeOf("a"), "finished")
+    }),
+  )
+
+  it(
+    "use up no attempt while they wait for another run",
+    withSite(async (site) => {
+      const generate = failingOnce()
+      let server = site.add(generate, {}, retrying)
+      await site.ask(server)
+      await server.runs.idle()
+      await site.ask(server, "r", "wait")
+      for (const count of [1, 2]) {
+        if (count === 1) await server.handOver(0)
+        else {
+          server.freeze()
+          await site.expire((await site.leases()).find(({ name }) => name.endsWith(".2"))!.name)
+        }
+        server = await site.start(generate, {}, { maxAttempts: 1 })
+        await until("the takeover", () => site.attempts.length === count || server.errors.length)
+      }
+      await endPause(site)
+      assert.deepEqual((await site.ended()).texts, ["q", "to q", "r", "to r"])
+      assert.equal((await site.records()).filter((record) => "waited" in record).length, 2)
+    }),
+  )
+
+  it(
+    "use up their attempts once they no longer wait",
+    withSite(async (site) => {
+      const chats = new Chats(site)
+      const first = site.add(chats.generate)
+      await site.ask(first, "q", "wait")
+      await chats.called(1)
+      await first.handOver(0)
+      await site.start(answer("a"), {}, { maxAttempts: 1 })
+      assert.deepEqual(Object.values((await site.ended()).outcomes ?? {}), ["failed"])
+    }),
+  )
+
+  it(
+    "go before new ones once they have started, and keep their deadline on a full server",
+    withSite(async (site) => {
+      setTimes({ backlogMs: 100 })
+      const chats = new Chats(site)
+      const server = await site.start(chats.generate, {}, { maxRuns: 1 })
+      const renewed = renewalsOf(server)
+      for (const id of "ab") await chats.ask(server, id)
+      await strand(site, "c")
+      await until("two renewals", () => renewed.length > 1)
+      for (const count of [1, 2, 3]) chats.end(await chats.called(count))
+      assert.deepEqual([chats.calls, new Set(renewed)], [["a1", "c2", "b1"], new Set("c")])
+    }),
+  )
+
+  it(
+    "leave the folder after a stop during a pause",
+    withSite(async (site) => {
+      setTimes({ backlogMs: 100 })
+      await site.ask(await site.start(failingOnce(), {}, retrying))
+      await paused(site)
+      await site.chats.stop(site.id)
+      assert.deepEqual([Object.values((await site.ended()).outcomes!), site.attempts], [["stopped"], []])
+    }),
+  )
+
   it(
     "are at most maxRuns, and the others begin in their order, with their first attempt",
     withSite(async (site) => {
       const chats = new Chats(site)
       const server = await site.start(chats.generate, {}, { maxRuns: 1, maxAttempts: 1 })
-      for (const id of "abcde") await chats.ask(server, id)
-      await until("the reservations", async () => (await site.leases()).filter(({ closed }) => closed).length === 4)
+      for (const [index, id] of [..."abcde"].entries()) {
+        await chats.ask(server, id)
+        await closedLeases(site, index)
+      }
       await site.chats.stop("c")
       for (const count of [1, 2, 3, 4]) {
         const id = await chats.called(count)
@@ -436,6 +563,47 @@ describe("a run whose store is away", { concurrency: 4, timeout }, () => {
     withSite(async (site) => {
       site.connection.fetch = () => Promise.resolve(new Response("Welcome"))
       await assert.rejects(site.start(answer("a")), /not from Mainstem/)
+    }),
+  )
+
+  it(
+    "does not let a server start whose TLS fails",
+    withSite(async (site) => {
+      site.connection.url = urls[0]!.replace("http:", "https:")
+      await assert.rejects(site.start(answer("a")), { name: "WrongUrlError" })
+    }, impatient),
+  )
+
+  it(
+    "loses its closed lease stream after a failed deletion, also on a full server",
+    withSite(async (site) => {
+      setTimes({ backlogMs: 100 })
+      const chats = new Chats(site)
+      let failures = 0
+      site.connection.fetch = (url, init) =>
+        init?.method === "DELETE" && (url as string).includes(".new") && failures++ < urls.length
+          ? Promise.reject(new TypeError("fetch failed"))
+          : fetch(url, init)
+      await chats.ask(site.add(chats.generate, {}, { maxRuns: 0 }), "a")
+      const server = await site.start(chats.generate, {}, { maxRuns: 1 })
+      await chats.called(1)
+      await closedLeases(site, 0)
+      assert.deepEqual([chats.calls, server.errors.length > 0], [["a1"], true])
+    }, impatient),
+  )
+
+  it(
+    "is continued if a delayed append arrives during the takeover",
+    withSite(async (site) => {
+      await strand(site)
+      assert.equal((await site.records()).length, 1)
+      const server = site.add(answer("a"))
+      server.freezesAt = (request) => /^GET \S+\/answers\/\S+before=/.test(request)
+      await server.runs.start()
+      await until("the freeze", () => server.isFrozen)
+      await site.mainstem.append((await site.chats.lastAnswer(site.id))!, { type: "start" })
+      await server.thaw()
+      assert.deepEqual((await site.ended()).texts, ["c", "a"])
     }),
   )
 

@@ -212,22 +212,32 @@ async def listings(connection: Connection, path: str, after: str | None = "") ->
 async def folder_states(connection: Connection, path: str) -> AsyncGenerator[Folder, None]:
     streams: dict[str, StreamEntry] = {}
     folders: set[str] = set()
+    async with aclosing(folder_changes(connection, path)) as chunks:
+        async for events in chunks:
+            for kind, data in events:
+                if kind == b"stream":
+                    streams[data["name"]] = entry_of(data)
+                elif kind == b"folder":
+                    folders.add(data["name"])
+                elif kind == b"deleted" and not streams.pop(data["name"], None):
+                    folders.discard(data["name"])
+                elif kind == b"listing":
+                    streams = {entry["name"]: entry_of(entry) for entry in data["streams"]}
+                    folders = set(data.get("prefixes", ()))
+            yield Folder([streams[name] for name in sorted(streams)], sorted(folders))
+
+
+async def folder_changes(connection: Connection, path: str) -> AsyncGenerator[list[tuple[bytes, Any]], None]:
+    """Yields the events that arrive together. A listing has all its pages."""
     request = Request("GET", f"{path}&live=sse", is_live=True)
     while True:
         async with aclosing(_events(connection, request)) as chunks:
             async for events in chunks:
-                for kind, data in events:
-                    if kind == b"stream":
-                        streams[data["name"]] = entry_of(data)
-                    elif kind == b"folder":
-                        folders.add(data["name"])
-                    elif kind == b"deleted" and not streams.pop(data["name"], None):
-                        folders.discard(data["name"])
-                    elif kind == b"listing":
-                        pages = [data, *[page async for page in listings(connection, path, data.get("next"))]]
-                        streams = {entry["name"]: entry_of(entry) for page in pages for entry in page["streams"]}
-                        folders = {name for page in pages for name in page.get("prefixes", ())}
-                yield Folder([streams[name] for name in sorted(streams)], sorted(folders))
+                for listing in (data for kind, data in events if kind == b"listing"):
+                    async for page in listings(connection, path, listing.get("next")):
+                        listing["streams"] += page["streams"]
+                        listing.setdefault("prefixes", []).extend(page.get("prefixes", ()))
+                yield events
         request.keeps_token = True
         await asyncio.sleep(_times.FOLLOW_RECONNECT_SECONDS * random.random())
 

@@ -146,6 +146,8 @@ ENTRY_SECONDS = 25.0
 START_SECONDS = 3.0
 # All servers learn of a run together. After a random part of this time, most of them find it taken.
 SPREAD_SECONDS = 0.2
+# A server checks a run without a server at least this often. A suspect below its limit waits as long for a turn.
+BACKLOG_SECONDS = 60.0
 # The pause after a failure to take a run doubles from the first of these times to the second.
 TAKE_RETRY_SECONDS = 0.5
 TAKE_RETRY_SECONDS_MAX = 15.0
@@ -194,7 +196,7 @@ CLAIM_SECONDS = 15
 # A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
 EARLY_STOP_SECONDS = 300
 # A lease stream outlasts the deadline of its run by this time, in which a server can still add the end to the log.
-LEASE_SPARE_SECONDS = 3600
+LEASE_SPARE_SECONDS = 86_400
 # The nodes report a run that no server has taken after a quarter of its deadline, or after this time.
 TAKE_WITHIN_SECONDS_MAX = 120
 # The time in which a tab must send the user message for an upload. Until then, no user can free its part of a quota.

@@ -6,7 +6,9 @@ import re
 import subprocess
 import sys
 import uuid
+from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from differential import EXPIRED, SOAK_SEEDS, UNKNOWN, Stage, stage
@@ -14,15 +16,18 @@ from providers import Step, question
 from pydantic_ai import Agent
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
+from test_queue import closed_leases
+from test_run_faults import overloaded
+from test_runs import NEVER, Site, site
 from workers import eventually
 
-from mainstem import Chats, Runs
+from mainstem import Chats, ModelRun, Runs, parts
 from mainstem.frameworks import pydantic_ai
 
-from cluster import ROOT
+from cluster import ROOT, Cluster
 from support import send_to_node
 
-__all__ = ["stage"]
+__all__ = ["site", "stage"]
 
 RELEASE = "82e47314"
 # It continues the run for one step, and then prints the roles of the history that it reads.
@@ -102,6 +107,59 @@ async def test_run_goes_to_the_previous_release_and_back(stage: Stage, old_sourc
     results = [message["content"] for message in prompts[-1] if message["role"] == "tool"]
     assert (results, stage.provider.refusals) == (["new 0_0_0", "new 1_0_0", "old 1_1_0", "new 1_2_0"], [])
     assert [len(prompt) for prompt in prompts] == [1, 3, 5, 7, 9, 11, 13]
+
+
+# It answers with the results that its model gets, until the folder has only a reservation.
+OLD_WORKER = """
+import asyncio, sys
+from mainstem import Chats, Mainstem, Runs
+
+async def model(run):
+    results = [part["output"] for part in run.messages[-1]["parts"] if "output" in part]
+    yield f"attempt {run.attempt} after {results}"
+
+async def main(url, key, folder):
+    assert not hasattr(Runs, "take"), "this is today's package"
+    async with Mainstem(url, token=key) as client:
+        async with Runs(Chats(client, lease_seconds=3600), model, folder=folder, deadline_seconds=7200):
+            async for state in client.follow(folder):
+                if all(stream.name.endswith(".new") for stream in state.streams):
+                    break
+
+asyncio.run(main(*sys.argv[1:]))
+"""
+
+
+async def test_previous_release_takes_pauses_and_continuations_but_no_reservation(
+    site: Site, cluster: Cluster, old_source: Path
+) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        if run.messages[-1]["role"] == "user":
+            yield parts.ToolCall("c", "pay", {})
+            yield parts.ToolResult("c", "paid")
+        raise overloaded()
+
+    async def last_text(chat: str) -> str:
+        history = await site.chats.history(site.prefix + chat)
+        assert (len(history.messages), history.outcomes) == (2, {})
+        return parts.text_of(history.messages[-1])
+
+    pausing, failing, web = site.server(model, model_retry_seconds=NEVER), site.server(model), site.server(max_runs=0)
+    for chat, runs in ("reserved", web), ("paused", pausing), ("c", failing):
+        await site.servers[runs].answer(site.prefix + chat, "q", runs)
+        await runs.idle()
+    failed = (await site.chats.history(site.name)).messages[-1]
+    site.ask(pausing, {**failed, "parts": []}, {"mainstem": {"answerId": uuid.uuid4().hex, "continues": True}})
+    await closed_leases(site, 3)
+    old = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-c", OLD_WORKER, cluster.urls[0], cluster.api_key, site.folder),
+        env={**os.environ, "PYTHONPATH": str(old_source)},
+    )
+    assert (await old.wait(), len(await site.leases())) == (0, 1)
+    assert [await last_text("paused"), await last_text("c")] == ["attempt 2 after ['paid']"] * 2
+    await site.server().start()
+    await site.settled()
+    assert ([run.attempt for run in site.agent.runs], (await last_text("reserved"))[-3:]) == ([1], "end")
 
 
 # It answers until the tool with a key begins. The process then dies, unless the script has ended before.

@@ -4,24 +4,26 @@ import subprocess
 import sys
 
 SCRIPT = """
-import asyncio, multiprocessing
+import asyncio, multiprocessing, types
 from mainstem._chats.attempts.forks import Forks
-from mainstem._chats.attempts.suspects import Suspects
+from mainstem._chats.attempts.seats import Seats
 from mainstem._chats.attempts.tally import NextAttempt
 
 class Store:
+    _connection = types.SimpleNamespace(start=asyncio.create_task)
+
     async def set_labels(self, *_):
         pass
 
 def serve(pipe):
-    suspects = Suspects(Store(), lambda: None, forks)
+    seats, further = Seats(Store(), None, forks), NextAttempt("lost", "further", 2, True)
     while True:
         if pipe.recv() == "end":
-            pipe.send(suspects.remove(suspect))
-        elif suspect := suspects.add(NextAttempt("lost", "further", 2, True)):
-            suspect.lease = "runs/key.3"
-            asyncio.run(suspects.mark())
-            pipe.send("shared" if suspect.is_shared else "alone")
+            pipe.send(seats.leave(seat))
+        elif seats.admit(seat := seats.take(), further):
+            seats.hold(seat, "runs/key.3", further)
+            asyncio.run(seats.begin_work(seat))
+            pipe.send("shared" if seat.is_shared else "alone")
         else:
             pipe.send("waits")
 

@@ -1,6 +1,7 @@
-// The closed lease streams of the folder, and the order in which this server takes their runs.
+// The runs of the folder that have no server, and the order in which this server takes them. Only a listing costs
+// time for each run. The nodes have no filter for closed streams, so the events of all others arrive too.
 import { report } from "../../adapters/shared.ts"
-import type { StreamEntry } from "../../reader.ts"
+import type { FolderChange, StreamEntry } from "../../reader.ts"
 import { sleep } from "../../streams.ts"
 import { answerTimes, backoffMs, times, writeTimes } from "../../times.ts"
 import type { LeaseId } from "./leases.ts"
@@ -8,16 +9,19 @@ import type { Seat, Seats } from "./seats.ts"
 import type { Settings } from "./settings.ts"
 import type { Wait } from "./takeover.ts"
 
-/** Tries a takeover, which then owns the seat. Without a seat, it only looks after the run. */
+/** Tries a takeover, which then owns the seat. Without a seat, it only checks the run. */
 export type Take = (id: LeaseId, seat: Seat | undefined) => Promise<"done" | "failed" | Wait>
 
 interface Entry {
+  name: string
   id: LeaseId
-  createdAt: number
-  /** "busy": a takeover is running, or is to be repeated. One of a format that this package leaves alone stays so. */
-  state: "busy" | Wait
+  /** Otherwise the run is paused. */
+  isClosed: boolean
+  /** The order among the entries that arrive together. */
+  rank: number
+  seenAt: number
   failures: number
-  checkedAt: number
+  timer?: ReturnType<typeof setTimeout>
 }
 
 export const concurrentTakeovers = 4
@@ -28,7 +32,15 @@ export class Backlog {
   readonly #take: Take
   readonly #signal: AbortSignal
   readonly #entries = new Map<string, Entry>()
+  // The first three get the seats, in this order. An entry keeps its place there during a check.
+  readonly #queues = {
+    turn: new Set<Entry>(),
+    started: new Set<Entry>(),
+    reserved: new Set<Entry>(),
+    check: new Set<Entry>(),
+  }
   #takers = 0
+  #checkers = 0
 
   constructor(settings: Settings, seats: Seats, take: Take, signal: AbortSignal) {
     this.#settings = settings
@@ -41,78 +53,123 @@ export class Backlog {
   async follow(): Promise<void> {
     const { leases, options } = this.#settings
     const signal = this.#signal
-    this.#seats.onRoom = () => this.#takeDue()
+    this.#seats.onRoom = () => this.#serve()
     for (let failures = 0; !signal.aborted; await sleep(pauseMs(failures++), signal)) {
-      const checks = setInterval(() => this.#takeDue(), this.#checkMs / 4)
       try {
-        for await (const { streams } of leases.mainstem.follow(leases.folder, { shallow: true, signal })) {
+        for await (const changes of leases.mainstem.folderChanges(leases.folder, { shallow: true, signal })) {
           failures = 0
-          this.#update(streams.filter(({ closed }) => closed))
+          this.#update(changes)
         }
       } catch (error) {
-        report(error, options)
-      } finally {
-        clearInterval(checks)
+        if (!signal.aborted) report(error, options)
       }
     }
+    for (const name of this.#entries.keys()) this.#remove(name)
   }
 
-  // A run for which this server has no room is checked at this interval. It can have ended, or need a new deadline.
+  // An entry that remains is checked at this interval. Its run can have ended, or need a new deadline.
   get #checkMs(): number {
-    return this.#settings.leases.takeWithinSeconds * 500
+    return Math.min(this.#settings.leases.takeWithinSeconds * 500, answerTimes.backlogMs)
   }
 
-  #update(closed: StreamEntry[]): void {
-    const names = new Set(closed.map(({ name }) => name))
-    for (const name of this.#entries.keys()) if (!names.has(name)) this.#entries.delete(name)
-    for (const { name, created_at } of closed) {
-      const id = !this.#entries.has(name) && this.#settings.leases.idOf(name)
-      const createdAt = Date.parse(created_at)
-      if (id) this.#entries.set(name, { id, createdAt, state: "room", failures: 0, checkedAt: performance.now() })
-    }
-    this.#takeDue()
-  }
-
-  #takeDue(): void {
-    while (this.#takers < concurrentTakeovers && !this.#signal.aborted) {
-      const due = this.#due()
-      if (!due.length) return
-      // With a random order, the servers seldom meet in an election. With a limit, the order decides who waits.
-      const [name, entry] =
-        this.#settings.maxRuns === Infinity
-          ? due[Math.floor(Math.random() * due.length)]!
-          : due.reduce((oldest, other) => (other[1].createdAt < oldest[1].createdAt ? other : oldest))
-      const delayMs = Math.random() * delayMsMax(this.#seats.count, due.length)
-      this.#takers++
-      void this.#try(name, entry, delayMs).then(() => {
-        this.#takers--
-        this.#takeDue()
-      })
-    }
-  }
-
-  #due(): [string, Entry][] {
-    const hasRoom = { room: this.#seats.hasRoom(false), turn: this.#seats.hasRoom(true) }
-    const before = performance.now() - this.#checkMs
-    return [...this.#entries].filter(
-      ([, { state, checkedAt }]) => state !== "busy" && (hasRoom[state] || checkedAt <= before),
-    )
-  }
-
-  async #try(name: string, entry: Entry, delayMs: number): Promise<void> {
-    entry.state = "busy"
-    const seat = this.#seats.take()
-    await sleep(delayMs, this.#signal)
-    if (!this.#entries.has(name)) return seat?.leave()
-    const result = await this.#take(entry.id, seat)
-    entry.checkedAt = performance.now()
-    if (result === "room" || result === "turn") entry.state = result
-    if (result !== "failed") return
-    // A run that cannot be taken must not hold up the others.
-    void sleep(pauseMs(entry.failures++), this.#signal).then(() => {
-      entry.state = "room"
-      this.#takeDue()
+  #update(changes: FolderChange[]): void {
+    const added = changes.flatMap(({ type, data }) => {
+      if (type === "stream") return this.#add(data) ?? []
+      if (type === "deleted") this.#remove(data.name)
+      if (type !== "listing") return []
+      const names = new Set(data.streams.map(({ name }) => name))
+      for (const name of this.#entries.keys()) if (!names.has(name)) this.#remove(name)
+      return data.streams.flatMap((stream) => this.#add(stream) ?? [])
     })
+    // The deadline of a started run can be near.
+    for (const entry of added.sort((a, b) => a.rank - b.rank)) this.#enqueue(entry, entry.isClosed && !!entry.id.number)
+    this.#serve()
+  }
+
+  #add({ name, closed, labels, created_at }: StreamEntry): Entry | undefined {
+    if (this.#entries.get(name)?.isClosed === closed) return undefined
+    this.#remove(name)
+    const id = (closed || labels?.paused) && this.#settings.leases.idOf(name)
+    if (!id) return undefined
+    // With a random order, the servers seldom meet in an election. With a limit, the order decides who waits.
+    const rank = this.#settings.maxRuns === Infinity ? Math.random() : Date.parse(created_at)
+    const entry = { name, id, isClosed: closed, rank, seenAt: performance.now(), failures: 0 }
+    this.#entries.set(name, entry)
+    return entry
+  }
+
+  #remove(name: string): void {
+    const entry = this.#entries.get(name)
+    if (entry) this.#dequeue(entry)
+    this.#entries.delete(name)
+  }
+
+  #has(entry: Entry): boolean {
+    return this.#entries.get(entry.name) === entry
+  }
+
+  #enqueue(entry: Entry, needsCheck: boolean): void {
+    if (!this.#has(entry)) return
+    this.#queues.turn.delete(entry)
+    if (entry.isClosed) this.#queues[entry.id.number ? "started" : "reserved"].add(entry)
+    if (needsCheck) this.#queues.check.add(entry)
+    this.#enqueueAfter(entry, this.#checkMs)
+  }
+
+  #enqueueAfter(entry: Entry, ms: number): void {
+    entry.timer = setTimeout(() => {
+      this.#enqueue(entry, true)
+      this.#serve()
+    }, ms)
+  }
+
+  #dequeue(entry: Entry): void {
+    clearTimeout(entry.timer)
+    for (const queue of Object.values(this.#queues)) queue.delete(entry)
+  }
+
+  #serve(): void {
+    if (this.#signal.aborted) return
+    for (let entry; (entry = this.#next());) {
+      if (this.#takers === concurrentTakeovers) return
+      void this.#try(entry)
+    }
+    for (const entry of this.#queues.check) {
+      if (this.#checkers === concurrentTakeovers) return
+      void this.#check(entry)
+    }
+  }
+
+  #next(): Entry | undefined {
+    if (!this.#seats.hasRoom(false)) return undefined
+    const { turn, started, reserved } = this.#queues
+    const [first] = turn.size && this.#seats.hasRoom(true) ? turn : started.size ? started : reserved
+    return first
+  }
+
+  async #try(entry: Entry): Promise<void> {
+    const { turn, started, reserved } = this.#queues
+    const delayMs = Math.random() * delayMsMax(this.#seats.count, turn.size + started.size + reserved.size)
+    const seat = this.#seats.take(performance.now() - entry.seenAt < this.#checkMs)!
+    this.#dequeue(entry)
+    this.#takers++
+    await sleep(delayMs, this.#signal)
+    const result = this.#has(entry) ? await this.#take(entry.id, seat) : seat.leave()
+    this.#takers--
+    if (this.#has(entry)) {
+      if (result === "turn") turn.add(entry)
+      // It also remains after "done", if the deletion has failed.
+      this.#enqueueAfter(entry, result === "failed" ? pauseMs(entry.failures++) : this.#checkMs)
+    }
+    this.#serve()
+  }
+
+  async #check(entry: Entry): Promise<void> {
+    this.#queues.check.delete(entry)
+    this.#checkers++
+    await this.#take(entry.id, undefined)
+    this.#checkers--
+    this.#serve()
   }
 }
 

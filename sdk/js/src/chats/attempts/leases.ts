@@ -21,10 +21,11 @@ export interface LeaseId {
   number: number
 }
 
-/** A closed lease stream. */
-export interface ClosedLease extends LeaseEnd {
+/** A lease stream that no server holds: it is closed or paused. */
+export interface LeftLease extends LeaseEnd {
   run: Partial<RunName>
   isPaused: boolean
+  isClosed: boolean
 }
 
 /** The nodes accept no longer lease. */
@@ -73,15 +74,20 @@ export class Leases {
     return isOwn ? this.create(id, run, leaseSeconds, labels) : undefined
   }
 
-  /** Returns the run of a closed lease stream, and why it needs a server. An open or missing stream has no result. */
-  async read(id: LeaseId): Promise<ClosedLease | undefined> {
+  /** Returns the run of a lease stream, and why it needs a server. A held or missing stream has no result. */
+  async read(id: LeaseId): Promise<LeftLease | undefined> {
     const name = this.#nameOf(id)
     const info = await this.mainstem.info(name)
-    const page = info?.closed ? await this.mainstem.page<RunName | null>(name).catch(ignore(NotFoundError)) : undefined
+    if (!info?.closed && !info?.labels.paused) return undefined
+    const page = await this.mainstem.page<RunName | null>(name).catch(ignore(NotFoundError))
     if (!page) return undefined
-    const { closeReason, labels } = info!
+    const { closed: isClosed, closeReason, labels } = info
     const cause = closeReason === "request" ? "handover" : "lost"
-    return { run: page.messages[0] ?? {}, cause, isShared: !!labels.shared, isPaused: !!labels.paused }
+    return { run: page.messages[0] ?? {}, cause, isShared: !!labels.shared, isPaused: !!labels.paused, isClosed }
+  }
+
+  async exists(id: LeaseId): Promise<boolean> {
+    return !!(await this.mainstem.info(this.#nameOf(id)))
   }
 
   delete(id: LeaseId): Promise<void> {

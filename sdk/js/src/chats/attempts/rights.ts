@@ -1,6 +1,6 @@
 // Checks the rights of the token when a server starts. An outage must not keep an application from starting.
 import { isOutage, lacksRoom, report } from "../../adapters/shared.ts"
-import { AuthenticationError, isBlocked, PermissionError, UnavailableError } from "../../errors.ts"
+import { AuthenticationError, isBlocked, PermissionError, UnavailableError, WrongUrlError } from "../../errors.ts"
 import { sleep, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { Chat } from "../store/chat.ts"
@@ -55,5 +55,12 @@ async function check({ leases, options }: Settings): Promise<void> {
 }
 
 function mayPass(error: unknown): boolean {
+  if (error instanceof WrongUrlError && isOfTls(error.cause)) return false
   return isOutage(error) || lacksRoom(error) || isBlocked(error)
+}
+
+// Node.js has the code of OpenSSL in the cause of its error, and Bun in the error itself.
+function isOfTls(error: unknown): boolean {
+  const { code, cause } = (error ?? {}) as { code?: unknown; cause?: { code?: unknown } }
+  return /^ERR_SSL_|CERT|^UNABLE_TO_VERIFY_/.test(String(cause?.code ?? code))
 }

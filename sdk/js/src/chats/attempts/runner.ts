@@ -28,7 +28,7 @@ export interface RunsControls {
    * [`leaseSeconds`](javascript.md#leaseseconds-of-an-adapter) have passed. Call it once, when your server
    * starts.
    *
-   * It first checks the token, and throws if a right for `folder` is missing. If the chats have a `prefix`,
+   * It first checks the token, and throws if a right for `folder` is missing or TLS fails. If the chats have a `prefix`,
    * it also throws if the token cannot read there.
    *
    * An outage of the nodes does not make it throw. It returns after five seconds at most, reports the outage
@@ -126,6 +126,7 @@ export class Runner implements RunsControls, FirstAttempts {
     try {
       const { streams } = await leases.mainstem.verifyWebhook(request)
       const ids = streams.flatMap(({ path, closed }) => (closed && leases.idOf(path)) || [])
+      ids.sort((a, b) => Number(!a.number) - Number(!b.number)) // Started runs go first.
       let isDone = true
       const take = async () => {
         for (let id; (id = ids.shift());) {

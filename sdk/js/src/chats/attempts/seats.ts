@@ -1,17 +1,22 @@
-// The attempts that one server runs at a time. It limits their number, runs only one further attempt, and marks the
-// attempts whose crash another run can have caused.
+// The attempts that one server runs at a time. It limits their number, lets the suspects of crashes take turns, and
+// marks the attempts whose crash another run can have caused.
 import type { NextAttempt } from "../format/tally.ts"
 import type { Lease } from "./leases.ts"
 
+// One or two crashes are ordinary, and must not make runs wait for each other.
+const crashesOfSuspect = 3
+
 export class Seats {
-  /** Is called when a seat, or the turn for a further attempt, has become free. */
+  /** Is called when a seat, or the turn of the suspects, has become free. */
   onRoom: () => void = () => {}
   readonly #max: number
   readonly #taken = new Set<Seat>()
   // The attempts that have given up their seat to wait for another run, and want it back. They go first.
   readonly #returning = new Map<Seat, () => void>()
-  // The attempts that follow a crash.
+  // The attempts that take turns. Only one of them has a seat.
   readonly #suspects = new Set<Seat>()
+  // The attempts whose model can have started.
+  readonly #working = new Set<Seat>()
   // The leases of the attempts whose loss would reach the limit.
   readonly #last = new Map<Seat, Lease>()
 
@@ -23,29 +28,32 @@ export class Seats {
     return this.#taken.size
   }
 
-  hasRoom(isFurther: boolean): boolean {
-    return this.#taken.size < this.#max && !(isFurther && this.#hasFurther())
+  hasRoom(needsTurn: boolean): boolean {
+    return this.#taken.size < this.#max && (!needsTurn || this.#isTurnFree())
   }
 
-  take(): Seat | undefined {
+  /**
+   * Below its limit, a suspect waits for the turn only with `isPatient`. Three stalls of the store make all runs
+   * suspects, and these must not run one by one for hours.
+   */
+  take(isPatient = false): Seat | undefined {
     if (!this.hasRoom(false)) return undefined
     const seat: Seat = {
-      isFurther: false,
-      claimFurther: () => {
-        if (this.#hasFurther()) return false
-        this.#suspects.add(seat)
-        seat.isFurther = true
+      admit: ({ right, lostInRow }) => {
+        const needsTurn = right === "further" || (right === "usual" && isPatient && lostInRow >= crashesOfSuspect)
+        if (needsTurn && !this.#isTurnFree()) return false
+        if (needsTurn) this.#suspects.add(seat)
         return true
       },
-      hold: (lease, { cause, isLast }) => {
-        if (cause === "lost") this.#suspects.add(seat)
+      hold: (lease, { isLast }) => {
         if (isLast) this.#last.set(seat, lease)
       },
       vacate: () => this.#vacate(seat),
       occupy: (signal) => this.#occupy(seat, signal),
       leave: () => {
         this.#last.delete(seat)
-        if (this.#suspects.delete(seat)) void this.#mark()
+        this.#suspects.delete(seat)
+        if (this.#working.delete(seat)) void this.#mark()
         this.#returning.delete(seat)
         this.#vacate(seat)
       },
@@ -54,14 +62,15 @@ export class Seats {
     return seat
   }
 
-  #hasFurther(): boolean {
-    return [...this.#suspects].some((seat) => seat.isFurther && this.#taken.has(seat))
+  #isTurnFree(): boolean {
+    return ![...this.#suspects].some((seat) => this.#taken.has(seat))
   }
 
   #vacate(seat: Seat): void {
     if (!this.#taken.delete(seat)) return
     for (const [other, wake] of this.#returning) {
-      if (!this.hasRoom(other.isFurther)) continue
+      if (!this.hasRoom(false)) break
+      if (!this.hasRoom(this.#suspects.has(other))) continue
       this.#taken.add(other)
       this.#returning.delete(other)
       wake()
@@ -71,27 +80,28 @@ export class Seats {
 
   async #occupy(seat: Seat, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return
-    if (this.hasRoom(seat.isFurther)) this.#taken.add(seat)
+    if (this.hasRoom(this.#suspects.has(seat))) this.#taken.add(seat)
     if (!this.#taken.has(seat)) {
       await new Promise<void>((wake) => {
         this.#returning.set(seat, wake)
         signal.addEventListener("abort", () => wake())
       })
     }
-    if (this.#suspects.has(seat) || this.#last.has(seat)) await this.#mark()
+    if (signal.aborted) return
+    this.#working.add(seat)
+    await this.#mark()
   }
 
   async #mark(): Promise<void> {
-    const isShared = (seat: Seat) => this.#suspects.size > Number(this.#suspects.has(seat))
-    await Promise.all([...this.#last].map(([seat, lease]) => lease.mark(isShared(seat))))
+    const isAlone = (seat: Seat) => this.#working.size === 1 && this.#working.has(seat)
+    await Promise.all([...this.#last].map(([seat, lease]) => lease.mark(!isAlone(seat))))
   }
 }
 
 /** The right of one attempt to run on this server. */
 export interface Seat {
-  isFurther: boolean
-  /** Takes the turn for a further attempt, and reports whether it was free. */
-  claimFurther: () => boolean
+  /** Takes the turn if the attempt needs it, and reports whether the attempt may begin. */
+  admit: (next: NextAttempt) => boolean
   /** Takes note of the attempt that a takeover has begun. */
   hold: (lease: Lease, next: NextAttempt) => void
   /** Frees the seat while its request waits for another run, which can need this very seat. */

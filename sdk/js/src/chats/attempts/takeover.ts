@@ -12,7 +12,7 @@ import { isDamage } from "../log/log.ts"
 import { Chat } from "../store/chat.ts"
 import { continuedBy } from "../store/history.ts"
 import type { Held } from "./attempt.ts"
-import type { ClosedLease, LeaseId, RunName } from "./leases.ts"
+import type { LeaseId, LeftLease, RunName } from "./leases.ts"
 import { readStored, type Stored, writerOptions } from "./run-stream.ts"
 import type { Seat } from "./seats.ts"
 import type { Settings } from "./settings.ts"
@@ -23,7 +23,7 @@ export interface Takeover extends Held {
   next: NextAttempt
 }
 
-/** What a run lacks on this server: a seat, or the turn for a further attempt. */
+/** What a run lacks on this server: a seat, or the turn of the suspects. */
 export type Wait = "room" | "turn"
 
 interface Candidate {
@@ -31,7 +31,7 @@ interface Candidate {
   runId: string
   /** The lease stream of the next attempt. */
   id: LeaseId
-  last: ClosedLease
+  last: LeftLease
 }
 
 // A copy that is longer takes several appends.
@@ -48,26 +48,32 @@ export async function takeOver(
   if (!last) return undefined
   const runId = last.run.answerId!
   const chat = chatOf(settings, last.run)
-  const state = chat ? await stateOf(chat, runId, closed) : "missing"
-  if (state === "foreign") return undefined
+  const { state, job } = chat ? await find(chat, runId, closed) : { state: "missing" }
+  if (state === "foreign" || (state === "open" && !last.isClosed)) return undefined
   if (state === "closed") await saveEnd(chat!)
-  const id = { key: closed.key, number: closed.number + 1 }
-  const result = state === "open" ? await take({ chat: chat!, runId, id, last }, settings, seat) : undefined
+  const candidate = { chat: chat!, runId, id: { key: closed.key, number: closed.number + 1 }, last }
+  let result: Takeover | Wait | undefined
+  if (state === "open") result = await (seat ? take(candidate, settings, seat) : keep(candidate, settings, job))
   if (typeof result !== "string") await leases.delete(closed).catch((error: unknown) => report(error, options))
   return result
 }
 
-// Holds the election if this server has room for the run, and begins the attempt if it wins.
-async function take(candidate: Candidate, settings: Settings, seat: Seat | undefined) {
+// Keeps a started run for which this server has no room. It has no result if another server has won the election.
+async function keep(candidate: Candidate, { leases, maxRuns }: Settings, job: Job | undefined) {
+  if (await leases.exists(candidate.id)) return undefined
+  if (job && maxRuns && candidate.id.number > 1) await renew(candidate, job)
+  return "room" as const
+}
+
+// Holds the election, and begins the attempt if this server wins.
+async function take(candidate: Candidate, settings: Settings, seat: Seat) {
   const { chat, runId, id, last } = candidate
   const { leases, maxAttempts } = settings
   // Each server would read the run, so they do it before the election only if its attempts can matter there.
   const isSuspect = id.number >= maxAttempts || (id.number > 2 && last.cause === "lost" && !last.isPaused)
   const stored = isSuspect ? await readStored(chat, runId).catch(ignore(NotFoundError)) : undefined
   const next = stored?.progress.tally.next(last, maxAttempts)
-  if (next?.right === "further" && !seat?.claimFurther())
-    return renew(candidate, stored!.job).then(() => "turn" as const)
-  if (!seat) return "room"
+  if (next && !seat.admit(next)) return renew(candidate, stored!.job).then(() => "turn" as const)
 
   // The label comes first, and goes when the attempt is alone. A crash between two requests then blames nobody.
   const election = leases.elect(id, last.run as RunName, leaseSecondsOf(next, settings), !!next?.isLast)
@@ -94,12 +100,13 @@ function leaseSecondsOf(next: NextAttempt | undefined, { options, deadline }: Se
   return Math.max(leaseSeconds, Math.min(longer, Math.floor(deadline / 2)))
 }
 
-// A run that waits for its turn has a server, so it must not be lost. The read renews the TTL of its log.
+// A run that waits for a living server must not be lost. The read renews the TTL of its log.
 async function renew({ chat: { mainstem, runs, logName }, runId }: Candidate, job: Job): Promise<void> {
   const binding = job.incarnation ? { "Stream-Incarnation": job.incarnation } : noRules
   const init = { method: "POST", headers: { ...leaseHeaders({ leaseSeconds: job.deadline }), ...binding } }
   const response = await mainstem.fetch(mainstem.url(runs.nameOf(runId)), init)
-  if (!response.ok) throw await errorOf(response, `POST ${runs.nameOf(runId)}`)
+  // The next check finds a run that has ended meanwhile.
+  if (!response.ok && ![404, 409].includes(response.status)) throw await errorOf(response, `POST ${runs.nameOf(runId)}`)
   await mainstem.info(logName)
 }
 
@@ -119,25 +126,26 @@ function chatOf({ leases, options }: Settings, { chat, answerId }: Partial<RunNa
 }
 
 // "missing": also if the run has a later attempt. "foreign": only the Python package continues this format.
-async function stateOf(
+async function find(
   { mainstem, runs }: Chat,
   runId: string,
   { key, number }: LeaseId,
-): Promise<"open" | "closed" | "missing" | "foreign"> {
+): Promise<{ state: "open" | "closed" | "missing" | "foreign"; job?: Job }> {
   const name = runs.nameOf(runId)
   const info = await mainstem.info(name)
-  if (!info || info.closed) return info ? "closed" : "missing"
-  if (Number(info.labels.attempt) > number) return "missing"
-  const options = { before: info.nextIndex! > 1 ? "index:1" : "now", limit: 1 }
+  if (!info || info.closed) return { state: info ? "closed" : "missing" }
+  if (Number(info.labels.attempt) > number) return { state: "missing" }
+  // A delayed append of the last attempt can move the tail at any time.
+  const options = { before: info.nextIndex ? "index:1" : "now", limit: 1 }
   const page = await mainstem
     .page<{ job?: Job } | null>(name, options)
     .catch(ignore(NotFoundError))
     .catch(ignore(GoneError))
   const first = page?.messages[0]
   // In a copy, the first append can have several messages. `begin` reads them, and ends the run.
-  if (page && !page.messages.length && info.nextIndex! > 1) return "open"
-  if (first?.job?.key !== key) return "missing"
-  return controlOf(first) === "job" ? "open" : "foreign"
+  if (page && !page.messages.length && info.nextIndex! > 1) return { state: "open" }
+  if (first?.job?.key !== key) return { state: "missing" }
+  return { state: controlOf(first) === "job" ? "open" : "foreign", job: first.job }
 }
 
 // Appends the attempt with its copy. It has no result if the run has ended, or has a later attempt.
@@ -155,15 +163,16 @@ async function begin(
     // Only a copy, such as an import, has the same key in another stream. Its original may have ended long ago.
     if (isReplaced) return void (await chat.runs.close(runId, "lost"))
     const { job, progress, offset, length } = stream
-    let continued
+    let continued, waited
     try {
+      if (job.waits && id.number > 1 && (await hasOnlyWaited(candidate))) waited = true
       if (job.continues !== undefined) continued = await chat.read((log) => continuedBy(chat, log, runId))
     } catch (error) {
       if (!isDamage(error)) throw error
       return fail(candidate, error)
     }
     const kept = progress.kept(approvedCalls(continued))
-    if (progress.tally.number < id.number) next = progress.tally.next(last, maxAttempts)
+    if (progress.tally.number < id.number) next = progress.tally.next(last, maxAttempts, waited)
     if (next.right === "none" && !kept.isComplete) return giveUp(candidate, maxAttempts)
 
     const epoch = length * 2 ** 24 + Math.floor(Math.random() * 2 ** 24)
@@ -174,7 +183,7 @@ async function begin(
       writerOptions(chat, runId, id.number, epoch, job.deadline),
     )
     try {
-      await append(writer, firstRecordsOf(kept, id.number, next.cause), {
+      await append(writer, firstRecordsOf(kept, id.number, next.cause, waited), {
         "If-Match": `"${offset}"`,
         ...labelHeaders(id.number > 1 ? { attempt: `${id.number}` } : undefined),
         ...(next.cause === "retry" && leaseHeaders({ leaseSeconds: job.deadline })),
@@ -187,6 +196,14 @@ async function begin(
       return fail(candidate, error)
     }
   }
+}
+
+// A loss counts unless the run before it is open, because the entry into the log can fail in each attempt.
+async function hasOnlyWaited({ chat, runId, last }: Candidate): Promise<boolean> {
+  const current = await chat.read((log) => log.state.run?.id)
+  if (current === runId) return false
+  if (last.cause === "handover") return true
+  return !!current && (await chat.mainstem.info(chat.runs.nameOf(current)))?.closed === false
 }
 
 async function append(writer: Writer, records: unknown[], headers: Record<string, string>): Promise<void> {

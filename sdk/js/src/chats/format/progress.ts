@@ -142,10 +142,15 @@ export class Progress {
 }
 
 /** Returns the records with which an attempt begins. */
-export function firstRecordsOf(kept: Kept, number: number, cause: AttemptCause | undefined): unknown[] {
+export function firstRecordsOf(
+  kept: Kept,
+  number: number,
+  cause: AttemptCause | undefined,
+  waited?: boolean,
+): unknown[] {
   if (kept.inPlace) return [{ mainstem: "retry", number } satisfies RetryRecord]
   const held = kept.unstarted.length ? kept.unstarted.map(({ toolCallId }) => toolCallId) : undefined
-  const record: AttemptRecord = { mainstem: "attempt", number, cause, kept: kept.events.length, held }
+  const record: AttemptRecord = { mainstem: "attempt", number, cause, kept: kept.events.length, held, waited }
   return [record, ...kept.events]
 }
 

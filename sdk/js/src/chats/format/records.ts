@@ -41,6 +41,8 @@ export interface AttemptRecord {
   kept?: number
   /** The kept calls whose tools have never started. */
   held?: string[] | undefined
+  /** The earlier attempts have only waited for another run, and count for no limit. */
+  waited?: boolean | undefined
 }
 
 /** The last record of an attempt whose model has failed. */
@@ -78,7 +80,7 @@ export function isAttempt(record: unknown): record is AttemptRecord {
 }
 
 /** Reports whether an attempt begins with this record, with or without a copy. */
-export function beginsAttempt(record: unknown): record is Pick<AttemptRecord, "number" | "cause"> {
+export function beginsAttempt(record: unknown): record is Pick<AttemptRecord, "number" | "cause" | "waited"> {
   return isAttempt(record) || controlOf(record) === "retry"
 }
 

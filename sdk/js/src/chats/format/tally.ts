@@ -26,6 +26,7 @@ interface Counts {
   fruitless: number
 }
 
+const noCounts: Counts = { lost: 0, lostInRow: 0, fruitless: 0 }
 const furtherAttemptsMax = 3
 const pauseSecondsMax = 30
 
@@ -39,7 +40,7 @@ export class Tally {
   // The last attempt has stored a step of its own.
   #hasAdvanced = false
   // Of the attempts before the last one.
-  #counts: Counts = { lost: 0, lostInRow: 0, fruitless: 0 }
+  #counts: Counts = noCounts
 
   add(record: unknown): void {
     if (controlOf(record) === "job" && (record as { job?: Job }).job?.reserved) this.number = 0
@@ -48,7 +49,7 @@ export class Tally {
       this.#isPaused = true
     }
     if (!beginsAttempt(record) || record.number === this.number) return
-    this.#counts = this.#countsAfter(record.cause)
+    this.#counts = this.#countsAfter(record.cause, !!record.waited)
     this.number = record.number ?? this.number + 1
     this.#hasAdvanced = false
     this.#isPaused = false
@@ -60,9 +61,10 @@ export class Tally {
     if (hasContent) this.pauses = { count: 0, spent: 0 }
   }
 
-  next(end: LeaseEnd, maxAttempts: number): NextAttempt {
+  /** `hasWaited`: the attempts so far have only waited for another run of the chat. */
+  next(end: LeaseEnd, maxAttempts: number, hasWaited = false): NextAttempt {
     const cause = !this.number ? undefined : this.#isPaused ? "retry" : end.cause
-    const counts = this.#countsAfter(cause)
+    const counts = this.#countsAfter(cause, hasWaited)
     const used = usedOf(counts)
     // A further attempt that ends in an orderly way keeps its right.
     const isExcused = cause === "lost" ? end.isShared : usedOf(this.#counts) >= maxAttempts
@@ -82,8 +84,8 @@ export class Tally {
   }
 
   // A server of 0.3.0 takes a pause for a loss, so the record "pause" decides.
-  #countsAfter(cause: AttemptCause | undefined): Counts {
-    if (!this.number) return this.#counts
+  #countsAfter(cause: AttemptCause | undefined, hasWaited: boolean): Counts {
+    if (!this.number || hasWaited) return noCounts
     const { lost, lostInRow, fruitless } = this.#counts
     const isLost = !this.#isPaused && cause !== "handover"
     return {

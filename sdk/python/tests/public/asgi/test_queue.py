@@ -82,7 +82,9 @@ async def test_second_task_does_nothing_and_a_cancellation_hands_over(site: Site
     await site.agent.reaches("in a")
     await eventually(lambda: sum(task.done() for task in tasks) == 2)
     [winner] = [task for task in tasks if task.cancel()]
-    await asyncio.sleep(0.01)
+    # The cancellation passes through a few tasks, and waits for no request.
+    for _ in range(10):
+        await asyncio.sleep(0)
     gate.set()
     await asyncio.wait([winner])
     [lease] = [stream async for stream in site.client.list(site.folder)]
@@ -124,12 +126,13 @@ async def test_task_of_an_ended_run_only_deletes_its_lease(site: Site, action: s
 async def test_waiting_message_frees_the_only_worker_for_the_run_before_it(site: Site) -> None:
     times.change(resend=0.01)
     names: list[str] = []
-    runs = site.server(saying("a"), job=names.append)
+    runs = site.server(saying("a"), job=names.append, max_attempts=2)
     site.ask(runs, "q1")
     await eventually(lambda: names)
     site.ask(runs, "q2", overlap="wait")
     await eventually(lambda: len(names) == 2)
-    for name in names[1], names[0], names[1].replace(".new", ".1"):
+    *waits, last = (names[1].replace(".new", f".{number}") for number in ("new", 1, 2, 3))
+    for name in *waits, names[0], last:
         await runs.take(name)
     assert await site.settled() == (["q1", "a", "q2", "a"], [])
 

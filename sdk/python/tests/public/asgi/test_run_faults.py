@@ -58,6 +58,12 @@ async def lose(site: Site, *names: str) -> None:
         await send_to_node("POST", site.client.url(name), headers)
 
 
+def renewals(site: Site) -> list[str]:
+    """Returns the chat of each run whose deadline a server behind the proxy has renewed. Turn heartbeats off."""
+    posts = (one for one in site.proxy.requests if one.method == "POST" and "/answers/" in one.path)
+    return [one.path.split("/")[-3] for one in posts if "Stream-Lease" in one.headers and not one.content_length]
+
+
 async def test_pause_holds_no_process_and_counts_for_no_limit(site: Site) -> None:
     model = failing(site, ">", overloaded(1000), overloaded())
     asked = await site.ask(old := site.server(model, model_retry_seconds=NEVER, max_attempts=1))
@@ -195,6 +201,7 @@ async def test_invalid_time_for_retries(site: Site, seconds: Any) -> None:
 
 async def test_only_the_run_that_crashes_alone_fails(site: Site, errors: list[logging.LogRecord]) -> None:
     """A server crashes twice with three runs. Each then gets a further attempt, in which only x crashes again."""
+    times.change(heartbeat=900)
     running: dict[str, int] = {}
     clients: list[Any] = []
     gates = {name: asyncio.Event() for name in "abx"}
@@ -208,6 +215,11 @@ async def test_only_the_run_that_crashes_alone_fails(site: Site, errors: list[lo
     async def open_leases() -> list[Any]:
         return [lease async for lease in site.client.list(site.folder) if not lease.closed]
 
+    async def are_others_refused() -> bool:
+        leases = await collect(site.client.list(site.folder))
+        ended = {name for name, gate in gates.items() if gate.is_set()}
+        return len(running) > 1 or len(leases) == len({*renewals(site), *running} - ended)
+
     async def crash_and_restart() -> None:
         site.servers.clear()
         await clients.pop().aclose()
@@ -216,7 +228,8 @@ async def test_only_the_run_that_crashes_alone_fails(site: Site, errors: list[lo
         await start()
 
     async def start() -> Any:
-        clients.append(site.connect())
+        site.proxy.requests.clear()
+        clients.append(site.connect(site.proxy.url))
         await (runs := site.server(model, clients[-1], max_attempts=2)).start()
         return runs
 
@@ -229,7 +242,7 @@ async def test_only_the_run_that_crashes_alone_fails(site: Site, errors: list[lo
         await crash_and_restart()
     for _ in "abx":
         await eventually(lambda: any(not gates[name].is_set() for name in running))
-        await asyncio.sleep(0.2)  # A second further attempt would begin meanwhile.
+        await eventually(are_others_refused)
         [(name, attempt)] = running.items()
         assert (attempt, [lease.labels.get("shared") for lease in await open_leases()]) == (3, [None])
         gates[name].set() if name != "x" else await crash_and_restart()

@@ -69,6 +69,8 @@ class Attempt:
         """Begins the hand-over if the server has got its signal, so that no step begins before the next look."""
         self.on_wait: Callable[[Attempt], Awaitable[None]] | None = None
         """Is called again and again while another run goes first. It can leave the run."""
+        self.before_model: Callable[[], Awaitable[None]] | None = None
+        """Waits until this process has room for the model."""
         self.model_retry_seconds: float = 0
         self._source = source
         self._started_at = time.monotonic()

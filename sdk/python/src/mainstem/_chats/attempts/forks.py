@@ -1,4 +1,4 @@
-"""What the forked children of one worker share: the hand-over of their parent, and the turn of suspects.py.
+"""What the forked children of one worker share: the hand-over of their parent, and the turn of seats.py.
 
 Often only the main process of a Celery worker gets SIGTERM. A child that exhausts the memory of a container can end all
 its processes.

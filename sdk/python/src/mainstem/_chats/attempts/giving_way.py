@@ -1,7 +1,6 @@
-"""Attempts that wait for an earlier run could hold all places, while that run waits for a place."""
+"""Attempts that wait for an earlier run could hold all workers of a queue, while that run waits for one."""
 
 import time
-from collections.abc import Callable
 from contextlib import suppress
 
 from ... import _times
@@ -14,17 +13,16 @@ from .stored_run import job_in
 
 
 class GivingWay:
-    """`Attempt.on_wait` of `Runs`. It leaves after two looks, because a hand-over also leaves a run for a moment."""
+    """Lets a waiting attempt leave after two looks, because a hand-over also leaves a run for a moment."""
 
-    def __init__(self, leases: LeaseFolder, is_full: Callable[[], bool]) -> None:
+    def __init__(self, leases: LeaseFolder) -> None:
         self._leases = leases
-        self._is_full = is_full
         self._looked_at = time.monotonic()
         self._was_untaken = False
 
     async def __call__(self, attempt: Attempt) -> None:
         turn = attempt.run.turn
-        if not (self._is_full() and turn.running_id) or time.monotonic() - self._looked_at < _times.RESEND_SECONDS:
+        if not turn.running_id or time.monotonic() - self._looked_at < _times.RESEND_SECONDS:
             return
         self._looked_at = time.monotonic()
         with suppress(MainstemError):

@@ -5,15 +5,17 @@ import math
 import random
 import re
 import secrets
+from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
+from typing import Any
 
 from ... import _times
 from ..._client import Mainstem
 from ..._connection import JSON, NO_RULES, Request, is_wrong_setting
 from ..._labels import label_headers
 from ..._messages import array_of, encode
-from ..._reader import batches
+from ..._reader import batches, folder_changes, list_path
 from ..._writer import InnerWriter, Lease
 from ...errors import MainstemError, NotFoundError
 from ...errors import PermissionError as DeniedError
@@ -57,10 +59,9 @@ class LeaseFolder:
             "Stream-TTL": str(deadline_seconds + _times.LEASE_SPARE_SECONDS),
         }
         body = array_of([encode({"chat": ticket.chat, "answerId": ticket.answer_id})])
-        take_within = min(math.ceil(deadline_seconds / 4), _times.TAKE_WITHIN_SECONDS_MAX)
         # The label comes first, and goes when the attempt is alone. A crash between two requests then blames nobody.
         shared = {SHARED_LABEL: "true"} if next and next.is_last else {}
-        labels = label_headers({"request": own, "take_within": str(take_within), **shared})
+        labels = label_headers({"request": own, "take_within": str(take_within(deadline_seconds)), **shared})
         headers, path = {**settings, **labels, "If-None-Match": "*"}, local.connection.path_of
         try:
             put = await local.connection.stream(Request("PUT", path(name), headers, body))
@@ -84,10 +85,16 @@ class LeaseFolder:
         streams = [stream async for stream in self._mainstem.list(f"{self.prefix}{key}.")]
         return bool(streams) and all(stream.closed for stream in streams)
 
-    async def read_closed(self, name: str) -> tuple[Ticket, LeaseEnd] | None:
-        """Takes a result of `name_for`. Returns None unless this is a closed lease stream."""
+    def changes(self) -> AsyncGenerator[list[tuple[bytes, Any]], None]:
+        return folder_changes(self._mainstem._connection, list_path(self.prefix, shallow=True))
+
+    async def exists(self, ticket: Ticket) -> bool:
+        return bool(await self._mainstem.info(self._name_of(ticket)))
+
+    async def read_left(self, name: str) -> tuple[Ticket, LeaseEnd | None] | None:
+        """Takes a result of `name_for`. A held or missing lease stream gives None, and a paused one has no end."""
         info = await self._mainstem.info(name)
-        if not (info and info.closed):
+        if not (info and (info.closed or "paused" in info.labels)):
             return None
         first = await first_message(self._mainstem, name)
         if not (
@@ -96,6 +103,8 @@ class LeaseFolder:
             return None
         key, _, number = name.removeprefix(self.prefix).partition(".")
         ticket = Ticket(key, 0 if number == "new" else int(number), first["chat"], str(first["answerId"]))
+        if not info.closed:
+            return ticket, None
         return ticket, LeaseEnd("handover" if info.close_reason == "request" else "lost", SHARED_LABEL in info.labels)
 
     async def delete(self, ticket: Ticket) -> None:
@@ -143,6 +152,11 @@ class LeaseFolder:
 
     def _name_of(self, ticket: Ticket) -> str:
         return f"{self.prefix}{ticket.key}.{ticket.number or 'new'}"
+
+
+def take_within(deadline_seconds: int) -> int:
+    """Returns the seconds after which the nodes report a closed lease stream."""
+    return min(math.ceil(deadline_seconds / 4), _times.TAKE_WITHIN_SECONDS_MAX)
 
 
 def is_reservation(name: str) -> bool:

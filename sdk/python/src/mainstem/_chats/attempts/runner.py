@@ -1,38 +1,38 @@
 """The work of `Runs` in one event loop.
 
-SIGTERM arrives here: `_watch` sees the sign of the server, and calls `hand_over`. `_follow` finds the runs that need a
-server. `_serve` gives each to takeover.py, or to the queue, whose task calls `take`.
+SIGTERM arrives here: `_watch` sees the sign of the server, and calls `hand_over`. backlog.py finds the runs that need
+a server. `_serve` gives each to takeover.py, or to the queue, whose task calls `take`.
 """
 
 import asyncio
-import random
+import contextvars
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from ... import _times
 from ..._client import Mainstem
-from ..._tasks import both, is_set_within
+from ..._tasks import is_set_within
 from ...errors import MainstemError
 from ..format.declared import DeclaredFormat
 from ..format.progress import Cause
 from ..routes import shutdown
 from ..routes.answering import stored_format
-from ..run.run import State
 from ..store.chat import Chat
 from ..store.logger import logger
 from .attempt import Attempt, Terms
-from .backlog import Backlog
+from .backlog import Backlog, Taker
 from .forks import Forks
 from .giving_way import GivingWay
-from .leases import LeaseFolder
+from .leases import LeaseFolder, is_reservation
 from .reservation import Reservation
+from .seats import Seat, Seats
 from .steps import StepwiseCall
-from .suspects import NoTurnError, Suspects
-from .takeover import Takeover, Won
+from .takeover import Result, Takeover, Won
+
+T = TypeVar("T")
 
 _SENDINGS_MAX = 4
 
@@ -59,6 +59,7 @@ class Settings:
     max_runs: int | None
     queue: Queue | None
     model_retry_seconds: float
+    deadline_seconds: int
 
 
 @dataclass(frozen=True)
@@ -75,37 +76,33 @@ class Runner:
         self._grace_seconds = settings.grace_seconds
         self._attempts: set[Attempt] = set()
         # What `idle` waits for: the runs, and the tries to take one.
-        self._work: set[asyncio.Task[None]] = set()
-        # The closed lease streams for whose runs this process keeps a place.
-        self._electing: set[str] = set()
-        self._backlog = Backlog(has_queue=bool(settings.queue))
-        # The backlog or the room has changed.
-        self._changed = asyncio.Event()
+        self._work: set[asyncio.Task[Any]] = set()
         self._sendings = asyncio.Semaphore(_SENDINGS_MAX)
-        self._suspects = Suspects(settings.mainstem, self._give_turn, settings.queue.forks if settings.queue else None)
-        self._takeover = Takeover(
-            settings.leases, settings.chat_of, settings.max_attempts, self._suspects, self.leaving
-        )
+        self._seats = Seats(settings.mainstem, settings.max_runs, settings.queue.forks if settings.queue else None)
+        self._takeover = Takeover(settings.leases, settings.chat_of, settings.max_attempts, self._seats, self.leaving)
         self._following: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
 
     @property
     def has_room(self) -> bool:
-        limit = self._settings.max_runs
-        return limit is None or len(self._attempts) + len(self._electing) < limit
+        return self._seats.has_room()
 
     def follow(self, is_checked: bool) -> None:
         if not (self.leaving.is_set() or (self._following and not self._following.done())):
             self._following = self._start(self._follow(is_checked))
             self._watch()
 
-    def add(self, attempt: Attempt) -> None:
-        """Includes an attempt in the hand-over, also if this has begun."""
+    def add(self, attempt: Attempt, seat: Seat | None = None) -> None:
+        """Includes an attempt in the hand-over, also if this has begun. Without a seat, it needs `has_room`."""
+        own = seat or self._seats.take()
+        assert own
+        giving_way = GivingWay(self._settings.leases) if self._settings.queue else None
         self._attempts.add(attempt)
         attempt.notice_shutdown = self._notice_shutdown
         attempt.model_retry_seconds = self._settings.model_retry_seconds
-        attempt.on_wait = GivingWay(self._settings.leases, lambda: bool(self._settings.queue) or not self.has_room)
-        attempt.run.task.add_done_callback(lambda _: self._remove(attempt))
+        attempt.on_wait = partial(self._vacate, own, giving_way)
+        attempt.before_model = partial(self._occupy, own, attempt)
+        attempt.run.task.add_done_callback(lambda _: self._remove(attempt, own))
         self._track(attempt.run.task)
         if self.leaving.is_set():
             self._hand_over(attempt)
@@ -135,9 +132,7 @@ class Runner:
             queue.forks.warn_if_unshared()
         taken: list[_Started] = []
         try:
-            await asyncio.shield(self._track(self._start(self._elect(name, taken.append))))
-        except NoTurnError:
-            return  # The run gets another task.
+            await asyncio.shield(self._track(self._start(self._elect(name, self._seats.take(), taken.append))))
         except MainstemError:
             # Only the closed lease stream remains, and its next task deletes it.
             if not taken:
@@ -169,34 +164,49 @@ class Runner:
 
     async def serve_now(self, names: list[str]) -> bool:
         """Reports whether it had room for all these lease streams. It raises the first failure."""
-        has_turns = True
-        while names and self.has_room:
-            tasks = []
-            while names and self.has_room:
-                tasks.append(self._track(self._start(self._serve(names.pop(0)))))
-            for result in await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True)):
-                if isinstance(result, NoTurnError):
-                    has_turns = False
-                elif isinstance(result, BaseException):
+        results: list[Result | BaseException] = []
+        names = sorted(names, key=is_reservation)
+        while names:
+            # A run that has ended frees its seat for the next round. The last round checks the runs without a seat.
+            tasks, had_room = [], self.has_room
+            while names and self.has_room == had_room:
+                tasks.append(self._track(self._start(self._serve(names.pop(0), self._seats.take()))))
+            results += await asyncio.shield(asyncio.gather(*tasks, return_exceptions=True))
+            for result in results:
+                if isinstance(result, BaseException):
                     raise result
-        return has_turns and not names
+        return all(result == "done" for result in results)
 
-    def _remove(self, attempt: Attempt) -> None:
+    async def _vacate(self, seat: Seat, giving_way: GivingWay | None, attempt: Attempt) -> None:
+        self._seats.vacate(seat)
+        if giving_way:
+            await giving_way(attempt)
+
+    async def _occupy(self, seat: Seat, attempt: Attempt) -> None:
+        run, seats = attempt.run, self._seats
+        if not run.is_active:
+            return
+        with run.held():
+            seats.ask_back(seat, run.notify)
+            await run.until(lambda: seat in seats.taken or attempt.is_leaving or not run.is_active)
+            if seat not in seats.taken:
+                attempt.leave()
+            if run.is_active:
+                await seats.begin_work(seat)
+
+    def _remove(self, attempt: Attempt, seat: Seat) -> None:
         self._attempts.discard(attempt)
-        self._changed.set()
-
-    def _give_turn(self) -> None:
-        self._backlog.give_turn()
-        self._changed.set()
+        self._seats.leave(seat)
 
     def _hand_over(self, attempt: Attempt) -> None:
         attempt.is_leaving = True
+        attempt.run.notify()
         self._track(self._start(attempt.end_within(self._grace_seconds)))
 
-    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         return self._settings.mainstem._connection.start(work)
 
-    def _track(self, task: asyncio.Task[None]) -> asyncio.Task[None]:
+    def _track(self, task: asyncio.Task[T]) -> asyncio.Task[T]:
         if not self._work:
             shutdown.delay_exit(self.idle)
         self._work.add(task)
@@ -221,43 +231,27 @@ class Runner:
             self._watching = self._start(watch())
 
     async def _follow(self, is_checked: bool) -> None:
-        leases = self._settings.leases
+        settings, context = self._settings, contextvars.copy_context()
+        leases = settings.leases
 
-        async def follow() -> None:
-            async with aclosing(self._settings.mainstem.follow(leases.prefix, shallow=True)) as folders:
-                async for folder in folders:
-                    self._backlog.update(one for one in folder.streams if one.closed and leases.name_for(one.name))
-                    self._changed.set()
+        # A takeover must not inherit the variables of the request that has freed its seat.
+        def start(work: Coroutine[Any, Any, None]) -> None:
+            self._track(context.copy().run(self._start, work))
 
         if not is_checked:
             await self._persist(leases.check_rights, f"check its rights for {leases.prefix}")
-        await both(self._persist(follow, f"follow the folder {leases.prefix}"), self._serve_backlog())
+        if settings.max_runs != 0:
+            taker = Taker(self._serve, start, bool(settings.queue), settings.deadline_seconds)
+            await self._persist(Backlog(leases, self._seats, taker).follow, f"follow the folder {leases.prefix}")
 
-    async def _serve_backlog(self) -> None:
-        while not self.leaving.is_set():
-            self._changed.clear()
-            for name in self._backlog.due():
-                if self.has_room:
-                    self._backlog.begin(name)
-                    self._track(self._start(self._try(name, self._serve(name, is_spread=True))))
-            await is_set_within(self._backlog.seconds_until_due() if self.has_room else None, self._changed)
-
-    async def _try(self, name: str, work: Awaitable[None]) -> None:
-        try:
-            await work
-        except NoTurnError:
-            self._backlog.end(name, has_failed=True, lacks_turn=True)
-        except Exception as error:  # The token function of the application can raise anything.
-            logger.error("This server cannot continue the run of %s, and tries again. %s", name, error)
-            self._backlog.end(name, has_failed=True)
-        else:
-            self._backlog.end(name, has_failed=False)
-        self._changed.set()
-
-    def _serve(self, path: str, *, is_spread: bool = False) -> Coroutine[Any, Any, None]:
+    async def _serve(self, path: str, seat: Seat | None) -> Result:
         name = self._settings.leases.name_for(path)
         assert name
-        return self._send(name) if self._settings.queue else self._elect(name, is_spread=is_spread)
+        if not (seat and self._settings.queue):
+            return await self._elect(name, seat)
+        self._seats.leave(seat)
+        await self._send(name)
+        return "done"
 
     # A broker that hangs must neither occupy all threads of the event loop nor keep this process from ending.
     async def _send(self, name: str, *, is_first: bool = False) -> None:
@@ -283,24 +277,19 @@ class Runner:
         except Exception:
             logger.exception("job has failed for %s. A process that has called Runs.start sends it again.", name)
 
-    # It keeps a place from its call on, and not only from the start of its result.
-    def _elect(
-        self, name: str, on_taken: Callable[[_Started], object] = lambda _: None, *, is_spread: bool = False
-    ) -> Coroutine[Any, Any, None]:
+    async def _elect(
+        self, name: str, seat: Seat | None, on_taken: Callable[[_Started], object] = lambda _: None
+    ) -> Result:
         def start(won: Won) -> None:
-            self._electing.discard(name)
+            nonlocal seat
             on_taken(self._continue(won))
+            seat = None
 
-        async def elect() -> None:
-            try:
-                await asyncio.sleep(_times.SPREAD_SECONDS * random.random() if is_spread else 0)
-                await self._takeover.take(name, start)
-            finally:
-                self._electing.discard(name)
-                self._changed.set()
-
-        self._electing.add(name)
-        return elect()
+        try:
+            return await self._takeover.take(name, seat, start)
+        finally:
+            if seat:
+                self._seats.leave(seat)
 
     async def _persist(self, work: Callable[[], Awaitable[None]], purpose: str) -> None:
         seconds = _times.TAKE_RETRY_SECONDS
@@ -317,8 +306,6 @@ class Runner:
         own = self._settings.format
         format = own if own and stored_format(own) == stored_format(won.stored.job["format"]) else None
         attempt = Attempt.of_store(won.stored, Terms(won.number, won.kept, format=format), won.lease)
-        self.add(attempt)
-        won.suspect.is_waiting = lambda: attempt.run.state is State.WAITING
-        attempt.run.task.add_done_callback(lambda _: self._suspects.remove(won.suspect))
+        self.add(attempt, won.seat)
         on_start = partial(self._settings.on_start, won.cause) if won.number > 1 else None
         return _Started(attempt, self._settings.start_model(StepwiseCall(attempt, on_start)))

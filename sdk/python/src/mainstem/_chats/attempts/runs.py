@@ -62,7 +62,8 @@ class AttemptStart:
     """The number of the attempt that begins. It is at least 2."""
     cause: str
     """Is `"handover"` after an orderly shutdown, `"lost"` if the last server has died or lost contact with the
-    store, and `"retry"` after a pause for [`model_retry_seconds`](#model_retry_seconds).
+    store, and `"retry"` after a pause for [`model_retry_seconds`](#model_retry_seconds). A server without this
+    option reports `"handover"` after a pause.
     """
     interrupted: list[InterruptedCall]
     """The calls whose outcome is unknown."""
@@ -146,6 +147,7 @@ class Runs:
             ```
         max_runs: The most attempts that this process makes at a time. Further runs
             [wait for a server with room](chat-behaviour.md#limit-the-runs-of-a-server). `None` means no limit.
+            Paused runs and waiting messages do not count.
         job: A function that sends a task to your queue, so that [a worker runs the model](guides/jobs.md). It gets a
             name, and the task passes this name to [`take`](#runstake). This object then makes attempts only in
             `take`. The function can block or be async.
@@ -207,7 +209,6 @@ class Runs:
             shutdown.end_readers_too()
         self._chats = chats
         self._model = model
-        self._deadline_seconds = deadline_seconds
         self._on_attempt = on_attempt
         # The blocking class replaces it.
         self._start_model: Callable[[StepwiseCall], asyncio.Future[None]] = self._start_task
@@ -223,6 +224,7 @@ class Runs:
             max_runs,
             None if job is None else Queue(partial(call_outside_loop, job), Forks()),
             model_retry_seconds,
+            deadline_seconds,
         )
         # A forked process has another event loop.
         self._runners: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, Runner] = weakref.WeakKeyDictionary()
@@ -338,7 +340,7 @@ class Runs:
         self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object
     ) -> Answering | Reservation | Reply:
         is_reserved = bool(self._settings.queue) or not self._runner.has_room
-        plan = Plan(format, self._deadline_seconds, data, self._settings.leases, is_reserved)
+        plan = Plan(format, self._settings.deadline_seconds, data, self._settings.leases, is_reserved)
         if is_reserved:
             reservation = Reservation(chat, request, plan)
             return reservation if await self._runner.reserve(reservation) else reply_to_delay()
@@ -378,6 +380,9 @@ class Runs:
     async def _report(self, cause: Cause, call: StepwiseCall) -> None:
         turn = call.run.turn
         unknown = [one for one in call.interrupted if one.id not in call.unstarted]
+        # A program without the option does not know this cause.
+        if cause == "retry" and not self._settings.model_retry_seconds:
+            cause = "handover"
         start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):

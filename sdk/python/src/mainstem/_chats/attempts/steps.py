@@ -100,6 +100,8 @@ class StepwiseCall(ModelCall):
             raise ClosedError("This attempt has ended, so it must start no tool.")
 
     async def _open(self) -> None:
+        if self.attempt.before_model:
+            await self.attempt.before_model()
         if not self.run.is_active:
             return
         turn, kept = self.run.turn, self.attempt.terms.kept

@@ -10,7 +10,7 @@ from ..._labels import label_headers
 from ..._messages import encode
 from ..._reader import batches
 from ..._writer import InnerWriter, Lease
-from ...errors import ClosedError, GoneError, InvalidRequestError, MainstemError
+from ...errors import ClosedError, GoneError, InvalidRequestError, MainstemError, NotFoundError
 from ...parts import decisions_of
 from ..format.fields import Json
 from ..format.own_messages import Notes
@@ -71,13 +71,26 @@ class StoredRun:
             raise
         return not batch.closed
 
+    async def read_job(self) -> int:
+        """Reads only the description of an open run, and returns the number in its label `attempt`, or 0."""
+        info = await self.chat.mainstem.info(self.name)
+        if not info or info.closed or not info.next_index:
+            return 0
+        with suppress(NotFoundError, GoneError):
+            page = await self.chat.mainstem.page(self.name, before="index:1", limit=1)
+            self.job = job_in(next(iter(page.messages), None))
+        label = info.labels.get(ATTEMPT_LABEL, "")
+        return int(label) if label.isdecimal() else 0
+
     def held_in(self, kept: list[Json]) -> list[str]:
         """Returns the calls that have never started, if an attempt keeps these events."""
         request = self.job.get("waits", {}).get("request", {})
         approved = [one.call.id for one in decisions_of(request.get("messages") or []) if one.is_approved]
         return [id for id in interrupted_ids(kept, approved) if id in self.progress.held] if kept else []
 
-    async def append_attempt(self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool) -> bool:
+    async def append_attempt(
+        self, number: int, cause: Cause, kept: list[Json], *, is_exact: bool, has_waited: bool = False
+    ) -> bool:
         """Fences the earlier attempts, and replaces their events with `kept`.
 
         With `is_exact`, it changes nothing and returns False if the stream has grown since the last read.
@@ -90,6 +103,8 @@ class StoredRun:
             **({"cause": cause} if number > 1 else {}),
             "kept": len(kept),
         }
+        if has_waited:
+            record["waited"] = True
         if held := self.held_in(kept):
             record["held"] = held
         is_in_place = self.progress.is_in_place(kept)
@@ -120,7 +135,9 @@ class StoredRun:
             **self._lease(seconds).headers(),
             **({"Stream-Incarnation": incarnation} if incarnation else NO_RULES),
         }
-        await mainstem._connection.request(Request("POST", mainstem._connection.path_of(self.name), headers))
+        # The next check finds a run that has ended meanwhile.
+        with suppress(ClosedError, NotFoundError):
+            await mainstem._connection.request(Request("POST", mainstem._connection.path_of(self.name), headers))
         await mainstem.info(self.chat.log_name)
 
     def turn(self, kept: list[Json], *, has_model: bool, has_lease: bool) -> Turn:

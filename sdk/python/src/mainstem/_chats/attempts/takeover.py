@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
 
 from ... import _times
 from ..._connection import impatiently
@@ -18,17 +18,21 @@ from ..format.fields import Json
 from ..format.progress import Cause, is_complete
 from ..format.records import FAILURE
 from ..log import DamagedError
+from ..log.log import Log
 from ..log.placement import RECENT_MESSAGES
 from ..log.tree import last_nodes
 from ..store.chat import Chat
 from ..store.logger import logger
 from ..store.run_streams import close_stream, is_blocked
 from .leases import LeaseFolder, Ticket
+from .seats import Seat, Seats
 from .stored_run import StoredRun, is_superfluous, record_end
-from .suspects import NoTurnError, Suspect, Suspects
 from .tally import LeaseEnd, NextAttempt
 
 _TAKINGS_MAX = 8
+
+# The last two say what a run lacks in this process: a seat, or the turn of the suspects.
+Result = Literal["done", "room", "turn"]
 
 
 @dataclass(frozen=True)
@@ -40,8 +44,7 @@ class Won:
     cause: Cause
     kept: list[Json]
     lease: InnerWriter
-    suspect: Suspect
-    """Its receiver removes it from the suspects when the attempt has ended."""
+    seat: Seat
 
 
 class Takeover:
@@ -50,37 +53,57 @@ class Takeover:
         leases: LeaseFolder,
         chat_of: Callable[[str], Chat],
         max_attempts: int,
-        suspects: Suspects,
+        seats: Seats,
         leaving: asyncio.Event,
     ) -> None:
         """Once `leaving` is set, this server takes no further run."""
         self._leases = leases
         self._chat_of = chat_of
         self._max_attempts = max_attempts
-        self._suspects = suspects
+        self._seats = seats
         self._leaving = leaving
         self._room = asyncio.Semaphore(_TAKINGS_MAX)
 
-    async def take(self, name: str, start: Callable[[Won], None]) -> None:
+    async def take(self, name: str, seat: Seat | None, start: Callable[[Won], None]) -> Result:
         """Calls `start` with the attempt after a closed lease stream, unless another server wins or none is needed.
 
-        After `NoTurnError`, call it again.
+        Without a seat, it only checks the run.
         """
         leases = self._leases
         # The reads precede the election, so a server that lacks a right keeps no other one from the run.
         async with self._room:
-            if self._leaving.is_set() or not (found := await impatiently(leases.read_closed(name))):
-                return
+            if self._leaving.is_set() or not (found := await impatiently(leases.read_left(name))):
+                return "done"
             ticket, end = found
             stored = StoredRun(self._chat_of(ticket.chat), ticket.answer_id)
             with _naming_rights(ticket.chat):
+                if not (seat and end):
+                    return await impatiently(self._check(stored, ticket, is_paused=not end))
                 is_open = await impatiently(self._is_open(stored, ticket))
             if is_open and stored.progress.number <= ticket.number:
                 if self._leaving.is_set():
-                    return
-                if won := await self._win(stored, ticket.next, end):
+                    return "done"
+                next = stored.tally.next(end, self._max_attempts)
+                if not self._seats.admit(seat, next):
+                    await impatiently(stored.renew(max(stored.job["deadline"], _times.TURN_LEASE_SECONDS)))
+                    return "turn"
+                if won := await self._win(stored, ticket.next, end, next, seat):
                     start(won)
             await impatiently(leases.delete(ticket))
+        return "done"
+
+    # Deletes a lease stream that is of no more use, and keeps a started run for which this process has no room.
+    async def _check(self, stored: StoredRun, ticket: Ticket, *, is_paused: bool) -> Result:
+        number = await stored.read_job()
+        is_open = stored.job.get("key") == ticket.key or await self._is_open(stored, ticket)
+        if is_open and is_paused:
+            return "done"
+        if not is_open or number > ticket.number or await self._leases.exists(ticket.next):
+            await self._leases.delete(ticket)
+            return "done"
+        if ticket.number and self._seats.limit:
+            await stored.renew(stored.job["deadline"])
+        return "room"
 
     # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
     async def _is_open(self, stored: StoredRun, ticket: Ticket) -> bool:
@@ -94,21 +117,6 @@ class Takeover:
             await record_end(stored.chat, stored.id)
         return is_open and stored.job.get("key") == ticket.key
 
-    async def _win(self, stored: StoredRun, ticket: Ticket, end: LeaseEnd) -> Won | None:
-        if not (suspect := self._suspects.add(stored.tally.next(end, self._max_attempts))):
-            await impatiently(stored.renew(max(stored.job["deadline"], _times.TURN_LEASE_SECONDS)))
-            raise NoTurnError(f"The answer {stored.chat.name} waits until another one that has met crashes has ended.")
-        won = None
-        try:
-            if lease := await self._elect(stored, ticket, suspect.next):
-                suspect.lease = lease.name
-                with _naming_rights(ticket.chat):
-                    won = await self._continue(stored, ticket, end, lease, suspect)
-        finally:
-            if not won:
-                self._suspects.remove(suspect)
-        return won
-
     async def _elect(self, stored: StoredRun, ticket: Ticket, next: NextAttempt) -> InnerWriter | None:
         try:
             return await self._leases.hold(ticket, stored.job["deadline"], next)
@@ -119,13 +127,13 @@ class Takeover:
         await stored.chat.runs.close_as_lost(stored.id)
         return None
 
-    async def _continue(
-        self, stored: StoredRun, ticket: Ticket, end: LeaseEnd, lease: InnerWriter, suspect: Suspect
-    ) -> Won | None:
-        cause = suspect.next.cause or end.cause
+    async def _win(self, stored: StoredRun, ticket: Ticket, end: LeaseEnd, next: NextAttempt, seat: Seat) -> Won | None:
+        if not (lease := await self._elect(stored, ticket, next)):
+            return None
+        cause = next.cause or end.cause
         try:
-            if (kept := await self._begin(stored, ticket, end, cause)) is not None:
-                await self._suspects.mark()
+            with _naming_rights(ticket.chat):
+                kept = await self._begin(stored, ticket, end, cause)
         except BaseException:
             # The lease runs out, and a server tries again then.
             lease.end_heartbeats()
@@ -134,13 +142,15 @@ class Takeover:
             lease.end_heartbeats()
             await impatiently(self._leases.delete(ticket))
             return None
-        return Won(stored, ticket.number, cause, kept, lease, suspect)
+        self._seats.hold(seat, lease.name, next)
+        return Won(stored, ticket.number, cause, kept, lease, seat)
 
     # Returns the events that the attempt keeps, or None if the run has ended.
     async def _begin(self, stored: StoredRun, ticket: Ticket, end: LeaseEnd, cause: Cause) -> list[Any] | None:
         limit = self._max_attempts
         try:
-            is_in_log = await _is_in_log(stored)
+            log = await stored.chat.tail()
+            is_in_log = await _is_in_log(stored, log)
         except DamagedError as error:
             # Each further election would meet it too.
             logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
@@ -149,9 +159,11 @@ class Takeover:
         if not is_in_log:
             await stored.chat.runs.close_as_lost(stored.id)
             return None
+        has_waited = ticket.number > 1 and await _has_only_waited(stored, log, end)
         while True:
             kept = stored.progress.finished_steps()
-            is_spent = stored.progress.number < ticket.number and stored.tally.next(end, limit).right == "none"
+            right = stored.tally.next(end, limit, has_waited).right
+            is_spent = stored.progress.number < ticket.number and right == "none"
             if is_spent and not is_complete(kept):
                 text = f"The answer is incomplete, because its server has stopped {limit} times."
                 logger.error(
@@ -161,7 +173,7 @@ class Takeover:
                 await close_stream(stored.chat.mainstem, stored.name, failure, "failed")
             else:
                 try:
-                    if await stored.append_attempt(ticket.number, cause, kept, is_exact=True):
+                    if await stored.append_attempt(ticket.number, cause, kept, is_exact=True, has_waited=has_waited):
                         return kept
                 except MainstemError as error:
                     if isinstance(error, InvalidRequestError) and not await stored.read():
@@ -192,9 +204,17 @@ def _naming_rights(chat: str) -> Iterator[None]:
         raise DeniedError(text, status=error.status, reason=error.reason) from error
 
 
+# A loss counts unless the run before it is open, because the entry into the log can fail in each attempt.
+async def _has_only_waited(stored: StoredRun, log: Log, end: LeaseEnd) -> bool:
+    current = log.run.get("id")
+    if current == stored.id:
+        return False
+    return end.cause == "handover" or bool(current and await stored.chat.runs.is_open(current))
+
+
 # A server can die between the stream and the log. An approval waits without an entry.
-async def _is_in_log(stored: StoredRun) -> bool:
-    log, waits = await stored.chat.tail(), stored.job.get("waits")
+async def _is_in_log(stored: StoredRun, log: Log) -> bool:
+    waits = stored.job.get("waits")
     if log.run.get("id") == stored.id:
         return "entry" in log.run
     if not (waits and log.offset):

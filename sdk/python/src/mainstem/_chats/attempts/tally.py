@@ -67,7 +67,7 @@ class Tally:
             self._spent_seconds = record["spent"] if type(record.get("spent")) is int else self._spent_seconds
         # A server repeats its attempt if it has got no response.
         elif begins_attempt(record) and (number := number_of(record) or self._number + 1) > self._number:
-            self._counts, self._number = self._counts_after(record.get("cause")), number
+            self._counts, self._number = self._counts_after(record.get("cause"), bool(record.get("waited"))), number
             self._has_stored_step = self._is_paused = False
 
     def add_step(self, has_content: bool) -> None:
@@ -76,9 +76,10 @@ class Tally:
         if has_content:
             self._pauses = self._spent_seconds = 0
 
-    def next(self, end: LeaseEnd, max_attempts: int) -> NextAttempt:
+    def next(self, end: LeaseEnd, max_attempts: int, has_waited: bool = False) -> NextAttempt:
+        """With `has_waited`, the attempts so far have only waited for another run of the chat."""
         cause: Cause | None = None if not self._number else "retry" if self._is_paused else end.cause
-        counts = self._counts_after(cause)
+        counts = self._counts_after(cause, has_waited)
         # A further attempt that ends in an orderly way keeps its right.
         is_excused = end.is_shared if cause == "lost" else self._counts.used >= max_attempts
         may_go_on = is_excused and counts.used < max_attempts + _FURTHER_ATTEMPTS_MAX
@@ -97,10 +98,10 @@ class Tally:
         return {"mainstem": "pause", "seconds": seconds, "spent": earlier + seconds}
 
     # A server of version 0.3.0 takes a pause for a loss, so the message of the pause decides.
-    def _counts_after(self, cause: object) -> _Counts:
+    def _counts_after(self, cause: object, has_waited: bool) -> _Counts:
         counts, is_lost = self._counts, not self._is_paused and cause != "handover"
-        if not self._number:
-            return counts
+        if not self._number or has_waited:
+            return _Counts()
         return _Counts(
             counts.lost + is_lost,
             counts.lost_in_row + 1 if is_lost else 0,
