@@ -341,6 +341,24 @@ async def test_repetition_gets_an_answer_after_a_stall_has_hidden_the_stream(sit
     assert site.agent.effects == ["a", "b"]
 
 
+async def test_run_begins_again_if_its_first_lease_has_ended_without_a_response(site: Site) -> None:
+    async def stall(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "PUT" and site.folder in request.path:
+            site.proxy.handle = site.proxy.forward
+            await site.client.create(name := request.path.removeprefix("/v1/stream/"))
+            await site.client.append(name, *await request.json())
+            await lose(site, name)
+        return await site.proxy.forward(request)
+
+    site.proxy.handle, gate = stall, site.agent.pause_at("in a")
+    site.ask(site.fragile_server())
+    await site.agent.reaches("in a")
+    assert sorted([lease.closed async for lease in site.client.list(site.folder)]) == [False, True]
+    gate.set()
+    await site.server().start()
+    assert (await site.settled(), site.starts) == (WHOLE, [])
+
+
 async def test_wait_for_the_store_is_no_silence(site: Site, errors: list[logging.LogRecord]) -> None:
     async def model(run: ModelRun) -> AsyncIterator[Any]:
         asyncio.get_running_loop().call_later(run.data * 1.25, site.proxy.hold().set)

@@ -79,6 +79,9 @@ async def _create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerW
 
     try:
         _, lease = await both(create(), hold_lease())
+        # The response to its creation was lost, and the lease has ended before the repetition.
+        if writer and "key" in job and not lease:
+            raise _StalledError(_STALLED)
         if writer and lease and time.monotonic() > overdue_at:
             info = await turn.chat.mainstem.info(lease.name)
             if not info or info.closed:
