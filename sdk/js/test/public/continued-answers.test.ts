@@ -170,7 +170,7 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
         { type: "tool-output-available", toolCallId, output: "paid" },
       ]
       const server = site.add(async function* (_, messages) {
-        const first = [...pay("a"), { type: "error", errorText: "overloaded" } as const, ...pay("b")]
+        const first: UIMessageChunk[] = [...pay("a"), { type: "error", errorText: "overloaded" }, ...pay("b")]
         yield* await Promise.resolve(messages[1] ? say(`after ${messages[1].parts.length}`) : first)
       })
       await site.ask(server)

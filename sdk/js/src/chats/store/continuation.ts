@@ -87,7 +87,8 @@ async function finishedEvents(chat: Chat, runId: string, end: End, unstarted: Se
 function withHidden(shown: UIMessageChunk[], hidden: UIMessageChunk[]): UIMessageChunk[] {
   const idsOf = (events: UIMessageChunk[]) =>
     new Set(events.filter((event) => typeOf(event) === "tool-input-available").map(callIdOf))
-  const [ofShown, ofHidden] = [idsOf(shown), idsOf(hidden)]
+  const ofShown = idsOf(shown)
+  const ofHidden = idsOf(hidden)
   const isEarly = (event: UIMessageChunk) =>
     typeOf(event).startsWith("tool-output-") && ofHidden.has(callIdOf(event)) && !ofShown.has(callIdOf(event))
   return [...shown.filter((event) => !isEarly(event)), ...hidden, ...shown.filter(isEarly)]
