@@ -37,7 +37,7 @@ OTHERS = """
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
-FIXED += ["journal", "provider_item", "pause_max", "turn_lease", "lease_max", "take_within_max"]
+FIXED += ["journal", "provider_item", "pause_max", "asked_pause_max", "turn_lease", "lease_max", "take_within_max"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}

@@ -221,7 +221,7 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
       let count = 0
       const generate: GenerateRun = async function* (signal) {
         if (count++ === 0) return void (await aborted(signal))
-        yield* [...say(`a${count}`), { type: "error", errorText: "overloaded" } as UIMessageChunk]
+        yield* [...say(`a${count}`), { type: "error", errorText: "overloaded" }]
       }
       const tab = open(handlerOf(site.chats, generate))
       await tab.chat.send({ text: "q" })

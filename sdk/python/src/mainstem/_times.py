@@ -184,6 +184,8 @@ PROVIDER_ITEM_SECONDS = 29 * 86_400
 
 # The pause after a failure of a model doubles up to this time, unless its provider asks for more.
 PAUSE_SECONDS_MAX = 30
+# A run fails if its provider asks for a longer pause.
+ASKED_PAUSE_SECONDS_MAX = 3600
 # A run that waits for the turn of a further attempt gets at least this lease, which outlasts the pause until next try.
 TURN_LEASE_SECONDS = 120
 # The nodes accept no longer lease.

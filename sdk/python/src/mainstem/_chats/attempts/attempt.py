@@ -30,9 +30,6 @@ from .leases import Ticket
 from .start import Plan, create_stream, job_of
 from .stored_run import StoredRun, record_end
 
-# A run fails if its provider asks for a longer pause.
-_ASKED_SECONDS_MAX = 3600
-
 
 @dataclass(frozen=True)
 class Terms:
@@ -145,7 +142,7 @@ class Attempt:
         record = stored.tally.pause_after(took_seconds, asked_seconds, random.random())
         # Nobody renews the TTL of a stream during a pause.
         ttl_seconds = min(chat.options.ttl_seconds, chat.options.log_ttl_seconds or math.inf)
-        fits = record["seconds"] <= min(ttl_seconds / 2, _ASKED_SECONDS_MAX)
+        fits = record["seconds"] <= min(ttl_seconds / 2, _times.ASKED_PAUSE_SECONDS_MAX)
         if run.is_active and not (fits and record["spent"] <= self.model_retry_seconds):
             return False
         run.add(record)
