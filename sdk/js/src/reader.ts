@@ -137,7 +137,7 @@ export interface Folder {
   folders: string[]
 }
 
-/** @internal An event of a folder. A listing has all its pages. */
+/** An event of a folder. A listing has all its pages. */
 export type FolderChange =
   | { type: "listing"; data: Listing }
   | { type: "stream"; data: StreamEntry }
