@@ -651,6 +651,24 @@ describe("a run whose store is away", { concurrency: 4, timeout }, () => {
   )
 
   it(
+    "begins again if its lease stream is gone when its record arrives",
+    withSite(async (site) => {
+      site.connection.fetch = async (url, init) => {
+        const response = await fetch(url, init)
+        if (!(await new Response(init?.body).text()).includes('"mainstem":"job"')) return response
+        site.connection.fetch = fetch
+        // Another server does this if it has found the stream of the run empty.
+        for (const { name } of await site.leases()) await site.mainstem.delete(name)
+        return sleep(2100, response)
+      }
+      const server = await site.start(answer("a"), { leaseSeconds: 2 })
+      await server.chats.start({ id: site.id, messages: [message("q")] }, server.runs)
+      await server.runs.idle()
+      assert.deepEqual((await site.ended()).texts, ["q", "a"])
+    }),
+  )
+
+  it(
     "leaves a tool to the next attempt if its lease ends while it stores the start",
     withSite((site) =>
       withLimits([2, 16], async (leaseSeconds) => {

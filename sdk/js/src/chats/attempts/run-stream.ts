@@ -63,9 +63,12 @@ export async function createStreams(
     const writer = await create({ ...settings, headers: leaseHeaders({ leaseSeconds, will }) })
     try {
       const lease = await leasing
-      if (performance.now() - startedAt >= leaseSeconds * 1000 && !(await lease.isOpen())) throw fenced()
+      const isLost = async () => performance.now() - startedAt >= leaseSeconds * 1000 && !(await lease.isOpen())
+      if (await isLost()) throw fenced()
       const job: Job = { incarnation: writer.incarnation, key: id.key, ...own, ...requestOf(run) }
       await writer.writeAll([{ mainstem: "job", job }], leaseHeaders(settings))
+      // A server that has found the stream empty deletes the lease stream. The close fails if one has taken the run.
+      if ((await isLost().catch(noop)) && (await writer.fail().then(() => true, noop))) throw fenced()
       return writer
     } catch (error) {
       await writer.fail().catch(noop)

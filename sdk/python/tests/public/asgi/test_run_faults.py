@@ -359,6 +359,24 @@ async def test_run_begins_again_if_its_first_lease_has_ended_without_a_response(
     assert (await site.settled(), site.starts) == (WHOLE, [])
 
 
+async def test_run_begins_again_if_its_lease_stream_is_gone_when_its_description_arrives(site: Site) -> None:
+    async def stall(request: web.BaseRequest) -> web.StreamResponse:
+        if b'"job"' in await request.read():
+            site.proxy.handle = site.proxy.forward
+            # Another server does this if it has found the stream of the run empty.
+            for name in await site.leases():
+                await site.client.delete(name)
+            await asyncio.sleep(2.1)
+        return await site.proxy.forward(request)
+
+    site.proxy.handle = stall
+    await site.server(saying("a")).start()
+    chats = Chats(site.connect(site.proxy.url), lease_seconds=2)
+    await chats.answer(site.name, "q", runs := Runs(chats, saying("a"), folder=site.folder, format="parts"))
+    await runs.idle()
+    assert await site.settled() == (["q", "a"], [])
+
+
 async def test_wait_for_the_store_is_no_silence(site: Site, errors: list[logging.LogRecord]) -> None:
     async def model(run: ModelRun) -> AsyncIterator[Any]:
         asyncio.get_running_loop().call_later(run.data * 1.25, site.proxy.hold().set)

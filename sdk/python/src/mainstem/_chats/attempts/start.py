@@ -82,13 +82,11 @@ async def _create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerW
         # The response to its creation was lost, and the lease has ended before the repetition.
         if writer and "key" in job and not lease:
             raise _StalledError(_STALLED)
-        if writer and lease and time.monotonic() > overdue_at:
-            info = await turn.chat.mainstem.info(lease.name)
-            if not info or info.closed:
-                raise _StalledError(_STALLED)
+        if writer and lease and await _is_lost(turn, lease, overdue_at):
+            raise _StalledError(_STALLED)
         if writer:
             await _describe(writer, turn, job)
-        if writer and lease and isinstance(writer.error, LeaseExpiredError):
+        if writer and lease and await _ends_as_lost(turn, writer, lease, overdue_at):
             raise _StalledError(_STALLED)
     except BaseException as error:
         if lease and isinstance(error, _StalledError):
@@ -102,6 +100,24 @@ async def _create_stream(turn: Turn, job: Json, hold_lease: HoldLease) -> InnerW
                     await impatiently(turn.chat.runs.free(turn.id))
         raise
     return writer
+
+
+async def _is_lost(turn: Turn, lease: InnerWriter, overdue_at: float) -> bool:
+    if time.monotonic() <= overdue_at:
+        return False
+    info = await turn.chat.mainstem.info(lease.name)
+    return not info or info.closed
+
+
+# A server that has found the stream empty deletes the lease stream. The close fails if one has taken the run.
+async def _ends_as_lost(turn: Turn, writer: InnerWriter, lease: InnerWriter, overdue_at: float) -> bool:
+    if writer.error:
+        return isinstance(writer.error, LeaseExpiredError)
+    with suppress(MainstemError):
+        if await _is_lost(turn, lease, overdue_at):
+            await writer.fail()
+            return True
+    return False
 
 
 # No attempt can follow before this message, so the deadline begins with it.
