@@ -344,7 +344,7 @@ export class Outbox {
   // another tab was first.
   async #withFreshChat(posted: Promise<Response>, signal: AbortSignal): Promise<Response> {
     const refresh = () => unlessAborted(this.#follower.refresh(), signal).catch(noop)
-    const response = await posted.catch(async (error: Partial<StatusError>) => {
+    const response = await posted.catch(async (error: Error & Partial<StatusError>) => {
       if (error?.status === 409) await refresh()
       throw !error?.reason && error?.text === errorTextOf("stale") ? new Error(outdatedText) : error
     })
