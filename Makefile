@@ -21,7 +21,7 @@ help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 	@echo
 	@echo "The durations are for two cores, after the first run."
-	@echo ".ci/run runs make test-tools, make test and make test-all (30 to 40 minutes)."
+	@echo ".ci/run runs make test-tools, make test and make test-all (45 minutes, and twice as long on slow cores)."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -115,8 +115,11 @@ test-all: build npm-packages ## run make check and the following suites, which m
 npm-packages:
 	@test/setup.sh
 
+# The suites wait for each other's slots, so the limit of one covers nearly the whole run. Each step has its own.
+SHARED_TIMEOUT := -timeout 70m
+
 test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
-	@$(call suites,$(E2E),-e2e=rest -timeout 40m)
+	@$(call suites,$(E2E),-e2e=rest $(SHARED_TIMEOUT))
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
@@ -132,7 +135,7 @@ test-race: ##   the packages with goroutines under the race detector, without te
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@sdk/python/run.sh true
-	@$(call suite,test/apps,-e2e -timeout 40m)
+	@$(call suite,test/apps,-e2e $(SHARED_TIMEOUT))
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
 test-sdk: build ##   the npm package and its adapters against three nodes
@@ -143,18 +146,18 @@ test-python: build ##   the Python package against three nodes, and a few tests 
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
 test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
-	@$(call suite,test/previous,-e2e -timeout 40m)
+	@$(call suite,test/previous,-e2e $(SHARED_TIMEOUT))
 
 test-s3: build ##   tiered storage and backups with real S3 servers
-	@$(call suite,test/s3,-e2e -timeout 40m)
+	@$(call suite,test/s3,-e2e $(SHARED_TIMEOUT))
 
 test-attack: build ##   attacks by clients with few rights, each for a short time
-	@$(call suite,test/attack,-e2e -timeout 40m)
+	@$(call suite,test/attack,-e2e $(SHARED_TIMEOUT))
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
 test-chaos: build ##   faults of disks, networks and machines, each for a short time
-	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 40m)
+	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e $(SHARED_TIMEOUT))
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)

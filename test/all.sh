@@ -10,7 +10,7 @@ expect check $(sed -n 's/^\(test-[a-z0-9]*\):.*##   .*/\1/p' Makefile)
 
 # macOS has no timeout. Each suite also has limits of its own. A suite with the lowest priority can end only after
 # all others, so its limit covers the whole run.
-limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 75m)
+limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 85m)
 
 nice_lane() { # NICENESS TARGET…
   local make="nice -n $1 $limit make --no-print-directory -o build -o npm-packages"
