@@ -18,12 +18,12 @@ export interface Declaration {
 
 const sources = join(import.meta.dirname, "../src")
 
-/** The functions whose parameters declare options that need no description. */
+/** The functions and types that declare options which need no description. */
 const withoutOwnOptions = [
   "MainstemPubSub.publish", // Only Mastra passes them.
   "ClaudeSessionStore.listSubkeys", // Only the Claude Agent SDK passes them.
   "Steering.steer", // The package passes them to the AI SDK.
-  "createRuns", // The overload repeats a member of RunsOptions.
+  "RetryOptions", // It repeats members of RunsOptions.
 ]
 
 /** Returns the exports of all entry points, the types that they mention, and the members of both, by their key. */

@@ -2,7 +2,7 @@
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
 import type { FileUIPart, UIMessage } from "ai"
 import { Runner, type RunsControls } from "../chats/attempts/runner.ts"
-import type { RunsOptions } from "../chats/attempts/settings.ts"
+import type { RetryOptions, RunsOptions } from "../chats/attempts/settings.ts"
 import { checkPrefix, markProtected, reportingOldRuns, reportingWrapper } from "../chats/attempts/protection.ts"
 import type { Outcome } from "../chats/format/entries.ts"
 import { areTexts } from "../chats/format/fields.ts"
@@ -458,7 +458,7 @@ interface Linked {
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
   generate: GenerateRun<M, D>,
-  options: RunsOptions<"lost" | "handover" | "retry"> & { modelRetrySeconds: number | undefined },
+  options: RetryOptions,
 ): Runs<M, D>
 /** Without `modelRetrySeconds`, no attempt has the cause "retry". */
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
@@ -469,7 +469,7 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,
   generate: GenerateRun<M, D>,
-  options: RunsOptions<never>,
+  options: RunsOptions,
 ): Runs<M, D> {
   const settings = (chats as Linked | undefined)?.[settingsKey]
   if (!settings || typeof generate !== "function") {

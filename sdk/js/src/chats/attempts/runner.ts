@@ -89,7 +89,7 @@ export class Runner implements RunsControls, FirstAttempts {
   #graceMs = 0
   #started: Promise<void> | undefined
 
-  constructor(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions<never>) {
+  constructor(mainstem: Mainstem, options: ChatsOptions, generate: Generate, own: RunsOptions) {
     this.#generate = generate
     this.#settings = settingsOf(mainstem, options, own)
     this.#seats = new Seats(this.#settings.maxRuns)

@@ -7,8 +7,8 @@ import type { InterruptedCall } from "../format/progress.ts"
 import type { AttemptCause } from "../format/records.ts"
 import { Leases, leaseSecondsMax } from "./leases.ts"
 
-/** The options of `createRuns`. `Cause` also has `"retry"` with the option `modelRetrySeconds`. */
-export interface RunsOptions<Cause = "lost" | "handover"> {
+/** The options of `createRuns`. */
+export interface RunsOptions {
   /**
    * Each running attempt has a small stream in this folder, which tells the other servers whether its server
    * is alive. Give each function its own folder, outside the folders of your users, and end it with a slash.
@@ -67,11 +67,11 @@ export interface RunsOptions<Cause = "lost" | "handover"> {
    *
    * @defaultValue none.
    */
-  onAttempt?: (attempt: AttemptInfo<Cause>) => void
+  onAttempt?: (attempt: AttemptInfo) => void
 }
 
 /** The argument of `onAttempt`. */
-export interface AttemptInfo<Cause = "lost" | "handover"> {
+export interface AttemptInfo {
   /** The prefix and the escaped ID of the chat. */
   chat: string
   /** The ID of the answer, for `chats.stop`. */
@@ -80,12 +80,18 @@ export interface AttemptInfo<Cause = "lost" | "handover"> {
   attempt: number
   /**
    * `"lost"` after a crash, and `"handover"` after `handOver`. After a pause it is `"retry"`, or
-   * `"handover"` on a server without `modelRetrySeconds`. The type has `"retry"` only with this option:
-   * `AttemptInfo<"lost" | "handover" | "retry">`.
+   * `"handover"` on a server without `modelRetrySeconds`. With this option, `createRuns` adds `"retry"` to
+   * the type of the argument.
    */
-  cause: Cause
+  cause: "lost" | "handover"
   /** The [tool calls that were running](chat-behaviour.md#interrupted-tools) when the last attempt ended. */
   interrupted: InterruptedCall[]
+}
+
+/** The options with a retry of the model. `AttemptInfo` cannot gain a cause, because programs list them all. */
+export interface RetryOptions extends Omit<RunsOptions, "onAttempt"> {
+  modelRetrySeconds: number | undefined
+  onAttempt?: (attempt: Omit<AttemptInfo, "cause"> & { cause: AttemptCause }) => void
 }
 
 /** The options after their check, with their defaults. */
@@ -96,12 +102,12 @@ export interface Settings {
   deadline: number
   modelRetrySeconds: number
   maxRuns: number
-  onAttempt: RunsOptions<AttemptCause>["onAttempt"]
+  onAttempt: RetryOptions["onAttempt"]
 }
 
-export function settingsOf(mainstem: Mainstem, options: ChatsOptions, own: RunsOptions<never>): Settings {
+export function settingsOf(mainstem: Mainstem, options: ChatsOptions, own: RunsOptions): Settings {
   const { folder, maxAttempts = 10, deadlineSeconds: deadline = 600 } = own ?? {}
-  const { modelRetrySeconds = 0, maxRuns = Infinity, onAttempt } = (own ?? {}) as RunsOptions<AttemptCause>
+  const { modelRetrySeconds = 0, maxRuns = Infinity, onAttempt } = (own ?? {}) as RetryOptions
   const { leaseSeconds = 10 } = options
   const demand = (isMet: unknown, text: string) => {
     if (!isMet) throw new InvalidRequestError(text)
