@@ -241,11 +241,11 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with bench-turns, bench-deploys and bench-long); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 35 minutes with the targets below); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; ROWS=pattern only prints these loads
 	test/bench/setup.sh
-	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
-	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
-	@test -n "$(ROWS)" || $(MAKE) --no-print-directory bench-turns bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
+	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
+	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
+	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-turns bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
 	test/bench/setup.sh turns

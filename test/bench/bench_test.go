@@ -5,6 +5,8 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,51 +16,66 @@ import (
 )
 
 var (
-	longRun  = flag.Duration("long", time.Minute, "duration of the long run; 0 for none")
-	pagePath = flag.String("out", "", "absolute path of the page (default docs/benchmarks.md)")
+	sectionPattern = flag.String("sections", "", "pattern for the titles of the sections to measure, with _ in place of a space")
+	pagePath       = flag.String("out", "", "absolute path of the page (default docs/benchmarks.md)")
 )
 
-// TestBenchmarks measures all loads, and writes the page and the figures in the README. With -short, it only
-// checks that all loads run. After a check, without root, without one of the servers, or with selected rows, it only prints the results.
+// TestBenchmarks measures the selected sections, and replaces them on the page and their figures in the README. With
+// -short, it only checks that all loads run. After a check, without root, without one of the servers, or with selected
+// rows, it only prints the results.
 func TestBenchmarks(t *testing.T) {
 	if !harness.EndToEnd() {
 		t.Skip("run make bench")
 	}
-	p := page{start: time.Now(), machine: machine(), rounds: roundsOr(3), results: map[string][]series{}}
-	long := *longRun
+	rounds := roundsOr(3)
 	if testing.Short() {
-		p.rounds, long = roundsOr(1), min(long, 2*time.Second)
+		rounds = roundsOr(1)
 	}
+	p := page{sections: selectedSections(t), origin: origin(t), rounds: rounds, results: map[string][]series{}}
 	starts := servers(t.TempDir())
-	for _, row := range allRows() {
-		t.Run(testName(row), func(t *testing.T) { p.results[row.name] = measureRow(t, row, p.rounds, starts) })
+	for _, s := range p.sections {
+		for _, row := range s.rows {
+			t.Run(testName(row), func(t *testing.T) { p.results[row.name] = measureRow(t, row, rounds, starts) })
+		}
 	}
-	if long > 0 {
-		t.Run("long run", func(t *testing.T) { p.soak = measureSoak(t, long) })
-	}
-	p.took = time.Since(p.start)
 
 	complete := p.isComplete() && !testing.Short()
 	if t.Failed() || !complete && *pagePath == "" {
-		t.Logf("the page was not written:\n%s", p.summary())
+		t.Logf("the page was not written. %s\n%s", p.origin, p.summary())
 		return
 	}
-	out := cmp.Or(*pagePath, filepath.Join(harness.Root(t), "docs", "benchmarks.md"))
-	if err := os.WriteFile(out, []byte(p.markdown()), 0o644); err != nil {
-		t.Fatalf("%v\n%s", err, p.markdown())
+	t.Log(p.summary())
+	path := filepath.Join(harness.Root(t), "docs", "benchmarks.md")
+	rewrite(t, path, cmp.Or(*pagePath, path), p.update)
+	if *pagePath == "" {
+		readme := filepath.Join(harness.Root(t), "README.md")
+		rewrite(t, readme, readme, p.updateHeadlines)
 	}
-	t.Logf("wrote %s", out)
-	if *pagePath != "" {
-		return
+}
+
+// selectedSections returns the sections that the flag -sections names.
+func selectedSections(t *testing.T) []section {
+	pattern, err := regexp.Compile("(?i)^(" + strings.ReplaceAll(*sectionPattern, "_", " ") + ")")
+	if err != nil {
+		t.Fatal(err)
 	}
-	path := filepath.Join(harness.Root(t), "README.md")
-	readme, err := os.ReadFile(path)
+	selected := slices.DeleteFunc(sections(), func(s section) bool { return !pattern.MatchString(s.title) })
+	if len(selected) == 0 {
+		t.Fatalf("no title of a section begins with %s", *sectionPattern)
+	}
+	return selected
+}
+
+// rewrite reads a file, and writes its changed text to another path or the same one.
+func rewrite(t *testing.T, from, to string, change func(string) string) {
+	text, err := os.ReadFile(from)
 	if err == nil {
-		err = os.WriteFile(path, headlineForm.ReplaceAllLiteral(readme, []byte(p.headlines())), 0o644)
+		err = os.WriteFile(to, []byte(change(string(text))), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Logf("wrote %s", to)
 }
 
 // measureRow measures a row on all its servers.

@@ -1,10 +1,8 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -15,8 +13,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
@@ -71,33 +67,6 @@ func cumulative(table, function string) float64 {
 		}
 	}
 	return 0
-}
-
-// runExpiries measures creates, and then how fast the node removes as many streams with the same expiry time.
-func runExpiries(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
-	r, err := bench.Run(t.Context(), c)
-	if err != nil {
-		return nil, err
-	}
-	creates := r.Rates["streams created/s"]
-	expiry := time.Now().Add(time.Duration(3*float64(c.Streams)/creates+3) * time.Second)
-	c.Scenario, c.Blind, c.Duration, c.Warmup = "append", true, time.Millisecond, -1
-	c.Headers = []string{"Stream-Expires-At: " + expiry.UTC().Format(time.RFC3339Nano)}
-	if _, err := bench.Run(t.Context(), c); err != nil {
-		return nil, err
-	}
-	stored := func() float64 { return metricSum(t, s.nodes[0], "mainstem_stored_streams") }
-	if n := stored(); n < float64(c.Streams) || time.Now().After(expiry) {
-		return nil, fmt.Errorf("only %v streams exist before their expiry", n)
-	}
-	for time.Sleep(time.Until(expiry)); stored() > 0; time.Sleep(20 * time.Millisecond) {
-		if time.Since(expiry) > time.Minute {
-			return nil, fmt.Errorf("%v streams have not expired", stored())
-		}
-	}
-	r.Rates["expiries/s"] = float64(c.Streams) / time.Since(expiry).Seconds()
-	r.Rates["expiries per create"] = r.Rates["expiries/s"] / creates
-	return r, nil
 }
 
 // positionStream is a stream in which runPositions resolves positions.
@@ -205,39 +174,4 @@ func download(t *testing.T, n node, path string) []byte {
 		t.Errorf("%s: got %v, %v", path, a, err)
 	}
 	return a.Body
-}
-
-// runForDiskSpace adds the size of the database for each appended byte. It omits the log, whose size has a limit.
-func runForDiskSpace(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
-	r, err := bench.Run(t.Context(), c)
-	if err != nil {
-		return nil, err
-	}
-	takeSnapshot(t, s)
-	s.stop()
-	used, err := bytesInFiles(filepath.Join(s.nodes[0].dir, "database"))
-	r.Rates["bytes on disk per byte"] = float64(used) / float64(r.Check.Expected) / float64(c.Size)
-	return r, err
-}
-
-// bytesInFiles returns the size of the files below dir without their holes. The part of the newest segment
-// that the log has only allocated is a hole too.
-func bytesInFiles(dir string) (n int64, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		f, err := os.Open(path)
-		for start, end := int64(0), int64(0); err == nil; {
-			if start, err = f.Seek(end, unix.SEEK_DATA); err == nil {
-				end, err = f.Seek(start, unix.SEEK_HOLE)
-				n += end - start
-			}
-		}
-		if errors.Is(err, unix.ENXIO) { // There is no more data.
-			err = nil
-		}
-		return errors.Join(err, f.Close())
-	})
-	return n, err
 }

@@ -20,9 +20,6 @@ var (
 	slowBaselinePath = flag.String("slow-baseline", "", "the same, built with the edits of slowFsync, for slow disks")
 )
 
-// coldMegabytes replaces the size of the row that reads from disk, because each round writes the data again.
-const coldMegabytes = 500
-
 var (
 	appendCPU   = cpuTime("an append", "appends/s")
 	deliveryCPU = cpuTime("a delivery", "messages delivered/s")
@@ -51,18 +48,15 @@ func TestCompareWithBaseline(t *testing.T) {
 	}
 	starts, startBaseline := servers(t.TempDir()), baselineStarter(t)
 	table := "| load | server | baseline | this version | ratio (range of the rounds) |\n|---|---|---|---|---|\n"
-	p := page{results: map[string][]series{}}
+	p := page{sections: sections(), results: map[string][]series{}}
 	for _, row := range allRows() {
 		if row.ownBaseline {
 			continue
 		}
-		if row.cold && row.once {
-			row.name, row.config.Megabytes = fmt.Sprintf("%d MB from disk, 1 reader", coldMegabytes), coldMegabytes
-		}
 		var list []server
 		for _, name := range row.servers {
 			switch {
-			case name == fewStreams || name == slowDisks && *slowBaselinePath == "":
+			case name == slowDisks && *slowBaselinePath == "":
 			case isMainstem(name):
 				list = append(list, server{name + ofBaseline, startBaseline(name)}, server{name, starts[name]})
 			case row.withRivals:

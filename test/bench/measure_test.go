@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"math"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -54,17 +52,12 @@ func alternate(t *testing.T, row row, rounds int, servers ...server) []series {
 		all[i].server, order[i] = s.name, i
 	}
 	for range rounds {
-		var runs sync.WaitGroup
 		for _, i := range order {
 			if s := &all[i]; s.problem == "" {
 				// The end of the subtest stops the server.
-				runs.Go(func() { t.Run(s.server, func(t *testing.T) { s.addRun(t, row, servers[i].start) }) })
-			}
-			if !row.together {
-				runs.Wait()
+				t.Run(s.server, func(t *testing.T) { s.addRun(t, row, servers[i].start) })
 			}
 		}
-		runs.Wait()
 		slices.Reverse(order)
 	}
 	return slices.DeleteFunc(all, func(s series) bool { return s.problem == "" && len(s.samples) == 0 })
@@ -73,28 +66,25 @@ func alternate(t *testing.T, row row, rounds int, servers ...server) []series {
 // addRun starts a server and measures it once.
 func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	s.problem = unavailable // remains if the subtest ends early
+	if row.inMemory {
+		useMemory(t)
+	}
 	server := start(t)
 	c := row.config
-	c.Label, c.Pids, c.Blind, c.Targets = s.server, server.pids, server.blind, server.writes
+	c.Label, c.Pids, c.Targets = s.server, server.pids, server.writes
 	c.Keep = true // After a deletion, a server may never write its data.
-	if s.server == fewStreams {
-		c.Streams = min(c.Streams, 1000)
-	}
 	if row.follow {
 		c.Targets = server.reads
 	}
 	if row.cold {
 		c.Loaded = server.restartCold
 	}
-	run := bench.Run
-	if server.run != nil {
-		run = server.run
-	}
-	if row.run != nil {
-		run = func(_ context.Context, c bench.Config) (*bench.Result, error) { return row.run(t, server, c) }
+	run := row.run
+	if run == nil {
+		run = func(t *testing.T, _ running, c bench.Config) (*bench.Result, error) { return bench.Run(t.Context(), c) }
 	}
 	before := bytesOnDisk()
-	r, err := run(t.Context(), c)
+	r, err := run(t, server, c)
 	problem := "did not finish"
 	if err == nil && !r.OK {
 		problem, err = "failed requests or a failed check", fmt.Errorf("invalid result: %+v %v", r.Check, r.Errors)
@@ -108,6 +98,15 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	}
 	s.samples, s.problem = append(s.samples, sample{r, bytesOnDisk() - before}), ""
 	t.Log(row.describe(func(v value) float64 { return v.of(r) }))
+}
+
+// useMemory puts the temporary directories of a test on a tmpfs.
+func useMemory(t *testing.T) {
+	const tmpfs = "/dev/shm"
+	if _, err := os.Stat(tmpfs); err != nil {
+		t.Skip(err)
+	}
+	t.Setenv("TMPDIR", tmpfs)
 }
 
 // median returns the median of a value.

@@ -52,7 +52,7 @@ A token is a JSON object of about 48 bytes. The answers begin at random times, a
   Its stream has a TTL, and in Mainstem also a lease and a producer. The writers of a cluster use all nodes.
 - **Through the package:** one Node.js process writes all answers with ´writer.pipe´ of the JavaScript
   package. In a cluster, it uses a follower. If the process falls behind, the package joins the
-  tokens of an answer, and p50 rises. Redis has the same writers as in the first load.
+  tokens of an answer, and p50 rises.
 - The CPU time, the disk flushes and the disk space are for one token. They and the memory are sums over all nodes, or
   over Redis and its relay. The CPU time of the application includes the timers that simulate the model.
 - p50 and p99 are the time from the moment at which a token is due to its arrival at the reader. The readers of a
@@ -76,7 +76,7 @@ func pacedSection() section {
 				latency("delivery", 99), memory(), figure(diskFlushes, ""), figure(diskSpace, "bytes")},
 		}
 	}
-	many := paced("paced, 300 answers of 400 tokens", requestsWarmup, withRequests, oneNode, threeNodes, redisAlways, redisReplicated)
+	many := paced("paced, 300 answers of 400 tokens", requestsWarmup, withRequests, oneNode, threeNodes, redisAlways)
 	many.config = manyAnswers
 	few := paced("paced, 10 answers", requestsWarmup, withRequests, oneNode, redisAlways)
 	few.config.Streams = 10
@@ -84,7 +84,7 @@ func pacedSection() section {
 		title: "Paced answers", columns: true, text: fmt.Sprintf(pacedText, *pacedAnswers, *pacedDuration, requestsWarmup, packageWarmup),
 		rows: []row{
 			paced("paced, one request for each token", requestsWarmup, withRequests, oneNode, threeNodes, redisAlways, redisEverysec),
-			paced("paced, through the package", packageWarmup, withPackage, oneNode, threeNodes, redisAlways),
+			paced("paced, through the package", packageWarmup, withPackage, oneNode, threeNodes),
 			many,
 			few,
 		},
@@ -151,11 +151,7 @@ func runPaced(t *testing.T, s running, c bench.Config, prepare prepareFunc) (*be
 		// In a cluster, the reader does not use the node of a writer with its own connection.
 		client := harness.NewClient(strings.TrimSuffix(nodes[(i+1)%len(nodes)], base))
 		readers[i] = &answerReader{answer: a, received: &received}
-		if !w.hasPages {
-			group.Go(func() error { return readers[i].follow(ctx, client) })
-		} else if i%answersOfAPage == answersOfAPage-1 || i == len(answers)-1 {
-			group.Go(func() error { return followPage(ctx, client, readers[i-i%answersOfAPage:i+1]) })
-		}
+		group.Go(func() error { return readers[i].follow(ctx, client) })
 	}
 	start := time.Now().Add(100 * time.Millisecond) // The readers connect meanwhile.
 	group.Go(func() error { return w.write(ctx, start) })

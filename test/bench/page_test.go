@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"os"
@@ -13,20 +14,17 @@ import (
 	"time"
 
 	"mainstem/cmd/mainstem/bench"
+	"mainstem/test/harness"
 )
 
 // introduction is the text before the tables. ´ stands for a backquote.
 const introduction = `# Benchmarks
 
-´make bench´ measures all loads in one run, and writes this page.
+´make bench´ measures all loads, and writes this page. ´make bench SECTIONS=Appends´ does so for one section.
+Each section therefore says when and where it was measured. Do not compare figures from different machines.
 [Size a machine](guides/capacity.md#measure-your-cluster) explains how to measure on your machine.
 ´make bench-compare´ compares two versions of Mainstem.
 
-| | |
-|---|---|
-| date | %s; the run took %v |
-| rounds | %d |
-%s
 ## Method
 
 **Compare the ratios.** The absolute values depend on the machine, and the servers share its
@@ -38,11 +36,12 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials.
 - Most runs take %v, after a warm-up of 1s. That is too short for compactions of old data.
 - Messages are JSON with 256 bytes of varied words, unless the load says something else.
 - The client reads all messages back. A run is valid only if no message is lost, duplicated or
-  reordered. For etcd and NATS, the client repeats one letter and only counts the stored messages.
+  reordered.
 - A ratio is Mainstem / the server of its line, for the first figure of the result. Above 1 is better
   for rates, and worse for times and memory. The range of the rounds follows in parentheses. Differences
   below 10 %% are noise, and single rounds can differ by 50 %%.
-- Ratios use one node of Mainstem. For etcd, NATS, the HTTP limit and other clusters, they use three nodes.
+- Ratios use one node of Mainstem.
+- The time of an fsync is the median of ´mainstem bench disk´, just before the measurement.
 - CPU time is that of all nodes together. Written bytes come from the counter of the disk, after a
   final sync. They include compression, and the whole block that each fsync writes.
 
@@ -51,46 +50,42 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials.
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
 | Mainstem with slow disks | built with a pause of 1.5 ms after each fsync, as on a common cloud volume | the same |
 | Redis with a relay | Debian's redis-server with an append-only file; one node. A minimal Go program turns ´XREAD´ into SSE. They have no replication, no check of producers and no access control | with ´appendfsync always´, after an fsync; with ´everysec´, up to a second before it |
-| Redis with two replicas and a relay | the same with ´appendfsync always´ and ´WAIT 1´ in the request of each token. The relay reads a replica. There is no failover | after an fsync, and after one replica has confirmed the entry |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
-| reference server | the server of the protocol's authors, in Node.js; one node | with files, after a write to disk; in memory, at once |
-| etcd | three nodes; one key for each message, through its own client | after an fsync on a quorum |
-| NATS JetStream | three replicas with ´sync_interval: always´, through its own client | after an fsync on a quorum |
-| HTTP limit | net/http and the framework echo with a handler that discards requests. Small appends to Mainstem bypass net/http, so it is no strict limit for them | at once |
 `
 
-// page is the content of docs/benchmarks.md.
+// page has the measured sections of docs/benchmarks.md.
 type page struct {
-	start   time.Time
-	took    time.Duration
-	machine string // rows of a table
-	rounds  int
-	results map[string][]series // by the name of the row
-	soak    *soak               // nil without a long run
+	sections []section
+	origin   string // when and where they were measured
+	rounds   int
+	results  map[string][]series // by the name of the row
 }
 
-func (p page) markdown() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, introduction, p.start.UTC().Format(time.DateOnly), p.took.Round(time.Second), p.rounds, p.machine,
-		measured)
-	for _, s := range sections() {
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", s.title, s.text, s.table(p.results))
+// update returns the text of the page with a new introduction and the measured sections. Other sections stay.
+func (p page) update(text string) string {
+	parts := []string{fmt.Sprintf(introduction, measured)}
+	for _, part := range strings.Split(text, "\n## ")[1:] {
+		if !strings.HasPrefix(part, "Method\n") {
+			parts = append(parts, part)
+		}
 	}
-	if p.soak != nil {
-		b.WriteString(p.soak.markdown())
+	for _, s := range p.sections {
+		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, p.rounds, s.table(p.results))
+		if at := slices.IndexFunc(parts, func(old string) bool { return strings.HasPrefix(old, s.title+"\n") }); at >= 0 {
+			parts[at] = part
+		} else {
+			parts = append(parts, part)
+		}
 	}
-	return strings.ReplaceAll(b.String(), "´", "`")
+	return strings.ReplaceAll(strings.Join(parts, "\n## "), "´", "`")
 }
 
 // summary returns only the measured rows.
 func (p page) summary() (text string) {
-	for _, s := range sections() {
+	for _, s := range p.sections {
 		if slices.ContainsFunc(s.rows, func(r row) bool { return len(p.results[r.name]) > 0 }) {
 			text += "\n" + s.table(p.results)
 		}
-	}
-	if p.soak != nil {
-		text += p.soak.markdown()
 	}
 	return text
 }
@@ -99,27 +94,31 @@ func (p page) summary() (text string) {
 const unavailable = "not available on this machine"
 
 func (p page) isComplete() bool {
-	return !slices.ContainsFunc(allRows(), func(r row) bool {
-		all := p.results[r.name]
-		return len(all) < len(r.servers) || slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable })
-	})
+	for _, s := range p.sections {
+		for _, r := range s.rows {
+			all := p.results[r.name]
+			if len(all) < len(r.servers) || slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable }) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
-// headlineForm matches the table of figures in the README.
-var headlineForm = regexp.MustCompile(`\| load \| result \|\n(?:\|.*\n)+`)
-
-// headlines returns that table.
-func (p page) headlines() string {
-	headline := func(name, server string) string {
-		v, all := rowNamed(name).values[0], p.results[name]
-		return number(all[slices.IndexFunc(all, func(s series) bool { return s.server == server })].median(v), v.unit)
+// updateHeadlines returns the text of the README with those figures of its table that were measured.
+func (p page) updateHeadlines(readme string) string {
+	for _, h := range []struct{ load, form, row, server string }{
+		{"one node, 16 writers", "%s", "16 writers", oneNode},
+		{"three nodes, 64 writers", "%s", "64 writers", threeNodes},
+		{"one node, 1,000 live readers of a stream", "a message arrives after %s (median)", "SSE, 1,000 readers, 20 messages/s", oneNode},
+	} {
+		if result, found := resultOf(p.results[h.row], h.server); found {
+			v := rowNamed(h.row).values[0]
+			line := tableLine([]string{h.load, fmt.Sprintf(h.form, number(result.median(v), v.unit))})
+			readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, line)
+		}
 	}
-	return fmt.Sprintf(`| load | result |
-|---|---|
-| one node, 16 writers | %s |
-| three nodes, 64 writers | %s |
-| one node, 1,000 live readers of a stream | a message arrives after %s (median) |
-`, headline("16 writers", oneNode), headline("64 writers", threeNodes), headline("SSE, 1,000 readers, 20 messages/s", oneNode))
+	return readme
 }
 
 func tableLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -165,7 +164,7 @@ func (s section) cells(r row, result series, all []series) []string {
 		}
 	}
 	ratio := ""
-	if ours, found := resultOf(all, counterpart(result.server)); found {
+	if ours, found := resultOf(all, oneNode); found && !isMainstem(result.server) {
 		ratio = ours.ratio(r.values[0], result)
 	}
 	return append(cells, ratio, cost("%.0f", result.medianOf(cpuPerAppend)), cost("%.1f", result.medianOf(writtenPerByte)))
@@ -191,21 +190,6 @@ func (r row) describe(figureOf func(value) float64) string {
 	return strings.Join(figures, ", ")
 }
 
-// counterpart returns the form of Mainstem with which the page compares a server, or "" for Mainstem.
-func counterpart(server string) string {
-	switch {
-	case isMainstem(server) && server != fewStreams:
-		return ""
-	case server == redisReplicated || server == etcd || server == nats || server == httpLimit:
-		return threeNodes
-	case server == withoutShares:
-		return withLogins
-	case server == withoutSharesFar:
-		return withLoginsFar
-	}
-	return oneNode
-}
-
 func cpuPerAppend(s sample) float64 {
 	if s.Server == nil {
 		return math.NaN()
@@ -215,7 +199,7 @@ func cpuPerAppend(s sample) float64 {
 
 func writtenPerByte(s sample) float64 {
 	size, known := s.Params["message_bytes"].(int)
-	if !known || s.Check == nil || s.Label == referenceMemory {
+	if !known || s.Check == nil {
 		return math.NaN()
 	}
 	return s.diskBytes / float64(s.Check.Expected) / float64(size)
@@ -250,8 +234,8 @@ func number(v float64, unit string) string {
 	return strings.TrimSpace(fmt.Sprintf("%.2f %s", v, unit))
 }
 
-// machine describes the machine and the program, as rows of a table.
-func machine() string {
+// origin describes the date, the program, the machine and its disk.
+func origin(t *testing.T) string {
 	model := "unknown processor"
 	if data, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for l := range strings.Lines(string(data)) {
@@ -269,16 +253,33 @@ func machine() string {
 	data, _ = os.ReadFile("/proc/loadavg")
 	_, _ = fmt.Sscan(string(data), &load)
 	commit := "unknown"
-	if out, err := exec.Command("git", "describe", "--always", "--dirty").Output(); err == nil {
+	if out, err := exec.Command("git", "describe", "--always", "--exclude", "*").Output(); err == nil {
 		commit = strings.TrimSpace(string(out))
 	}
-	disk := "unknown"
-	if out, err := exec.Command("findmnt", "-n", "-o", "FSTYPE,SOURCE", "-T", os.TempDir()).Output(); err == nil {
-		disk = strings.Join(strings.Fields(string(out)), " on ")
+	// The results of an earlier section do not change the program.
+	if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/", ":(top,exclude)*.md").Run() != nil {
+		commit += " with changes"
 	}
-	return fmt.Sprintf("| machine | %s, %d processors, %d GiB, %s/%s; load average %.1f at the start |\n"+
-		"| disk | %s |\n| program | commit %s, %s |\n", model, runtime.NumCPU(), memoryKiB>>20, runtime.GOOS, runtime.GOARCH,
-		load, disk, commit, runtime.Version())
+	disk := "unknown"
+	if out, err := exec.Command("findmnt", "-n", "-o", "FSTYPE", "-T", os.TempDir()).Output(); err == nil {
+		disk = strings.TrimSpace(string(out))
+	}
+	return fmt.Sprintf("Measured on %s with commit %s: %s, %d processors, %d GiB, load average %.1f at the start.\n"+
+		"The disk has %s, and an fsync takes %s.", time.Now().UTC().Format(time.DateOnly), commit, model, runtime.NumCPU(),
+		memoryKiB>>20, load, disk, number(fsyncMs(t), "ms"))
+}
+
+// fsyncMs returns the median time of a small write and its fsync on the disk of the servers.
+func fsyncMs(t *testing.T) float64 {
+	var result struct {
+		Latency struct{ P50 float64 } `json:"latency_microseconds"`
+	}
+	// The command also fails after a measurement of a slow disk.
+	out, err := exec.Command(harness.Binary(t), "bench", "disk", os.TempDir(), "--duration", "1s", "--json").Output()
+	if json.Unmarshal(out, &result) != nil {
+		t.Fatalf("mainstem bench disk: %v: %s", err, out)
+	}
+	return result.Latency.P50 / 1000
 }
 
 func TestPageShowsMediansAndRatios(t *testing.T) {
@@ -293,17 +294,30 @@ func TestPageShowsMediansAndRatios(t *testing.T) {
 		}
 		return s
 	}
-	got := page{results: map[string][]series{"16 writers": {
+	p := page{sections: sections(), results: map[string][]series{"16 writers": {
 		of(oneNode, 1000, 4000, 2000), of(threeNodes, 500, 500, 500), of(rust, 4000, 4000, 5000),
-		of(etcd, 100, 250, 500), {server: nats, problem: "not available"},
-	}}}.markdown()
+		{server: slowDisks, problem: "not available"},
+	}}}
 	const want = `| **16 writers** | Mainstem, one node | 2000 appends/s, p99 2.00 ms |  | 500 | 3.0 |
 |  | Mainstem, three nodes | 500 appends/s, p99 2.00 ms |  | 2000 | 3.0 |
 |  | Rust server | 4000 appends/s, p99 2.00 ms | 0.50 (0.25 to 1.00) | 250 | 3.0 |
-|  | etcd | 250 appends/s, p99 2.00 ms | 2.00 (1.00 to 5.00) | 4000 | 3.0 |
-|  | NATS JetStream | not available |  |  |  |
+|  | Mainstem, three nodes with slow disks | not available |  |  |  |
 `
-	if !strings.Contains(got, want) {
+	if got := p.update(""); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant in it\n%s", got, want)
+	}
+	const other = "| three nodes, 64 writers | 7 |\n"
+	if got := p.updateHeadlines("| one node, 16 writers | 5 |\n" + other); got != "| one node, 16 writers | 2000 appends/s |\n"+other {
+		t.Errorf("got the headlines\n%swant only a new first one", got)
+	}
+}
+
+func TestPageKeepsTheSectionsThatWereNotMeasured(t *testing.T) {
+	p := page{sections: []section{{title: "B", text: "New."}}, origin: "Today.", rounds: 3}
+	got := p.update("# Old\n\n## Method\n\nOld.\n\n## A\n\nKept.\n\n## B\n\nOld.\n\n## B too\n\nKept.\n")
+	want := fmt.Sprintf(introduction, measured) + "\n## A\n\nKept.\n\n## B\n\nNew.\n\nToday. Rounds: 3.\n\n" +
+		p.sections[0].table(nil) + "\n## B too\n\nKept.\n"
+	if want = strings.ReplaceAll(want, "´", "`"); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -26,7 +26,7 @@ type row struct {
 	cold    bool    // The server is restarted without cached files before the reads.
 	once    bool    // The load is slow, so the page has only one round of it.
 
-	together    bool // The servers of a round run at the same time, because they have no load.
+	inMemory    bool // The data directories of the servers are in memory.
 	withRivals  bool // make bench-compare also measures the servers that are not Mainstem.
 	ownBaseline bool // The row has its own reference, so make bench-compare omits it.
 
@@ -46,7 +46,9 @@ func sections() []section {
 	return []section{
 		pacedSection(),
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
-			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower."},
+			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower.\n\n" +
+			"A slow fsync hides all other costs, so the ratios depend on the disk. In the loads *in memory*, both servers have\n" +
+			"their data directory on a tmpfs, where an fsync takes almost no time."},
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
 			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
 			"same time, and one reader reads every fourth stream once."},
@@ -56,44 +58,39 @@ func sections() []section {
 		{title: "Capacity", rows: capacityRows(), text: "Each stream of an answer has a producer, a TTL and a lease, and " +
 			"1,000 of the streams have a reader. The CPU\ntimes come from a profile with 100 samples per second: *applying* is the " +
 			"goroutine that applies the log,\nand *background* is the goroutine that writes large groups of appends. The figures " +
-			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space is that of the database."},
+			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages."},
 		{title: "Creates and memory", rows: append(streamRows(), restRow()), text: "The memory is the highest resident " +
-			"size of the server, except around the pause.\nThe servers without requests run at the same time."},
+			"size of the server, except around the pause."},
 		walkSection(),
-		heavySection(),
 	}
 }
 
 func appendRows() []row {
 	appends := []value{rate("appends/s"), latency("append", 99)}
+	onDisk := func(name string, count int) row {
+		return row{name: name, config: writers(count), values: appends, servers: []string{oneNode, threeNodes, rust}}
+	}
+	inMemory := func(name string, count int) row {
+		return row{name: name + ", in memory", config: writers(count), values: appends, inMemory: true,
+			servers: []string{oneNode, rust}}
+	}
 	return []row{
-		{name: "1 writer", config: writers(1), values: appends,
-			servers: []string{oneNode, threeNodes, rust, referenceFiles, referenceMemory, etcd}},
-		{name: "16 writers", config: writers(16), values: appends,
-			servers: []string{oneNode, threeNodes, rust, referenceFiles, etcd, nats}},
-		{name: "64 writers", config: writers(64), values: appends, servers: []string{threeNodes, httpLimit}},
-		{name: "256 writers", config: writers(256), values: appends,
-			servers: []string{oneNode, threeNodes, slowDisks, rust, httpLimit}},
+		onDisk("1 writer", 1), onDisk("16 writers", 16), onDisk("64 writers", 64),
+		inMemory("1 writer", 1), inMemory("16 writers", 16), inMemory("64 writers", 64),
+		{name: "256 writers", config: writers(256), values: appends, servers: []string{oneNode, threeNodes, slowDisks, rust}},
 		{name: "batches of 100 messages, 4 writers", values: []value{rate("messages/s")},
 			config:  bench.Config{Scenario: "batch", Connections: 4, Streams: 4, Duration: measured},
 			servers: []string{oneNode, rust}},
 		{name: "64 KiB, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: measured},
 			servers: []string{oneNode, threeNodes, rust}},
-		{name: "64 KiB for 25 s, 8 writers", values: []value{rate("MB/s"), memory()},
-			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: 25 * time.Second},
-			servers: []string{oneNode, rust}},
 	}
 }
 
 func readRows() []row {
-	speed := []value{rate("MB/s")}
 	return []row{
 		{name: "64 MB from memory, 4 readers", config: bench.Config{Scenario: "catchup", Duration: measured},
-			values: speed, servers: []string{oneNode, rust}},
-		{name: "4 GB from disk, 1 reader", cold: true, once: true, values: speed, servers: []string{oneNode},
-			config: bench.Config{Scenario: "catchup", Megabytes: 4000, Connections: 1, Duration: time.Second,
-				Warmup: -1, Timeout: time.Minute}},
+			values: []value{rate("MB/s")}, servers: []string{oneNode, rust}},
 		firstReads("100 bytes", 100, 256, 10), firstReads("4 KiB", 4<<10, 256, 100), firstReads("64 KiB", 64<<10, 64, 200),
 	}
 }
@@ -105,36 +102,23 @@ func firstReads(name string, size, streams, megabytes int) row {
 }
 
 func capacityRows() []row {
-	answers := func(name string, streams int, servers ...string) row {
-		return row{name: name, run: runProfiled, servers: servers,
+	answers := func(name string, streams int) row {
+		return row{name: name, run: runProfiled, servers: []string{oneNode},
 			values: []value{figure("applying", "µs"), figure("background", "µs"), rate("messages sent/s"), memory()},
 			config: bench.Config{Scenario: "answers", Streams: streams, Readers: 1000, Duration: 6 * time.Second}}
 	}
 	return []row{
-		answers("1,000 answers", 1000, oneNode), answers("100,000 answers", 100_000, oneNode, fewStreams),
-		{name: "expiry of 20,000 streams, 256 creates at a time", run: runExpiries, servers: []string{oneNode},
-			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
-			config: bench.Config{Scenario: "create", Streams: 20_000, Connections: 256}},
+		answers("1,000 answers", 1000), answers("100,000 answers", 100_000),
 		{name: "positions in 10 million messages, mostly archived", run: runPositions, once: true, servers: []string{withTier},
 			values: []value{figure("tail", "times"), figure("index", "times"), figure("time", "times"),
 				figure("checkpoint", "times"), rate("requests to the store")},
 			config: bench.Config{Megabytes: 100}},
-		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace,
-			servers: []string{oneNode}, values: []value{rate("bytes on disk per byte")},
-			config: bench.Config{Scenario: "firstread", Size: 64 << 10, Streams: 8, Megabytes: 1000}},
 	}
 }
 
 func liveRows() []row {
 	delivery := []value{latency("delivery", 50), latency("delivery", 99)}
-	afterAck := value{name: "p50 after the acknowledgement", unit: "ms", of: func(r *bench.Result) float64 {
-		return r.Latencies["delivery"].P50 - r.Latencies["append"].P50
-	}}
 	return []row{
-		{name: "SSE, 10 readers, 100 messages/s", config: tails(bench.ModeSSE, 10, 100), follow: true,
-			values: []value{afterAck}, servers: []string{threeNodes}},
-		{name: "SSE, 100 readers, 100 messages/s", config: tails(bench.ModeSSE, 100, 100),
-			values: delivery, servers: []string{oneNode, rust}},
 		{name: "SSE, 1,000 readers, 20 messages/s", config: tails(bench.ModeSSE, 1000, 20),
 			values: delivery, servers: []string{oneNode, rust}},
 		{name: "long-poll, 100 readers, 50 messages/s", config: tails(bench.ModeLongPoll, 100, 50),
@@ -142,38 +126,16 @@ func liveRows() []row {
 		{name: "1,000 streams with a reader each, 1,000 messages/s", follow: true,
 			config: bench.Config{Scenario: "mixed", Duration: measured},
 			values: delivery, servers: []string{oneNode, threeNodes, rust}},
-		pagesRow(),
 	}
 }
 
 func streamRows() []row {
-	const burst = 300
-	burstTime := value{unit: "ms", of: func(r *bench.Result) float64 { return 1000 * burst / r.Rates["streams created/s"] }}
 	return []row{
 		{name: "create 10,000 streams, 16 at a time", config: bench.Config{Scenario: "create"},
 			values: []value{rate("streams created/s")}, servers: []string{oneNode, rust}},
-		{name: "create 300 streams at once", config: bench.Config{Scenario: "create", Streams: burst, Connections: burst},
-			values: []value{burstTime}, servers: []string{oneNode, rust}},
 		{name: "10,000 idle SSE readers of one stream", config: tails(bench.ModeSSE, 10_000, 1),
 			values: []value{memory()}, servers: []string{oneNode}},
-		{name: "100,000 idle streams", config: bench.Config{Scenario: "create", Streams: 100_000, Connections: 64},
-			values: []value{memory()}, servers: []string{oneNode}},
-		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, together: true, withRivals: true,
-			values:  []value{figure("CPU time", "% of a core")},
-			servers: []string{oneNode, threeNodes, redisAlways}},
 	}
-}
-
-// runIdle measures the CPU time of a server without clients.
-func runIdle(t *testing.T, r running, c bench.Config) (*bench.Result, error) {
-	time.Sleep(c.Duration / 2) // for the work after the start
-	before := cpuTimeOf(r.pids)
-	if before == 0 {
-		t.Skip("/proc has no CPU times of threads")
-	}
-	time.Sleep(c.Duration)
-	used := cpuTimeOf(r.pids) - before
-	return &bench.Result{OK: true, Rates: map[string]float64{"CPU time": 100 * float64(used) / float64(c.Duration)}}, nil
 }
 
 func allRows() (all []row) {

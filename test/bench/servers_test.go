@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,9 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
-	"mainstem/test/heavy"
 )
 
 // server is a server that the benchmarks measure.
@@ -47,12 +44,9 @@ type running struct {
 	writes []string // base URLs of all nodes
 	reads  []string // base URLs of the followers, or of the only node
 	pids   []int
-	blind  bool // The server does not support reads.
 
-	nodes []node     // of Mainstem
-	stop  func()     // stops a single node
-	sdk   string     // directory of the package that belongs to the program; empty for that of this checkout
-	app   *heavy.App // only for heavy users
+	nodes []node // of Mainstem
+	sdk   string // directory of the package that belongs to the program; empty for that of this checkout
 
 	// create begins a paced answer in a server with another protocol.
 	create func(answer) (answerWriter, error)
@@ -60,8 +54,6 @@ type running struct {
 	storedBytes func() float64
 	// restartCold restarts the server and removes its files from the page cache.
 	restartCold func() error
-	// run measures the server. The default is bench.Run.
-	run func(context.Context, bench.Config) (*bench.Result, error)
 }
 
 // node is a node of Mainstem.
@@ -75,20 +67,13 @@ func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
 
 // The names of the servers. The introduction of the page describes them.
 const (
-	oneNode         = "Mainstem, one node"
-	threeNodes      = "Mainstem, three nodes"
-	slowDisks       = "Mainstem, three nodes with slow disks"
-	withTier        = "Mainstem, one node with a tier"
-	fewStreams      = "Mainstem, one node with 1,000 streams" // the reference for a load with more streams
-	redisAlways     = "Redis (always) with a relay"
-	redisEverysec   = "Redis (everysec) with a relay"
-	redisReplicated = "Redis (always) with two replicas and a relay"
-	rust            = "Rust server"
-	referenceFiles  = "reference server, files"
-	referenceMemory = "reference server, memory"
-	etcd            = "etcd"
-	nats            = "NATS JetStream"
-	httpLimit       = "HTTP limit"
+	oneNode       = "Mainstem, one node"
+	threeNodes    = "Mainstem, three nodes"
+	slowDisks     = "Mainstem, three nodes with slow disks"
+	withTier      = "Mainstem, one node with a tier"
+	redisAlways   = "Redis (always) with a relay"
+	redisEverysec = "Redis (everysec) with a relay"
+	rust          = "Rust server"
 )
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
@@ -106,26 +91,14 @@ func servers(dir string) map[string]startFunc {
 		return startThree(t, slow)
 	}
 	return map[string]startFunc{
-		oneNode:         starter(oneNode, ""),
-		fewStreams:      starter(oneNode, ""),
-		threeNodes:      starter(threeNodes, ""),
-		slowDisks:       startSlow,
-		smallNode:       startSmall,
-		redisAlways:     func(t *testing.T) running { return startRedis(t, "always", 0, dir) },
-		redisReplicated: func(t *testing.T) running { return startRedis(t, "always", 2, dir) },
-		redisEverysec:   func(t *testing.T) running { return startRedis(t, "everysec", 0, dir) },
-		withTier:        starter(withTier, ""),
-		rust:            startRust,
-		referenceFiles:  func(t *testing.T) running { return startReference(t, true) },
-		referenceMemory: func(t *testing.T) running { return startReference(t, false) },
-		etcd:            startEtcd,
-		nats:            startNATS,
-		httpLimit:       startDiscardServer,
-
-		withLogins:       appStarter("", 0),
-		withLoginsFar:    appStarter("", heavy.Distance),
-		withoutShares:    appStarter(heavy.Release, 0),
-		withoutSharesFar: appStarter(heavy.Release, heavy.Distance),
+		oneNode:       starter(oneNode, ""),
+		threeNodes:    starter(threeNodes, ""),
+		slowDisks:     startSlow,
+		smallNode:     startSmall,
+		redisAlways:   func(t *testing.T) running { return startRedis(t, "always", dir) },
+		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },
+		withTier:      starter(withTier, ""),
+		rust:          startRust,
 	}
 }
 
@@ -141,7 +114,7 @@ func startOne(t *testing.T, program string, args ...string) running {
 	n.Start()
 	n.WaitReady()
 	r := running{writes: []string{n.URL() + base}, reads: []string{n.URL() + base}, pids: []int{n.Pid()},
-		nodes: []node{{"http://" + admin, n.Dir}}, stop: n.Stop}
+		nodes: []node{{"http://" + admin, n.Dir}}}
 	r.storedBytes = func() float64 { return tableBytes(t, r) }
 	r.restartCold = func() error {
 		takeSnapshot(t, r)
@@ -261,14 +234,6 @@ func runningCluster(c *harness.Cluster) running {
 	return r
 }
 
-func startDiscardServer(t *testing.T) running {
-	addr := harness.FreeAddr(t)
-	p := startProgram(t, "ceiling", harness.Binary(t), "bench", "discard-server", "--addr", addr)
-	url := "http://" + addr + base
-	waitFor(t, url+"/x", http.MethodPut)
-	return running{writes: []string{url}, reads: []string{url}, pids: []int{p.Pid()}, blind: true}
-}
-
 func startRust(t *testing.T) running {
 	program := filepath.Join(harness.Root(t), "bin", "rust", "bin", "durable-streams-server")
 	if _, err := os.Stat(program); err != nil {
@@ -288,20 +253,6 @@ func startRust(t *testing.T) running {
 		start()
 		return dropPageCache()
 	}}
-}
-
-func startReference(t *testing.T, file bool) running {
-	script := filepath.Join(harness.Root(t), "test", "bench", "rival", "server.mjs")
-	addr := harness.FreeAddr(t)
-	_, port, _ := strings.Cut(addr, ":")
-	args := []string{script, port}
-	if file {
-		args = append(args, harness.Dir(t))
-	}
-	p := startProgram(t, "reference", "node", args...)
-	url := "http://" + addr + base
-	waitFor(t, url+"/warm-up", http.MethodPut)
-	return running{writes: []string{url}, reads: []string{url}, pids: []int{p.Pid()}}
 }
 
 func startProgram(t *testing.T, name, program string, args ...string) *harness.Process {

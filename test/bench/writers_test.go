@@ -30,8 +30,6 @@ type writing struct {
 	// write appends each token at its time, and closes the streams.
 	write func(ctx context.Context, start time.Time) error
 	pids  []int // of the application, if it is not this process
-
-	hasPages bool // The readers share requests; see followPage.
 }
 
 // answerWriter writes one answer.
@@ -139,11 +137,8 @@ func (w *streamWriter) request(method, headers, body string) error {
 }
 
 // withPackage starts a Node.js application that writes all answers through the package. sdk/js/test/answers.bench.ts
-// describes its input and output. Redis has no such application.
+// describes its input and output.
 func withPackage(t *testing.T, s running, answers []answer) (writing, error) {
-	if s.create != nil {
-		return withRequests(t, s, answers)
-	}
 	sdk := filepath.Join(harness.Root(t), "sdk", "js")
 	ctx, cancel := context.WithTimeout(t.Context(), pacedTimeout())
 	app := exec.CommandContext(ctx, output(t, filepath.Join(sdk, "setup.sh"), "node"),
