@@ -655,6 +655,11 @@ paths:
           in: query
           description: Omits the streams that have a label with this key. Excludes `name`, `usage` and `erase_id`.
           schema: {type: string}
+        - name: closed_or_label
+          in: query
+          description: Lists only the closed streams, and the open ones that have a label with this key. Excludes `name`,
+            `usage` and `erase_id`.
+          schema: {type: string}
         - name: actions
           in: query
           description: Adds `actions` to each stream.

@@ -133,7 +133,11 @@ func TestFolderEventsLeadToTheListing(t *testing.T) {
 					create(name, text, "x"), appendTo(name, text, "y"), stream.Append{Name: name, Close: true}, stream.Delete{Name: name},
 				}[random.IntN(4)], n.now())
 			}
-			if queries := []string{"prefix=u/", "prefix=u/&delimiter=/", "actions=true", "prefix=u/1"}; round < len(queries) {
+			queries := []string{
+				"prefix=u/", "prefix=u/&delimiter=/", "actions=true", "prefix=u/1",
+				"closed_or_label=a", "prefix=u/&delimiter=/&closed_or_label=a",
+			}
+			if round < len(queries) {
 				views[queries[round]] = followFolder(t, s, queries[round], "Authorization", key)
 			}
 			for query, v := range views {
@@ -144,6 +148,57 @@ func TestFolderEventsLeadToTheListing(t *testing.T) {
 				if all := v.response.text(); strings.Contains(all, "v/") || strings.Contains(all, "u/2/1") {
 					t.Fatalf("%s: the events name an unreadable stream: %s", query, all)
 				}
+			}
+		}
+	})
+}
+
+func TestFolderEventsOmitOpenStreamsWithoutTheLabel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		s := n.serve(httpapi.Config{})
+		defer run(s)()
+		n.apply(true, create("held", text, ""), create("left", text, ""), stream.Append{Name: "left", Close: true},
+			stream.Create{Name: "paused", Labels: "paused=true"})
+		if got := listed(t, s, "closed_or_label=paused").names(); !slices.Equal(got, []string{"left", "paused"}) {
+			t.Fatalf("got %q, want left and paused", got)
+		}
+		v, firstPage := followFolder(t, s, "closed_or_label=paused"), followFolder(t, s, "closed_or_label=paused&limit=1")
+		v.want("listing")
+		firstPage.want("listing")
+		n.apply(true, create("brief", text, ""), appendTo("held", text, "x"))
+		v.want()
+		n.apply(true, stream.Delete{Name: "brief"})
+		v.want()
+		n.apply(true, stream.Append{Name: "held", Close: true})
+		v.want("stream held")
+		n.apply(true, stream.Delete{Name: "held"}, create("held", text, ""))
+		v.want("deleted held")
+		n.apply(true, appendTo("held", text, "x"))
+		v.want()
+		do(s, "PATCH", base+"paused", "", labelsHeader, "paused=").want(t, 204)
+		v.want("deleted paused")
+		firstPage.want("stream held", "deleted held", "deleted paused") // The client has paused from its second page.
+	})
+}
+
+func TestFolderEventsReportDeletionsOfMoreStreamsThanTheNodeRemembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		s := n.serve(httpapi.Config{})
+		early := followFolder(t, s, "closed_or_label=a")
+		var creates, deletes []stream.Command
+		for i := range 1025 {
+			name := stream.Name(fmt.Sprint("s", i))
+			creates, deletes = append(creates, stream.Create{Name: name, Labels: "a=b"}), append(deletes, stream.Delete{Name: name})
+		}
+		n.apply(true, creates...)
+		early.update()
+		late := followFolder(t, s, "closed_or_label=a")
+		n.apply(true, deletes...)
+		for _, v := range []*folderView{early, late} {
+			if v.update(); len(v.entries) != 0 {
+				t.Errorf("the client still has %d streams", len(v.entries))
 			}
 		}
 	})

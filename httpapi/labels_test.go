@@ -212,6 +212,7 @@ func TestListingsShowAndFilterLabels(t *testing.T) {
 		for _, query := range []string{
 			"label=", "label=a=", "label=a+b", "label=a&usage=true", strings.Repeat("label=a&", 17),
 			"without_label=", "without_label=a=b", "without_label=a&without_label=b", "without_label=a&usage=true",
+			"closed_or_label=", "closed_or_label=a=b", "closed_or_label=a&closed_or_label=b", "closed_or_label=a&usage=true",
 		} {
 			do(s, "GET", "/v1/streams?"+query, "").wantReason(t, 400, "MALFORMED")
 		}

@@ -34,6 +34,9 @@ type folderReader struct {
 	// visible, such as the renewal of a TTL. A client that reads after each event would otherwise cause the next.
 	sent map[uint64]uint64
 	seed maphash.Seed
+	// exactUpTo is the name up to which sent has exactly the streams of the client. No other stream there needs the
+	// event deleted. It is empty without closed_or_label, because released clients can rely on these events.
+	exactUpTo stream.Name
 }
 
 // follow responds to GET with live=sse.
@@ -88,6 +91,10 @@ func (r *folderReader) listingEvent() ([]byte, error) {
 	for _, folder := range page.Prefixes[:min(len(page.Prefixes), rememberedEntriesMax-len(r.sent))] {
 		r.appendIfNew(nil, folder, "folder", namedEntry{folder})
 	}
+	r.exactUpTo = ""
+	if r.request.query.openLabel != "" && len(page.Streams) <= rememberedEntriesMax {
+		r.exactUpTo = page.end
+	}
 	return appendJSONEvent(nil, "listing", page), nil
 }
 
@@ -116,6 +123,8 @@ func (r *folderReader) changeEvents(names []string) (events []byte, err error) {
 		}
 		before := len(events)
 		switch {
+		case found == nil && !isFolder && name <= r.exactUpTo:
+			events = r.appendIfHeld(events, name)
 		case found == nil:
 			events = r.appendIfNew(events, name, "deleted", namedEntry{name})
 		case isFolder:
@@ -140,9 +149,20 @@ func (r *folderReader) appendIfNew(events []byte, name stream.Name, kind string,
 	}
 	if !ok && len(r.sent) == rememberedEntriesMax {
 		clear(r.sent)
+		r.exactUpTo = ""
 	}
 	r.sent[key] = hash
 	return extended
+}
+
+// appendIfHeld appends the event deleted if sent has the stream, and forgets the stream.
+func (r *folderReader) appendIfHeld(events []byte, name stream.Name) []byte {
+	key := maphash.String(r.seed, string(name))
+	if _, ok := r.sent[key]; !ok {
+		return events
+	}
+	delete(r.sent, key)
+	return appendJSONEvent(events, "deleted", namedEntry{name})
 }
 
 func appendJSONEvent(events []byte, kind string, data any) []byte {

@@ -15,6 +15,8 @@ type listPage struct {
 	// Next is the value of the parameter after for the next page. The last page has no Next. Other
 	// pages may be short or empty.
 	Next string `json:"next,omitempty"`
+
+	end stream.Name // the further pages have only streams after this name
 }
 
 // listedStreamBytes estimates the length of a listedStream in JSON, without its texts.
@@ -74,7 +76,7 @@ func (l *listRequest) page() (listPage, error) {
 // after the folder.
 func (l *listRequest) scan() (page listPage, err error) {
 	q := &l.query
-	page.Streams = []listedStream{}
+	page.Streams, page.end = []listedStream{}, afterAllNames
 	if q.forkedFrom != "" {
 		source, _, err := l.database.Info(q.forkedFrom)
 		if err != nil {
@@ -88,6 +90,7 @@ func (l *listRequest) scan() (page listPage, err error) {
 		restart = false
 		err = l.listRanges(ranges, from, func(name stream.Name, state *stream.State) bool {
 			if len(page.Streams)+len(page.Prefixes) == q.limit || scanned == listScanMax || labelsBytes >= pageLabelsBytesMax {
+				page.end = last
 				if page.Next = string(last); encryptLast {
 					page.Next = encryptPosition(l.api.Secret(), last)
 				}
@@ -118,6 +121,9 @@ func (l *listRequest) scan() (page listPage, err error) {
 func (l *listRequest) selects(name stream.Name, s *stream.State) bool {
 	q := &l.query
 	if q.forkedFrom != "" && (s.Origin == nil || s.Origin.SourceIncarnation != q.source || !l.CanRead(q.forkedFrom)) {
+		return false
+	}
+	if q.openLabel != "" && !s.Closed && s.Labels.Get(q.openLabel) == "" {
 		return false
 	}
 	return !s.SoftDeleted && l.CanRead(name) && matchesAll(q.labels, s.Labels)

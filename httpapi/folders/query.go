@@ -27,6 +27,7 @@ type listQuery struct {
 	folders     bool // delimiter=/
 	actions     bool
 	labels      []labelFilter
+	openLabel   string // closed_or_label: the key that an open stream must have
 	forkedFrom  stream.Name
 	source      uint64      // incarnation of forkedFrom; an erased stream can have had the same name
 	name        stream.Name // selects the details of one stream
@@ -44,7 +45,7 @@ func (a *API) parseListQuery(r *http.Request) (q listQuery, err error) {
 	}
 	for _, name := range []string{
 		"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name", "live", "usage", "erase_id",
-		"without_label", "blocks",
+		"without_label", "closed_or_label", "blocks",
 	} {
 		if len(values[name]) > 1 {
 			return q, problem.Invalid("the parameter "+name, "is repeated", "send it once")
@@ -95,6 +96,7 @@ func (q *listQuery) parseMode(values url.Values) (err error) {
 		{"usage", "erase_id", "name", "delimiter", "forked_from"},
 		{"label", "usage", "erase_id", "name"},
 		{"without_label", "usage", "erase_id", "name"},
+		{"closed_or_label", "usage", "erase_id", "name"},
 		{"erase_id", "prefix", "name"}, // A proxy may have permitted the request because of them.
 	} {
 		if i := slices.IndexFunc(excluded[1:], values.Has); i >= 0 && values.Has(excluded[0]) {
@@ -132,6 +134,10 @@ func (q *listQuery) parseSelection(values url.Values) (err error) {
 			return problem.Invalid("the parameter without_label", "is no valid key", stream.LabelKeyRule)
 		}
 		q.labels = append(q.labels, labelFilter{key: key, lacks: true})
+	}
+	q.openLabel = values.Get("closed_or_label")
+	if values.Has("closed_or_label") && !stream.IsLabelKey(q.openLabel) {
+		return problem.Invalid("the parameter closed_or_label", "is no valid key", stream.LabelKeyRule)
 	}
 	isFolder := q.after != "" && q.after == q.folderOf(q.after)
 	// An encrypted position is always that of a stream; see scan.
