@@ -357,14 +357,18 @@ export class Reader {
     }
   }
 
-  /** @internal Yields the events that arrive together. Unlike `follow`, it keeps no list. */
-  async *folderChanges(prefix: string, options: ListOptions): AsyncGenerator<FolderChange[], void> {
-    for await (const events of this.#liveReads.follow(this.#folderRead(prefix, options), options.signal)) {
+  /**
+   * @internal Yields the events that arrive together. Unlike `follow`, it keeps no list. `filter` has further
+   * parameters, which shared requests and older nodes do not apply.
+   */
+  async *folderChanges(prefix: string, options: ListOptions, filter = ""): AsyncGenerator<FolderChange[], void> {
+    const path = listPath(prefix, options) + filter
+    for await (const events of this.#liveReads.follow(this.#folderRead(prefix, options, path), options.signal)) {
       const changes = events.map(({ type, data }) => ({ type, data: JSON.parse(data) as unknown }) as FolderChange)
       for (const { type, data } of changes) {
         if (type !== "listing") continue
         data.prefixes ??= []
-        for await (const page of this.#listings(listPath(prefix, options), data.next, options.signal)) {
+        for await (const page of this.#listings(path, data.next, options.signal)) {
           data.streams.push(...page.streams)
           data.prefixes.push(...(page.prefixes ?? []))
         }
@@ -429,9 +433,8 @@ export class Reader {
     }
   }
 
-  #folderRead(prefix: string, options: ListOptions): LiveRead<ServerEvent[]> {
+  #folderRead(prefix: string, options: ListOptions, path: string): LiveRead<ServerEvent[]> {
     const { connection } = this
-    const path = listPath(prefix, options)
     return {
       async *alone(signal, keepsToken) {
         yield* eventsOf(await connection.request(`${path}&live=sse`, { signal, keepsToken }, isEventStream))

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict"
 import { it } from "node:test"
 import { createChats, createRuns, Mainstem } from "../src/adapters/ai-sdk.ts"
+import { Leases } from "../src/chats/attempts/leases.ts"
 import { apiKey, urls } from "./public/cluster.ts"
 import { answer } from "./public/pages.ts"
 import { readableOf } from "./public/streams.ts"
@@ -42,4 +43,21 @@ it("a change in the folder of runs makes a server look at no other run", { timeo
   await taken[1]!.promise
   await runs.handOver()
   assert.deepEqual([looksAtListing >= 100, looks - looksAtListing], [true, 0])
+})
+
+it("a server hears only of the lease streams that are closed or paused", { timeout }, async () => {
+  const mainstem = new Mainstem({ url: urls, token: apiKey })
+  const folder = `runs/${unique()}/`
+  await mainstem.create(`${folder}held.1`)
+  await mainstem.create(`${folder}paused.1`, { labels: { paused: "true" } })
+  const heard = []
+  for await (const changes of new Leases(mainstem, folder, 600).changes(AbortSignal.timeout(timeout))) {
+    const entries = changes.flatMap(({ type, data }) => (type === "listing" ? data.streams : [data]))
+    heard.push(...entries.map(({ name }) => name.slice(folder.length)))
+    if (heard.includes("z.1")) break
+    await mainstem.create(`${folder}turn.1`)
+    await mainstem.delete(`${folder}turn.1`)
+    await mainstem.create(`${folder}z.1`, { headers: { "Stream-Closed": "true" } })
+  }
+  assert.deepEqual([...new Set(heard)], ["paused.1", "z.1"])
 })

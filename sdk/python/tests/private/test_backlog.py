@@ -3,7 +3,9 @@
 import asyncio
 import random
 import sys
+import uuid
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from typing import Any
 
 import pytest
@@ -52,6 +54,19 @@ async def test_work_for_a_change_does_not_depend_on_the_number_of_runs(monkeypat
 
     await follow(monkeypatch, events, 0)
     assert lines[1] == lines[2] > 0
+
+
+async def test_server_hears_only_of_closed_and_paused_lease_streams(client: Mainstem) -> None:
+    folder = f"runs/{uuid.uuid4().hex}/"
+    await client.create(f"{folder}held.1")
+    await client.create(f"{folder}paused.1", labels={"paused": "true"})
+    async with aclosing(LeaseFolder(client, folder, 10).changes()) as changes:
+        [(_, listing)] = await anext(changes)
+        await client.create(f"{folder}turn.1")
+        await client.delete(f"{folder}turn.1")
+        await client.create(f"{folder}z.1", headers={"Stream-Closed": "true"})
+        entries = [*listing["streams"], *(data for _, data in await anext(changes))]
+    assert [one["name"] for one in entries] == [f"{folder}paused.1", f"{folder}z.1"]
 
 
 async def test_server_slows_down_with_its_share(monkeypatch: pytest.MonkeyPatch) -> None:

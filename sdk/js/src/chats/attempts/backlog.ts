@@ -1,5 +1,5 @@
 // The runs of the folder that have no server, and the order in which this server takes them. Only a listing costs
-// time for each run. The nodes have no filter for closed streams, so the events of all others arrive too.
+// time for each run. Nodes up to 0.3.0 also send the events of held streams.
 import { report } from "../../adapters/shared.ts"
 import type { FolderChange, StreamEntry } from "../../reader.ts"
 import { sleep } from "../../streams.ts"
@@ -56,7 +56,7 @@ export class Backlog {
     this.#seats.onRoom = () => this.#serve()
     for (let failures = 0; !signal.aborted; await sleep(pauseMs(failures++), signal)) {
       try {
-        for await (const changes of leases.mainstem.folderChanges(leases.folder, { shallow: true, signal })) {
+        for await (const changes of leases.changes(signal)) {
           failures = 0
           this.#update(changes)
         }

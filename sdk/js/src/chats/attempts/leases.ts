@@ -3,7 +3,7 @@ import { errorOf, ignore, type MainstemError, NotFoundError } from "../../errors
 import { labelHeaders, type Labels } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { canonicalName } from "../../names.ts"
-import { noRules } from "../../reader.ts"
+import { type FolderChange, noRules } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { leaseHeaders, type Writer } from "../../writer.ts"
 import type { LeaseEnd } from "../format/tally.ts"
@@ -53,6 +53,11 @@ export class Leases {
     return folder && key && canonicalName(folder) === canonicalName(this.folder)
       ? { key, number: Number(number) || 0 }
       : undefined
+  }
+
+  /** Follows the streams that are closed or paused. Nodes up to 0.3.0 ignore the filter. */
+  changes(signal: AbortSignal): AsyncGenerator<FolderChange[], void> {
+    return this.mainstem.folderChanges(this.folder, { shallow: true, signal }, "&closed_or_label=paused")
   }
 
   /** Creates a lease stream, unless it exists. */

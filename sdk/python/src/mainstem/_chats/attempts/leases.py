@@ -86,7 +86,9 @@ class LeaseFolder:
         return bool(streams) and all(stream.closed for stream in streams)
 
     def changes(self) -> AsyncGenerator[list[tuple[bytes, Any]], None]:
-        return folder_changes(self._mainstem._connection, list_path(self.prefix, shallow=True))
+        """Follows the streams that are closed or paused. Nodes up to 0.3.0 ignore the filter."""
+        path = list_path(self.prefix, shallow=True) + "&closed_or_label=paused"
+        return folder_changes(self._mainstem._connection, path)
 
     async def exists(self, ticket: Ticket) -> bool:
         return bool(await self._mainstem.info(self._name_of(ticket)))
