@@ -15,7 +15,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
 .PHONY: help build dev cluster chat docs check test test-all test-tools verify promises chaos soak mutants fuzz
-.PHONY: image release bench bench-compare bench-tier bench-turns bench-deploys bench-long bench-python rename-module clean
+.PHONY: image release bench bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -245,11 +245,15 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
-	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-turns bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
+	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-turns bench-runs bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
-	test/bench/setup.sh turns
+	test/bench/setup.sh recipe
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/turns.bench.ts $(FLAGS)
+
+bench-runs: build ## compare a run with tools with DBOS, and write this section of docs/benchmarks.md (three minutes)
+	test/bench/setup.sh dbos
+	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/runs.bench.ts $(FLAGS)
 
 bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (three minutes)
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" test/apps/deploys/bench.mjs $(FLAGS)

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # Installs the Rust server with cargo.
-# With the argument turns, it prepares only the rival of make bench-turns: Postgres, Redis and resumable-stream.
+# With the argument recipe or dbos, it instead prepares this rival of make bench-turns or make bench-runs.
 # It skips what is installed already.
 set -euo pipefail
 cd "$(dirname "$0")/rival"
 
-if [ "${1:-}" = turns ]; then
+if [ $# -gt 0 ]; then
   if ! command -v redis-server >/dev/null || ! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; then
     echo "Postgres or Redis is missing; install Debian's packages postgresql and redis-server" >&2
     exit 1
   fi
-  exec ./setup.sh recipe
+  exec ./setup.sh "$1"
 fi
 
 rust=../../../bin/rust

@@ -11,7 +11,7 @@ import { createChats } from "../src/adapters/ai-sdk.ts"
 import { apiKey, connect, urls } from "./public/cluster.ts"
 import { question, say } from "./public/pages.ts"
 import { range, streamOf } from "./public/support.ts"
-import { writeSection } from "./sections.bench.ts"
+import { median, writeSection } from "./sections.bench.ts"
 
 const root = join(import.meta.dirname, "../../..")
 const rounds = Number(process.env.ROUNDS || 3)
@@ -50,7 +50,6 @@ const env = { ...process.env, DS_TOKEN: apiKey }
 const { stdout } = await promisify(execFile)(join(root, "sdk/python/run.sh"), python, { env })
 const ofPython = JSON.parse(stdout.trim().split("\n").at(-1)!) as number[][]
 
-const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
 const rows = Object.entries({ JavaScript: ofJavaScript, Python: ofPython }).map(([language, samples]) => {
   const [short, long] = sizes.map((_, i) => median(samples.map((sample) => sample[i]!))) as [number, number]
   if (long > ratioMax * short) process.exitCode = 1
@@ -65,8 +64,6 @@ A chat has one answer. Each of its steps has a text, a call and a result of 5 KB
 | language | 100 steps | 1,000 steps | ratio | target |
 |---|---|---|---|---|
 ${rows.join("\n")}
-
 `
-// The section follows that of the runs that continue.
-writeSection(title, section, 4)
+writeSection(title, section)
 process.exit()

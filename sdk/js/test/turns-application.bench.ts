@@ -1,21 +1,17 @@
 // The application that turns.bench.ts measures. Its arguments are "mainstem" or "recipe", and one of the loads below.
-// It prints a line when the measured part begins, and then a line with its Figures.
 import assert from "node:assert/strict"
 import { setTimeout as sleep } from "node:timers/promises"
 import { convertToModelMessages, streamText, type UIMessage } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
-import { readableOf, valuesOf } from "../src/streams.ts"
-import { aborted, range, unique } from "./public/support.ts"
+import { readableOf } from "../src/streams.ts"
+import { inChats, measureTurns, receive, tokenOf } from "./application.bench.ts"
+import { aborted, unique } from "./public/support.ts"
 
 export type Load = "one reader" | "two readers" | "stops"
 
 /** The times are in milliseconds. */
-export interface Figures {
-  turns: number
-  cpuMs: number
-  delays: Record<"firstToken" | "secondReader" | "stopWhileWriting" | "stopWhileSilent", number[]>
-}
+export type Delays = Record<"firstToken" | "secondReader" | "stopWhileWriting" | "stopWhileSilent", number[]>
 
 interface Backend {
   history: (chat: string) => Promise<UIMessage[]>
@@ -34,7 +30,7 @@ interface Script {
 const [chatCount, turnCount, tokenCount, tokenMs, thinkMs] = [20, 3, 100, 50, 200]
 const [target, load] = process.argv.slice(2) as ["mainstem" | "recipe", Load]
 const scripts = new Map<string, Script>()
-const newDelays = (): Figures["delays"] => ({
+const newDelays = (): Delays => ({
   firstToken: [],
   secondReader: [],
   stopWhileWriting: [],
@@ -48,7 +44,7 @@ async function* partsOf(script: Script) {
   for (let i = 0; i < tokenCount; i++) {
     if (i === script.silentAfter) await aborted(script.signal!)
     script.sentAt.push(performance.now())
-    yield { type: "text-delta", id: "text", delta: `<${i}> ` }
+    yield tokenOf(i)
     await sleep(tokenMs)
   }
   yield { type: "text-end", id: "text" }
@@ -84,18 +80,6 @@ function userMessageFor(script: Script): UIMessage {
   const id = unique()
   scripts.set(id, script)
   return { id, role: "user", parts: [{ type: "text", text: "What happened next?" }] }
-}
-
-/** Returns the time at which each token has arrived. */
-async function receive(response: Response): Promise<number[]> {
-  const [decoder, arrivals] = [new TextDecoder(), [] as number[]]
-  for await (const bytes of valuesOf(response.body!)) {
-    for (const [, index] of decoder.decode(bytes).matchAll(/<(\d+)>/g)) {
-      assert.equal(Number(index), arrivals.length, "a token is missing or doubled")
-      arrivals.push(performance.now())
-    }
-  }
-  return arrivals
 }
 
 // Only the tokens that the model sends after the reader has come show its delay.
@@ -135,20 +119,9 @@ async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean):
   await Promise.all([stopped, received])
 }
 
-/** The chats begin within a second. */
-function inAllChats(work: (index: number) => Promise<void>): Promise<unknown> {
-  return Promise.all(
-    range(0, chatCount).map((i) => sleep((1000 * i) / chatCount + 50 * Math.random()).then(() => work(i))),
-  )
-}
-
 const other = newServer()
-const round = (turns: number) => inAllChats((i) => (load === "stops" ? stopFrom(other, i % 2 === 0) : converse(turns)))
+const round = (turns: number) =>
+  inChats(chatCount, (i) => (load === "stops" ? stopFrom(other, i % 2 === 0) : converse(turns)))
 await round(1) // The compiler and the connections become warm.
 delays = newDelays()
-console.log("measuring")
-const before = process.cpuUsage()
-await round(turnCount)
-const { user, system } = process.cpuUsage(before)
-const figures: Figures = { turns: chatCount * turnCount, cpuMs: (user + system) / 1000, delays }
-process.stdout.write(`${JSON.stringify(figures)}\n`, () => process.exit())
+await measureTurns(chatCount * turnCount, delays, () => round(turnCount))
