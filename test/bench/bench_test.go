@@ -31,9 +31,13 @@ func TestBenchmarks(t *testing.T) {
 	if testing.Short() {
 		rounds = roundsOr(1)
 	}
-	p := page{sections: selectedSections(t), origin: origin(t), rounds: rounds, results: map[string][]series{}}
+	p := page{sections: selectedSections(t), origin: origin(t), rounds: rounds, results: map[string][]series{},
+		searches: map[string]string{}}
 	starts := servers(t.TempDir())
 	for _, s := range p.sections {
+		if s.search != nil {
+			t.Run(s.title, func(t *testing.T) { p.searches[s.title] = s.search(t) })
+		}
 		for _, row := range s.rows {
 			t.Run(testName(row), func(t *testing.T) { p.results[row.name] = measureRow(t, row, rounds, starts) })
 		}

@@ -149,8 +149,13 @@ func timeRedirect(t *testing.T, url string) time.Duration {
 }
 
 // metricSum returns the sum of all series of a metric.
-func metricSum(t *testing.T, n node, name string) (sum float64) {
-	for line := range strings.Lines(string(download(t, n, "/metrics"))) {
+func metricSum(t *testing.T, n node, name string) float64 {
+	return sumOf(string(download(t, n, "/metrics")), name)
+}
+
+// sumOf returns this sum for the text of all metrics.
+func sumOf(metrics, name string) (sum float64) {
+	for line := range strings.Lines(metrics) {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
 			fields := strings.Fields(line)
 			v, _ := strconv.ParseFloat(fields[len(fields)-1], 64)

@@ -5,6 +5,7 @@
 //	servers_test.go     starts the servers
 //	measure_test.go     measures one load on several servers in alternating rounds
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
+//	search_test.go      how many answers one cluster carries; chats_test.go has its load
 //	capacity_test.go    the loads that read profiles or metrics
 //	walk_test.go        du and a backup of a million streams
 //	bench_test.go       runs all of this; page_test.go has the text and the tables of the page
@@ -12,6 +13,7 @@
 //	tier_test.go        make bench-tier
 //
 // sdk/js/test/turns.bench.ts adds the section on the turn of a chat; rival/recipe has its rival.
+// sdk/js/test/runs.bench.ts adds that on a run with tools; rival/dbos has its rival.
 //
 // To rewrite only some sections: make bench SECTIONS="Appends|Live".
 // To print only some rows: make bench ROWS="answers|in_memory" ROUNDS=7. A pattern has _ in place of a space.

@@ -59,6 +59,7 @@ type page struct {
 	origin   string // when and where they were measured
 	rounds   int
 	results  map[string][]series // by the name of the row
+	searches map[string]string   // the tables of searches, by the title of the section
 }
 
 // update returns the text of the page with a new introduction and the measured sections. Other sections stay.
@@ -71,6 +72,9 @@ func (p page) update(text string) string {
 	}
 	for _, s := range p.sections {
 		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, p.rounds, s.table(p.results))
+		if s.search != nil {
+			part = fmt.Sprintf("%s\n\n%s\n\n%s Rounds: 1.\n\n%s", s.title, s.text, p.origin, p.searches[s.title])
+		}
 		if at := slices.IndexFunc(parts, func(old string) bool { return strings.HasPrefix(old, s.title+"\n") }); at >= 0 {
 			parts[at] = part
 		} else {
@@ -83,6 +87,7 @@ func (p page) update(text string) string {
 // summary returns only the measured rows.
 func (p page) summary() (text string) {
 	for _, s := range p.sections {
+		text += p.searches[s.title]
 		if slices.ContainsFunc(s.rows, func(r row) bool { return len(p.results[r.name]) > 0 }) {
 			text += "\n" + s.table(p.results)
 		}
@@ -95,6 +100,9 @@ const unavailable = "not available on this machine"
 
 func (p page) isComplete() bool {
 	for _, s := range p.sections {
+		if s.search != nil && p.searches[s.title] == "" {
+			return false
+		}
 		for _, r := range s.rows {
 			all := p.results[r.name]
 			if len(all) < len(r.servers) || slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable }) {

@@ -14,6 +14,9 @@ type section struct {
 	costs       bool // The table shows the CPU time and the written bytes of appends.
 	columns     bool // Each value has its own column. All rows have the same values.
 	rows        []row
+
+	// search replaces the rows, and returns the table. It is empty if the search is incomplete.
+	search func(*testing.T) string
 }
 
 // row is a load.
@@ -44,6 +47,7 @@ type value struct {
 // sections returns all loads. Each server of a row adds about 4 s to each round.
 func sections() []section {
 	return []section{
+		searchSection(),
 		pacedSection(),
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
 			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower.\n\n" +
