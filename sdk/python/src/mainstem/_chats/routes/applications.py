@@ -80,13 +80,7 @@ async def _chunks_of(reply: Reply) -> AsyncGenerator[bytes, None]:
         if reply.body:
             yield reply.body
         return
-    chunks, keep_alive = reply.body, reply.keep_alive
-
-    async def read() -> bytes | None:
-        impatience()
-        return await anext(chunks, None)
-
-    reading = asyncio.create_task(read())
+    reading, keep_alive = _ReadAhead(reply.body), reply.keep_alive
     try:
         # A WSGI server sends the headers only with the first chunk.
         chunk: bytes | None = keep_alive.text() if keep_alive else b""
@@ -97,13 +91,66 @@ async def _chunks_of(reply: Reply) -> AsyncGenerator[bytes, None]:
                 if reply.at_hand_over == "break":
                     raise BrokenResponseError
                 return
-            if not (await asyncio.wait([reading], timeout=_times.KEEP_ALIVE_SECONDS))[0]:
+            if not await reading.is_ready_within(_times.KEEP_ALIVE_SECONDS):
                 chunk = keep_alive.text() if keep_alive else b""
-            elif (chunk := reading.result()) is not None:
-                reading = asyncio.create_task(read())
-                if keep_alive:
-                    keep_alive.notice(chunk)
+            elif (chunk := reading.take()) is not None and keep_alive:
+                keep_alive.notice(chunk)
     finally:
-        reading.add_done_callback(lambda task: task.cancelled() or task.exception())
-        if not reading.cancel():
-            await chunks.aclose()
+        await reading.close()
+
+
+class _ReadAhead:
+    """Reads the next chunk of a body while its caller sends the last one. All chunks share a task and a timer."""
+
+    def __init__(self, chunks: AsyncGenerator[bytes, None]) -> None:
+        self._chunk: bytes | None = None
+        self._changed, self._taken = asyncio.Event(), asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+        self._task = asyncio.create_task(self._read(chunks))
+        self._task.add_done_callback(self._on_end)
+
+    async def is_ready_within(self, seconds: float) -> bool:
+        """Waits for a chunk or the end."""
+        loop = self._task.get_loop()
+        deadline = loop.time() + seconds
+        while self._chunk is None and not self._task.done():
+            if loop.time() >= deadline:
+                return False
+            # The timer of an earlier call is due first, and only causes another round.
+            self._timer = self._timer or loop.call_at(deadline, self._on_timer)
+            self._changed.clear()
+            await self._changed.wait()
+        return True
+
+    def take(self) -> bytes | None:
+        """Returns the chunk that is ready, or None at the end. It raises the exception of the body."""
+        if self._chunk is None:
+            return self._task.result()
+        chunk, self._chunk = self._chunk, None
+        self._taken.set()
+        return chunk
+
+    async def close(self) -> None:
+        """Ends the body. It does not wait for a read that it interrupts."""
+        if self._task.cancel() and self._chunk is not None:
+            await asyncio.wait([self._task])
+
+    async def _read(self, chunks: AsyncGenerator[bytes, None]) -> None:
+        impatience()
+        async with aclosing(chunks):
+            async for chunk in chunks:
+                self._chunk = chunk
+                self._changed.set()
+                self._taken.clear()
+                await self._taken.wait()
+
+    def _on_timer(self) -> None:
+        self._timer = None
+        self._changed.set()
+
+    def _on_end(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled():
+            task.exception()
+        if self._timer:
+            self._timer.cancel()
+        self._changed.set()

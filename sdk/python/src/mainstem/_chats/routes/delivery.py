@@ -99,12 +99,13 @@ class Delivery:
         return self._run.is_full or self.outbox.is_full
 
     def add_event(self, record: Json) -> None:
-        self._run.add(record)
+        message = encode(record)
+        self._run.add(record, message)
         if control_of(record):
             if self.can_resume:
                 self.add_placeholder(record)
         elif self.format != "raw":
-            self._send_event(sse.text_of(self.format, record))
+            self._send_event(sse.text_of(self.format, record, message))
 
     def add_placeholder(self, record: object = None) -> None:
         if self.format == "ai-sdk":

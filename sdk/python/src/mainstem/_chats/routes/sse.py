@@ -58,10 +58,13 @@ def with_id(event: bytes, id: EventId) -> bytes:
     return b"%b\n%b\n\n" % (event, id.line())
 
 
-def text_of(format: Format, record: Any) -> bytes:
-    """Returns the event for a stored object. A user message that has entered the answer gets the form of the format."""
+def text_of(format: Format, record: Any, message: bytes | None = None) -> bytes:
+    """Returns the event for a stored object. A user message that has entered the answer gets the form of the format.
+
+    `message` is the JSON of the object, if the caller has it.
+    """
     if format == "ai-sdk" or record.get("type") != "steering-message":
-        return b"data: " + encode(record)
+        return b"data: " + (message or encode(record))
     if format == "ag-ui":
         return b"data: " + encode({"type": "CUSTOM", "name": "steering-message", "value": record})
     return b"event: steering-message\ndata: " + encode(record)

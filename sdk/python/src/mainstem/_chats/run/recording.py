@@ -48,13 +48,13 @@ class Recording:
         if self._queue_has_effect:
             self._hurry()
 
-    def add(self, record: object) -> None:
+    def add(self, record: object, message: bytes | None = None) -> None:
         if self._stated != "failed":
             self._stated = outcome_of_event(record) or self._stated
         if self.events:
             self.events.add(record)
         if not self.is_given_up:
-            message = encode(record)
+            message = message or encode(record)
             self._size += len(message) + MESSAGE_OVERHEAD
             (self.writer.put if self.writer else self._queue.append)(message)
             if has_effect(record):

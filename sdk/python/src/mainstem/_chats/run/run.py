@@ -170,10 +170,11 @@ class Run:
             entering.add_done_callback(lambda _: self.notify())
             await self.until(lambda: entering.done() or self.state is State.WAITING, seconds)
 
-    def add(self, record: object) -> None:
+    def add(self, record: object, message: bytes | None = None) -> None:
+        """`message` is the JSON of the record, if the caller has it."""
         if self.is_active:
             self.hear()
-            self.recording.add(record)
+            self.recording.add(record, message)
 
     def hear(self) -> None:
         """Takes note that the model is not silent."""
