@@ -27,7 +27,7 @@ const (
 	answerMs    = chatTokens * tokenMs // The number of answers rises for this time, which is also the warm-up.
 	thinkMs     = 200                  // at least, from a user message to the first token
 	joinMs      = 1000                 // from a user message to the request of the second reader
-	windowMs    = 6000                 // of the measurement
+	windowMs    = 5000                 // of the measurement
 	behindMsMax = 1000
 	chatsEndMs  = answerMs + windowMs + behindMsMax + tokenMs
 )
