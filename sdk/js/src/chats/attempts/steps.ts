@@ -283,15 +283,16 @@ export class Steps {
       this.#pump.count++
       if (!pulled.done && this.#skips(pulled.value)) continue
       const event = pulled.done ? undefined : this.#withKeptError(pulled.value)
-      if (event && (await this.#leavesBefore(event))) return
+      // A repetition must not become due between `#skips` and `#followRepetition`, so only a hand-over waits here.
+      if (event && this.#isDueToLeave(event) && (await this.#leavesBefore(event))) return
       this.#followRepetition(event)
-      yield* this.#errorsBefore(event)
+      for (const error of this.#errorsBefore(event)) yield error
       if (!event) return
       // A user can respond at once. If the response of the model is whole, the same append therefore keeps the request.
       if (event.type === "tool-approval-request" && !event.isAutomatic && this.#held.has(event.toolCallId))
         ahead = next()
       const isLast = !!ahead && (await endsStep(ahead))
-      yield* this.#pass(event)
+      for (const passed of this.#pass(event)) yield passed
       if (isLast) await this.#add({ mainstem: "saved" })
       if (!hasEffect(event)) continue
       // The start of its tool stores a held call.
@@ -307,9 +308,12 @@ export class Steps {
   }
 
   // Without `prepareStep`, only the first event of a step shows that the loop goes on.
-  async #leavesBefore(event: UIMessageChunk): Promise<boolean> {
+  #isDueToLeave(event: UIMessageChunk): boolean {
     const followsStep = this.#boundaries.add(event)
-    if (!followsStep || this.#waits || !this.#owner.isLeaving()) return false
+    return followsStep && !this.#waits && this.#owner.isLeaving()
+  }
+
+  async #leavesBefore(event: UIMessageChunk): Promise<boolean> {
     if (event.type === "start-step") await this.save().catch(noop)
     else if (this.#calls.size) return false
     this.#owner.leave()
