@@ -11,6 +11,7 @@ import {
 } from "./errors.ts"
 import { Failover } from "./failover.ts"
 import { escapeName } from "./names.ts"
+import { type Reply, responseWith, WholeReply } from "./replies.ts"
 import { defaultRetryMs, isRepeatable, isTemporary, pauseMs, refusesLabels, uploadMs } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
@@ -136,8 +137,8 @@ export class Connection {
   }
 
   /** Sends a request for a stream, and throws unless it succeeds. */
-  stream(name: string, init?: RequestOptions, query = ""): Promise<Response> {
-    const isStream = (response: Response) => response.headers.has("Stream-Next-Offset") || isEventStream(response)
+  stream(name: string, init?: RequestOptions, query = ""): Promise<Reply> {
+    const isStream = (response: Reply) => response.headers.has("Stream-Next-Offset") || isEventStream(response)
     return this.request(this.basePath + escapeName(name) + query, init, isStream)
   }
 
@@ -150,11 +151,7 @@ export class Connection {
   }
 
   /** Throws unless the request succeeds. An unexpected response comes from another kind of server. */
-  async request(
-    path: string,
-    init: RequestOptions = {},
-    isExpected?: (response: Response) => boolean,
-  ): Promise<Response> {
+  async request(path: string, init: RequestOptions = {}, isExpected?: (response: Reply) => boolean): Promise<Reply> {
     // No cache answers a POST, and with "no-store" Chromium would send a preflight request before each one.
     const response = await this.send(path, { ...(init.method !== "POST" && { cache: "no-store" }), ...init })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${urlOf(response)}`)
@@ -163,9 +160,10 @@ export class Connection {
   }
 
   /** Returns the first response that a repetition would not change, or the last one. */
-  async send(path: string, init: RequestOptions = {}): Promise<Response> {
-    const headers = new Headers(this.#options.headers)
-    new Headers(init.headers).forEach((value, name) => headers.set(name, value))
+  async send(path: string, init: RequestOptions = {}): Promise<Response | WholeReply> {
+    const common = this.#options.headers
+    const headers = new Headers(common ?? init.headers)
+    if (common) new Headers(init.headers).forEach((value, name) => headers.set(name, value))
     const credentials = this.#credentials
     const { token, retrySeconds } = this.#options
     let bearer = init.keepsToken || typeof token === "string" ? credentials?.last : undefined
@@ -177,7 +175,7 @@ export class Connection {
       const node = this.#failover.current
       let retryMsMax = Infinity
       let sentAt = 0
-      let response: Response | undefined, error: unknown
+      let response: Response | WholeReply | undefined, error: unknown
       try {
         if (credentials) {
           bearer ??= await credentials.get(init.signal, rejected)
@@ -226,7 +224,7 @@ export class Connection {
   }
 
   // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.
-  async #attempt(node: number, path: string, init: RequestOptions, failures: number): Promise<Response> {
+  async #attempt(node: number, path: string, init: RequestOptions, failures: number): Promise<Response | WholeReply> {
     const url = this.nodes[node] + path
     const live = /[?&]live=(\w+)/.exec(path)?.[1]
     const silenceMs = init.silenceMs ?? (live ? times.liveSilenceMs : times.silenceMs) + uploadMs(init.body, failures)
@@ -264,20 +262,21 @@ export class Connection {
       this.#contacted = true
       const stream = response.body?.getReader && response.body
       this.#cannotStream = !stream && response.body !== null
-      let body: BodyInit | null
+      const lastUrl = response.url || url
       if (isEventStream(response)) {
         if (!stream) throw cannotStream()
         clearTimeout(timer!)
-        body = readableOf((cancelled) => {
+        const events = readableOf((cancelled) => {
           cancelled.onabort = () => attempt.abort()
           return wholeEvents(chunks(stream), init.signal)
         })
-      } else {
-        const whole = stream ? chunks(stream) : [new Uint8Array(await response.arrayBuffer())]
-        body = await join(init.part && response.status === 200 ? cut(whole, init.part) : whole)
-        attempt.abort(finished)
+        return responseWith(events, response, lastUrl)
       }
-      return Object.defineProperty(new Response(body, response), "url", { value: response.url || url })
+      const whole = stream ? chunks(stream) : [new Uint8Array(await response.arrayBuffer())]
+      const bytes = await join(init.part && response.status === 200 ? cut(whole, init.part) : whole)
+      attempt.abort(finished)
+      // A runtime without streams can also lack TextDecoder.
+      return stream ? new WholeReply(bytes, response, lastUrl) : responseWith(bytes, response, lastUrl)
     } catch (cause) {
       attempt.abort()
       if (cause instanceof InvalidRequestError) throw cause
@@ -304,11 +303,11 @@ function cannotStream(): Error {
   return new InvalidRequestError("This fetch cannot stream. Use another, or live: false.")
 }
 
-function foreign(response: Response): Error {
+function foreign(response: Reply): Error {
   return new WrongUrlError(`The response of ${urlOf(response)} is not from Mainstem, or lacks headers. ${urlRemedy}`)
 }
 
-function urlOf({ url }: Response): string {
+function urlOf({ url }: Reply): string {
   return url.split("?")[0]!
 }
 
@@ -358,6 +357,6 @@ async function* wholeEvents(chunks: AsyncIterable<Uint8Array>, signal: AbortSign
   }
 }
 
-export function isEventStream(response: Response): boolean {
+export function isEventStream(response: Reply): boolean {
   return response.ok && !!response.headers.get("Content-Type")?.startsWith("text/event-stream")
 }

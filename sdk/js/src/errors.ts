@@ -133,7 +133,10 @@ shareWithCopies({
 export const urlRemedy = "Set url to the address of a node."
 
 /** Returns the error for a failed response. `request` names the method and the URL, without the query. */
-export async function errorOf(response: Response, request: string): Promise<MainstemError> {
+export async function errorOf(
+  response: { status: number; json(): Promise<unknown> },
+  request: string,
+): Promise<MainstemError> {
   const { status } = response
   const problem = (await response.json().catch(() => null)) as {
     reason?: string

@@ -1,6 +1,7 @@
 // Chooses the connection for each live read, because a browser opens only a few.
 import type { Connection, RequestOptions } from "./connection.ts"
 import { ignore, NotFoundError } from "./errors.ts"
+import type { Reply } from "./replies.ts"
 import { type Part, partsMax, type ServerEvent, SharedReads } from "./shared-reads.ts"
 import { childOf, noop, sleep, unlessAborted, within } from "./streams.ts"
 import { times } from "./times.ts"
@@ -148,10 +149,10 @@ export async function whileHidden(signal: AbortSignal): Promise<void> {
  * applies.
  */
 export async function whenCreated(
-  probe: () => Promise<Response>,
-  wait: (signal: AbortSignal) => Promise<Response>,
+  probe: () => Promise<Reply>,
+  wait: (signal: AbortSignal) => Promise<Reply>,
   signal: AbortSignal,
-): Promise<Response> {
+): Promise<Reply> {
   let response = await probe().catch(ignore(NotFoundError))
   if (response) return response
   const end = childOf(signal)

@@ -5,6 +5,7 @@ import { labelHeaders, type Labels } from "./labels.ts"
 import { canonicalName, escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
+import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
 import { noop, sleep, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
@@ -121,7 +122,7 @@ export class Mainstem extends Reader {
   }
 
   /** @internal Returns the writer of a stream whose PUT has got this response. */
-  writerAfter<T = unknown>(put: Response, name: string, options: CreateOptions & LeaseOptions): Writer<T> {
+  writerAfter<T = unknown>(put: Response | Reply, name: string, options: CreateOptions & LeaseOptions): Writer<T> {
     return new Writer(this.connection, this.#sharing, name, options, put)
   }
 
@@ -295,7 +296,7 @@ export class Mainstem extends Reader {
     return response?.headers.get("Stream-Extensions")?.split(", ").includes(extension) === false
   }
 
-  #put(name: string, options: CreateOptions): Promise<Response> {
+  #put(name: string, options: CreateOptions): Promise<Reply> {
     const headers: Record<string, string> = {
       "Content-Type": "application/json",
       ...options.headers,

@@ -65,6 +65,8 @@ interface Append {
   isSent?: boolean
   /** `nextIndex` is the number of the message after this append. */
   outcome?: { nextIndex?: number | undefined; error?: Error }
+  /** The wait that the callers of collected messages share. */
+  collected?: Promise<NonNullable<Append["outcome"]>>
   /** Wakes the callers. */
   waiters: Set<() => void>
 }
@@ -144,7 +146,10 @@ export class Producer {
     append.create ??= create
     this.backlog += length
     Object.assign(append.headers, headers)
-    const { nextIndex, error } = await this.#outcomeOf(append)
+    const sharesWait = append.isHeld && !this.#options.isShared
+    const { nextIndex, error } = await (sharesWait
+      ? (append.collected ??= this.#outcomeOf(append))
+      : this.#outcomeOf(append))
     if (error) throw error
     return nextIndex === undefined ? undefined : nextIndex - append.messages.length + position
   }

@@ -4,6 +4,7 @@ import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError 
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
 import { escapeName } from "./names.ts"
+import { type Reply, WholeReply } from "./replies.ts"
 import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
 import { childOf, noop, sleep } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"
@@ -419,7 +420,8 @@ export class Reader {
     const body = bytes.byteLength ? bytes : null
     const signal = init?.signal ?? (input as Request).signal
     const { part }: RequestOptions = init ?? {} // Only this package passes it.
-    return this.connection.send(request.url.slice(node.length), { method, headers, signal, body, part })
+    const reply = await this.connection.send(request.url.slice(node.length), { method, headers, signal, body, part })
+    return reply instanceof WholeReply ? reply.toResponse() : reply
   }
 
   async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {
@@ -441,7 +443,7 @@ export class Reader {
         await sleep(2 * times.momentMs * Math.random(), signal)
       },
       async poll(init) {
-        const isJson = ({ headers }: Response) => !!headers.get("Content-Type")?.startsWith("application/json")
+        const isJson = ({ headers }: Reply) => !!headers.get("Content-Type")?.startsWith("application/json")
         // A shared request has no such filter, so only `selected` applies it.
         const path = listPath(prefix, { ...options, withoutLabel: undefined })
         const response = await connection.request(`${path}&limit=1000&ticket=new`, init, isJson)
@@ -503,7 +505,7 @@ export class Reader {
       const live = `${query()}&live=sse${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ""}`
       return this.connection.stream(name, { signal, keepsToken: true }, live)
     }
-    let connecting: Promise<Response> | undefined
+    let connecting: Promise<Reply> | undefined
     let index: number | undefined // The events of older nodes have no numbers.
     for (let keepsToken = false; !connecting; keepsToken = true) {
       const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), name)
@@ -535,7 +537,7 @@ export class Reader {
   }
 }
 
-export function infoOf({ headers }: Response): StreamInfo {
+export function infoOf({ headers }: Reply): StreamInfo {
   const nextIndex = headers.get("Stream-Next-Index")
   return {
     offset: headers.get("Stream-Next-Offset") ?? "",
@@ -558,7 +560,7 @@ function selected(entries: StreamEntry[], { labels = {}, withoutLabel }: ListOpt
   return Object.keys(labels).length ? entries.filter((entry) => entry.labels) : entries
 }
 
-async function batchOf<T>(response: Response, name: string): Promise<Batch<T>> {
+async function batchOf<T>(response: Reply, name: string): Promise<Batch<T>> {
   const index = firstIndexOf(response, name)
   const { offset, closed } = infoOf(response)
   const messages = (await response.json()) as T[]
@@ -591,7 +593,7 @@ function isSame(a: unknown[], b: unknown[]): boolean {
   return a.length === b.length && a.every((value, i) => value === b[i])
 }
 
-function firstIndexOf(response: Response, name: string): number | undefined {
+function firstIndexOf(response: Reply, name: string): number | undefined {
   if (!/^application\/json/i.test(response.headers.get("Content-Type")!)) {
     throw new InvalidRequestError(`${name} is not a JSON stream. Use another client.`)
   }

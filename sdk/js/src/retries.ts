@@ -23,12 +23,12 @@ export function isTemporary(status: number): boolean {
 }
 
 /** An upgrade can take days, and the caller can write without labels meanwhile. */
-export async function refusesLabels(headers: Headers, response: Response): Promise<boolean> {
+export async function refusesLabels(headers: Headers, response: { clone(): Pick<Response, "text"> }): Promise<boolean> {
   return headers.has("Stream-Labels") && (await response.clone().text()).includes('"UPGRADE_UNFINISHED"')
 }
 
 /** Returns a limited `Retry-After`, and a random part of the backoff. */
-export function pauseMs(failures: number, response: Response | undefined): number {
+export function pauseMs(failures: number, response: Pick<Response, "headers"> | undefined): number {
   const retryAfterMs = Math.min(Number(response?.headers.get("Retry-After")) * 1000 || 0, times.retryAfterMsMax)
   return retryAfterMs + backoffMs(failures) * Math.random()
 }

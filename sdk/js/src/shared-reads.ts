@@ -1,5 +1,6 @@
 // Lets several live reads share one request, and parses its SSE.
 import { type Connection, isEventStream } from "./connection.ts"
+import type { Reply } from "./replies.ts"
 import { noop, sleep, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 
@@ -170,7 +171,7 @@ interface PartEvent {
 }
 
 /** Returns the events of each chunk that has some. `Connection` returns only chunks of whole events. */
-export async function* eventsOf(response: Response): AsyncGenerator<ServerEvent[], void> {
+export async function* eventsOf(response: Reply): AsyncGenerator<ServerEvent[], void> {
   const decoder = new TextDecoder()
   for await (const chunk of valuesOf(response.body!)) {
     const events = []

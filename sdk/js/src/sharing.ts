@@ -3,6 +3,7 @@
 import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"
+import type { Reply } from "./replies.ts"
 import { noop } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
 
@@ -111,7 +112,7 @@ export class Sharing {
   }
 
   /** Stores an append. `alone` sends it as a single request with the given headers. */
-  async store(post: Post, alone: (headers: Record<string, string>) => Promise<Response>): Promise<Stored> {
+  async store(post: Post, alone: (headers: Record<string, string>) => Promise<Reply>): Promise<Stored> {
     if (!this.#isPossible || !fitsPart(post)) return storedOf(await alone(post.headers))
     const now = performance.now()
     const lane = this.#laneOf(post, now)
@@ -230,6 +231,6 @@ function fieldsOf({ post: { name, headers, body }, ticket }: Part): object {
   }
 }
 
-function storedOf(response: Response): Stored {
+function storedOf(response: Reply): Stored {
   return { status: response.status, nextIndex: infoOf(response).nextIndex }
 }

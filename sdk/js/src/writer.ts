@@ -11,6 +11,7 @@ import {
 import { labelHeaders, type LabelOptions, type Labels } from "./labels.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
+import type { Reply } from "./replies.ts"
 import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
 import { times } from "./times.ts"
@@ -140,7 +141,7 @@ export class Writer<T = unknown> {
     sharing: Sharing,
     name: string,
     options: CreateOptions & LeaseOptions,
-    put: Response,
+    put: Reply,
   ) {
     this.name = name
     this.signal = this.#aborted.signal
@@ -381,7 +382,7 @@ export class Writer<T = unknown> {
     return new LeaseExpiredError(text, { status: error.status, reason: error.reason, cause: error })
   }
 
-  #request(init: RequestOptions, query?: string): Promise<Response> {
+  #request(init: RequestOptions, query?: string): Promise<Reply> {
     return this.#connection.stream(this.name, { ...init, keepsToken: true }, query)
   }
 

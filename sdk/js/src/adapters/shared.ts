@@ -120,9 +120,14 @@ export function forUser<E>(error: E): E | MainstemError {
 /** Returns a handler for `catch` that reports an error of the store, and throws that of `forUser`. */
 export function failForUser(options: BackgroundOptions): (error: unknown) => never {
   return (error) => {
-    if (error instanceof MainstemError && !(error instanceof NotFoundError)) report(error, options)
-    throw forUser(error)
+    throw reportedForUser(error, options)
   }
+}
+
+/** Reports an error of the store, and returns that of `forUser`. */
+export function reportedForUser(error: unknown, options: BackgroundOptions): unknown {
+  if (error instanceof MainstemError && !(error instanceof NotFoundError)) report(error, options)
+  return forUser(error)
 }
 
 /** Throws the error of `forUser` with its status, for a handler of the application. A wrong argument keeps its text. */

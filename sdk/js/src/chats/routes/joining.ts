@@ -30,7 +30,7 @@ export async function* joinRun(
         else {
           const chunks = await rewinder.add(effective)
           if (!chunks) return yield restartChunk
-          yield* chunks
+          for (const chunk of chunks) yield chunk
         }
       }
     }
@@ -61,7 +61,7 @@ export async function* forAsker(
     }
     const chunks = rewinder ? await rewinder.add(record) : mainstem === undefined ? [record] : []
     if (!chunks) return yield restartChunk
-    yield* chunks
+    for (const chunk of chunks) yield chunk // `yield*` would wrap the array in an async iterator for each token.
   }
 }
 

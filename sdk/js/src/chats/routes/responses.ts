@@ -1,9 +1,9 @@
 // The forms of a response: the events of a run as SSE, the name of its stream, and a view as JSON.
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
-import { readForUser } from "../../adapters/shared.ts"
+import { reportedForUser } from "../../adapters/shared.ts"
 import { MainstemError, NotFoundError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
-import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
+import { noop } from "../../streams.ts"
 import { times } from "../../times.ts"
 import { showFiles } from "../format/file-parts.ts"
 import type { ChatsOptions } from "../format/options.ts"
@@ -71,24 +71,33 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
 export function cutAt(response: Response, subscribe: (cut: () => void) => () => void, resumes: boolean): Response {
   const { body, headers } = response
   if (!body || !headers.get("Content-Type")?.startsWith("text/event-stream")) return response
-  async function* bytes(cancelled: AbortSignal) {
-    const end = childOf(cancelled)
-    const forget = subscribe(() => end.abort())
-    try {
-      if (end.signal.aborted) body!.cancel().catch(noop)
-      else yield* valuesOf(body!, end.signal)
-    } catch (error) {
-      if (!end.signal.aborted) throw error
-    } finally {
+  const reader = body.getReader()
+  let forget: (() => void) | undefined
+  let isCut = false
+  const cut = () => {
+    isCut = true
+    reader.cancel().catch(noop)
+  }
+  const source: UnderlyingDefaultSource<Uint8Array> = {
+    async pull(controller) {
+      forget ??= subscribe(cut)
+      try {
+        const next = await reader.read()
+        if (!next.done) return controller.enqueue(next.value)
+      } catch (error) {
+        forget()
+        throw error
+      }
       forget()
-    }
-    if (end.signal.aborted && !resumes) yield new TextEncoder().encode(`data: ${JSON.stringify(movedChunk)}\n\n`)
+      if (isCut && !resumes) controller.enqueue(new TextEncoder().encode(`data: ${JSON.stringify(movedChunk)}\n\n`))
+      controller.close()
+    },
+    cancel() {
+      forget?.()
+      cut()
+    },
   }
-  const source = (cancelled: AbortSignal) => {
-    cancelled.addEventListener("abort", () => void body.cancel().catch(noop)) // The generator may not have begun.
-    return bytes(cancelled)
-  }
-  return new Response(readableOf(source), response)
+  return new Response(new ReadableStream(source, { highWaterMark: 0 }), response)
 }
 
 /** Without a view, nothing has changed. */
@@ -148,8 +157,9 @@ async function* eventsOf(
   hasReasons: boolean,
 ): AsyncGenerator<string, void> {
   try {
-    for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
-  } catch (error) {
+    for await (const chunk of read()) yield JSON.stringify(chunk)
+  } catch (cause) {
+    const error = reportedForUser(cause, options)
     const mainstemReason = hasReasons ? reasonOf(error) : undefined
     yield JSON.stringify({ type: "error", errorText: (error as Error).message, mainstemReason })
   }

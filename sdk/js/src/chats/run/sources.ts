@@ -35,27 +35,32 @@ export function withFewerPreviews(
   onHeld: () => void,
 ): Puller<UIMessageChunk> {
   const previews = new Previews()
+  let leaving: UIMessageChunk[] = []
+  let pulled: ReturnType<typeof next> | undefined
+  let isDone = false
+  let held = 0
   // A source goes on when it is pulled, so no pull begins before the caller has taken each event that has left.
-  async function* chunks(): AsyncGenerator<UIMessageChunk, void> {
-    for (let held = 0; ;) {
-      for (const chunk of previews.take(performance.now())) yield chunk
-      const pulled = next()
-      for (let dueAt; (dueAt = previews.dueAt) !== undefined;) {
-        if (await within(Math.max(0, Math.min(dueAt - performance.now(), times.outageMs)), pulled)) break
-        for (const chunk of previews.take(performance.now())) yield chunk
+  const pull = async (): ReturnType<typeof next> => {
+    while (!leaving.length && !isDone) {
+      const { dueAt } = previews
+      if (dueAt !== undefined) {
+        leaving = previews.take(performance.now())
+        if (leaving.length) break
+        pulled ??= next()
+        if (!(await within(Math.max(0, Math.min(dueAt - performance.now(), times.outageMs)), pulled))) continue
       }
-      const result = await pulled
-      if (result.done) return yield* previews.take(Infinity)
-      const leaving = previews.add(result.value, performance.now())
-      for (const chunk of leaving) yield chunk
-      if (leaving.length) continue
+      const result = await (pulled ?? next())
+      pulled = undefined
+      isDone = !!result.done
+      leaving = result.done ? previews.take(Infinity) : previews.add(result.value, performance.now())
+      if (leaving.length || isDone) break
       onHeld()
       // A source that never waits would keep timers and responses from running.
       if (++held % 256 === 0) await sleep(0)
     }
+    return leaving.length ? { value: leaving.shift()! } : { done: true }
   }
-  const paced = chunks()
-  return { next: () => paced.next(), cancel }
+  return { next: pull, cancel }
 }
 
 /** Stores the files in the chunks while `isWanted` holds, and returns the chunks with their references. */

@@ -55,6 +55,7 @@ export type StartChunk = Extract<UIMessageChunk, { type: "start" }>
 
 /** The number of the last messages among which a request looks for its own. */
 export const recentMessages = 16
+const notedLengthMax = 16 * 1024
 
 export class Turn {
   readonly id: string
@@ -65,10 +66,12 @@ export class Turn {
   earlierAnswer: UIMessageChunk[] | undefined
   /** The end of the log that a try to enter has last seen. */
   offset: string | undefined
-  /** What the model has returned, with the events that the earlier attempts have kept. */
-  readonly events = new Events()
   protected readonly chat: Chat
   readonly #overlap: Overlap
+  readonly #events = new Events()
+  // The chunks that `#events` lacks. A token alone finds the caches of the CPU cold, and costs several times as much.
+  #noted: string[] = []
+  #notedLength = 0
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
   readonly #attempt: OfAttempt | undefined
@@ -91,6 +94,12 @@ export class Turn {
     this.events.attempts = attempt?.number ?? 1
     const { events = [], inPlace = [] } = attempt?.taken?.kept ?? {}
     for (const event of [...events, ...inPlace]) this.events.add(event)
+  }
+
+  /** What the model has returned so far, with the events that the earlier attempts have kept. */
+  get events(): Events {
+    this.#addNoted()
+    return this.#events
   }
 
   /** The tab has chosen the ID, so a stop or a repetition of the request can come first. */
@@ -147,7 +156,9 @@ export class Turn {
 
   /** Takes the JSON of the next chunk of the answer. */
   note(json: string): void {
-    this.events.add(JSON.parse(json))
+    this.#noted.push(json)
+    this.#notedLength += json.length
+    if (this.#notedLength > notedLengthMax) this.#addNoted()
   }
 
   /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
@@ -278,6 +289,12 @@ export class Turn {
   // An earlier attempt has begun the turn.
   get #taken(): Taken | undefined {
     return this.#attempt?.taken
+  }
+
+  #addNoted(): void {
+    for (const json of this.#noted) this.#events.add(JSON.parse(json))
+    this.#noted = []
+    this.#notedLength = 0
   }
 
   async #end(events: Events, outcome: Outcome, mayBeDeleted: boolean): Promise<void> {
