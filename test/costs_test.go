@@ -21,7 +21,7 @@ import (
 
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
 const (
-	switchesMax    = 6 // to the connection, to the batch, to Raft, to the state machine, and back through the batch
+	switchesMax    = 4 // to the connection, to Raft, to the state machine, and back to the connection
 	allocationsMax = 70
 )
 

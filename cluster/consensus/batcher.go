@@ -53,7 +53,8 @@ type batchLimits struct{ bytes, commands, envelopes int }
 
 // batchSender processes the batches of a batcher.
 type batchSender interface {
-	// send processes a batch and finishes it.
+	// send processes a batch and finishes it. It can leave the rest to another goroutine; the batch stays in flight until
+	// it is finished.
 	send(b *batch)
 	// inFlightMax returns the number of batches that may be in flight.
 	inFlightMax() int
@@ -111,6 +112,16 @@ func (b *batch) endsBefore(ctx context.Context) bool {
 	}
 }
 
+// endsBeforeTime is endsBefore for a deadline. It needs no timer for a finished batch.
+func (b *batch) endsBeforeTime(deadline time.Time) bool {
+	if tasks.IsClosed(b.done) {
+		return true
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	return b.endsBefore(ctx)
+}
+
 // wait waits for the results of the envelope at position i.
 func (b *batch) wait(i int) ([]stream.Result, error) {
 	<-b.done
@@ -137,6 +148,12 @@ func newBatcher(limits batchLimits, sender batchSender, loops *tasks.Group) *bat
 //
 // If ctx cannot end and the batch is due, add sends the batch itself. This saves two goroutine switches.
 func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batch, int, error) {
+	return q.addBefore(ctx, time.Time{}, envelope, commands)
+}
+
+// addBefore is add with a deadline for the wait for room. Unlike that of a context, it needs no timer while there is room.
+// Zero means no deadline.
+func (q *batcher) addBefore(ctx context.Context, deadline time.Time, envelope []byte, commands int) (*batch, int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for dismissals := q.dismissals; ; {
@@ -167,7 +184,7 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			}
 			return b, position, nil
 		}
-		if err := q.waitForRoom(ctx); err != nil {
+		if err := q.waitForRoom(ctx, deadline); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -200,9 +217,14 @@ func (q *batcher) batchFor(bytes, commands int) *batch {
 }
 
 // waitForRoom waits until a batch leaves the queue. The caller holds mu.
-func (q *batcher) waitForRoom(ctx context.Context) error {
+func (q *batcher) waitForRoom(ctx context.Context, deadline time.Time) error {
 	if q.waiting >= waitersMax {
 		return ErrBusy
+	}
+	if !deadline.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, deadline, errQueuedTooLong)
+		defer cancel()
 	}
 	room := q.room
 	q.waiting++
@@ -297,7 +319,18 @@ func (q *batcher) run() {
 	q.mu.Unlock()
 
 	q.sender.send(b)
+	if tasks.IsClosed(b.done) {
+		q.finished(b)
+		return
+	}
+	go func() {
+		<-b.done
+		q.finished(b)
+	}()
+}
 
+// finished removes a batch from those in flight, and sends the next one.
+func (q *batcher) finished(b *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight--

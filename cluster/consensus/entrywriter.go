@@ -76,13 +76,11 @@ func (w *entryWriter) write(envelope []byte, deadline time.Time, release func())
 	if err := w.membership.CheckCommands(envelope); err != nil {
 		return nil, peer.NoEffect(err)
 	}
-	ctx, cancel := context.WithDeadlineCause(context.Background(), deadline, errQueuedTooLong)
-	defer cancel()
-	b, i, err := w.batches.add(ctx, envelope, stream.CommandCount(envelope))
+	b, i, err := w.batches.addBefore(context.Background(), deadline, envelope, stream.CommandCount(envelope))
 	if err != nil {
 		return nil, peer.NoEffect(err)
 	}
-	if !b.endsBefore(ctx) {
+	if !b.endsBeforeTime(deadline) {
 		isAbandoned = true
 		go func() {
 			<-b.done
@@ -100,17 +98,52 @@ func (w *entryWriter) inFlightMax() int { return w.node.inFlightMax() }
 // has already delayed them.
 func (w *entryWriter) expectsMore() bool { return !w.node.single.Load() }
 
-// send implements batchSender. It writes the envelopes of a batch as one entry.
+// send implements batchSender. It writes the envelopes of a batch as one entry. It usually runs on the goroutine of a
+// caller with a deadline, so it leaves each long wait to another goroutine.
 func (w *entryWriter) send(b *batch) {
 	if time.Since(b.opened) > w.cfg.SubmitTimeout { // Callers that still wait repeat their envelopes.
 		b.fail(peer.NoEffect(errQueuedTooLong))
 		return
 	}
-	result, err := w.writeEntry(b.envelopes)
+	if isDamaged(w.cfg.Health) {
+		b.fail(peer.NoEffect(errDamagedLeader))
+		return
+	}
+	at, err := w.agreedTime(b.envelopes)
+	switch {
+	case err != nil:
+		b.fail(err)
+	case isAhead(w.machine.LogTime(), at):
+		go func() {
+			if err := w.rewindIfAhead(at); err != nil {
+				b.fail(err)
+				return
+			}
+			w.writeEntry(b, at)
+		}()
+	default:
+		w.writeEntry(b, at)
+	}
+}
+
+// writeEntry writes the entry of a batch. It can return before the batch is finished; see pendingEntries.applySoon.
+func (w *entryWriter) writeEntry(b *batch, at stream.Time) {
+	entry, err := w.entryOf(b.envelopes, at)
 	if err != nil {
 		b.fail(err)
 		return
 	}
+	w.pending.applySoon(w.node.current.Load(), entry, func(result any, err error) {
+		if err != nil {
+			b.fail(proposeError(err))
+			return
+		}
+		finishWithResult(b, result)
+	})
+}
+
+// finishWithResult finishes a batch with the result of fsm.Machine.ApplyBatch for its entry.
+func finishWithResult(b *batch, result any) {
 	switch r := result.(type) {
 	case []stream.Result:
 		if len(b.envelopes) == 1 {
@@ -127,18 +160,8 @@ func (w *entryWriter) send(b *batch) {
 		len(b.envelopes)))
 }
 
-// writeEntry writes one log entry and returns the result of fsm.Machine.ApplyBatch for it. It has no time limit.
-func (w *entryWriter) writeEntry(envelopes [][]byte) (any, error) {
-	if isDamaged(w.cfg.Health) {
-		return nil, peer.NoEffect(errDamagedLeader)
-	}
-	at, err := w.agreedTime(envelopes)
-	if err != nil {
-		return nil, err
-	}
-	if err := w.rewindIfAhead(at); err != nil {
-		return nil, err
-	}
+// entryOf returns the log entry for envelopes.
+func (w *entryWriter) entryOf(envelopes [][]byte, at stream.Time) ([]byte, error) {
 	level := w.membership.Level()
 	var limits stream.CountLimits // Without them, a single envelope needs no copy.
 	if slices.ContainsFunc(envelopes, stream.NeedsCountLimits) {
@@ -154,11 +177,7 @@ func (w *entryWriter) writeEntry(envelopes [][]byte) (any, error) {
 	if err := stream.SetFeatureLevel(entry, level); err != nil {
 		return nil, peer.Refuse("%v", err)
 	}
-	f := w.pending.apply(w.node.current.Load(), entry)
-	if err := f.Error(); err != nil {
-		return nil, proposeError(err)
-	}
-	return f.Response(), nil
+	return entry, nil
 }
 
 // writeEmpty commits an envelope without commands, and returns after this node has applied it.
@@ -216,11 +235,13 @@ func (w *entryWriter) agreedTime(envelopes [][]byte) (stream.Time, error) {
 	return stream.TimeOf(at), nil
 }
 
+func isAhead(logTime, at stream.Time) bool { return at.Add(stream.RewindMin) < logTime }
+
 // rewindIfAhead sets the time of the log back to at, if it is ahead of the clocks of most members.
 // This happens before the next entry, whose streams could otherwise expire at once.
 func (w *entryWriter) rewindIfAhead(at stream.Time) error {
 	logTime := w.machine.LogTime()
-	if at.Add(stream.RewindMin) >= logTime {
+	if !isAhead(logTime, at) {
 		return nil
 	}
 	ahead := time.UnixMilli(int64(logTime)).Sub(time.UnixMilli(int64(at)))

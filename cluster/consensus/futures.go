@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -32,39 +30,4 @@ func await(ctx context.Context, request func() raft.Future) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-}
-
-// pendingEntries measures for how long the entries of a leader have made no progress.
-type pendingEntries struct {
-	mu       sync.Mutex // guards the fields below
-	count    int
-	progress time.Time // when the last entry ended, or when the first of the pending ones began
-}
-
-// apply writes an entry, and returns its complete future. It has no time limit.
-func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
-	p.add(1)
-	defer p.add(-1)
-	future := r.Apply(entry, 0)
-	_ = future.Error() // The future keeps the error for the caller.
-	return future
-}
-
-func (p *pendingEntries) add(n int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count == 0 || n < 0 {
-		p.progress = time.Now()
-	}
-	p.count += n
-}
-
-// stalledFor returns 0 if no entry is pending.
-func (p *pendingEntries) stalledFor() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count == 0 {
-		return 0
-	}
-	return time.Since(p.progress)
 }

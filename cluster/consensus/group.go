@@ -100,6 +100,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 		sizes: measured(stores.Log), checkedBudget: cfg.TrailingBytes}
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
+	g.entries.pending.awaited = map[*byte]chan any{}
 	g.entries.forwarded.max = cfg.ForwardedBytes
 	g.entries.batches = newBatcher(batchLimits{bytes: cfg.MaxBatchBytes, commands: math.MaxInt,
 		envelopes: entryEnvelopesMax}, g.entries, new(tasks.Group)) // Close waits for these goroutines with a limit.
@@ -153,7 +154,8 @@ func (g *Group) Bootstrap(members []Member) error {
 // Start starts Raft. The stores contain the state of a group, or the leader of a group will send
 // it. Call Start once.
 func (g *Group) Start() error {
-	if err := g.node.start(timedMachine{g.machine, g.metrics}, g.stores, &g.reports, g.truncater.removableTo); err != nil {
+	machine := pendingMachine{timedMachine{g.machine, g.metrics}, &g.entries.pending}
+	if err := g.node.start(machine, g.stores, &g.reports, g.truncater.removableTo); err != nil {
 		return err
 	}
 	r := g.node.current.Load()
