@@ -19,7 +19,7 @@ const (
 	// leaderPause is the time until the next attempt to propose a batch, if the leader does not
 	// change before.
 	leaderPause = 20 * time.Millisecond
-	// envelopeCapacity is the initial size of the buffer for a command.
+	// envelopeCapacity is the initial size of the buffer for a command, without the body of an append.
 	envelopeCapacity = 256
 )
 
@@ -44,7 +44,11 @@ type proposer struct {
 // submitPlain is submit for a command as it is. An invalid command is rejected before it is added to a
 // batch, because the leader refuses a forwarded batch as a whole.
 func (p *proposer) submitPlain(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
-	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, envelopeCapacity)), c)
+	capacity := envelopeCapacity
+	if a, ok := c.(stream.Append); ok {
+		capacity += len(a.Body.Data)
+	}
+	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, capacity)), c)
 	if len(envelope) > entryBytesMax {
 		return stream.Result{}, ErrTooLarge
 	}
