@@ -33,7 +33,7 @@ func chunkKeyOf(s *stream.State, pos uint64, limit int) (key chunkKey, isLong bo
 	if s.End-pos <= uint64(limit) {
 		key.tail = s.End
 	}
-	return key, s.End-pos >= pooledBytesMin
+	return key, s.End-pos >= cachedBytesMin
 }
 
 type cachedChunk struct {
@@ -45,7 +45,9 @@ type cachedChunk struct {
 }
 
 const (
-	readOnceBytes = 4096 * lru.EntryBytes
+	// cachedBytesMin is the size from which a chunk is long.
+	cachedBytesMin = 64 << 10
+	readOnceBytes  = 4096 * lru.EntryBytes
 	// cachedChunkOverhead is the estimated memory of a cached chunk in addition to its data.
 	cachedChunkOverhead = 256
 )
@@ -73,7 +75,7 @@ func (c *chunkCache) get(key chunkKey) (chunk *cachedChunk, readBefore bool) {
 // the memo of read, so that the readers that have missed the cache at the same time share their events.
 func (c *chunkCache) add(key chunkKey, read *stream.Chunk) {
 	n := read.Len()
-	if n < pooledBytesMin {
+	if n < cachedBytesMin {
 		return
 	}
 	chunk, cost := &cachedChunk{body: read.Body, end: read.Next.Pos}, int64(n)

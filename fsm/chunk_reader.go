@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"math/bits"
 	"sync"
 
 	"mainstem/storage"
@@ -10,14 +11,21 @@ import (
 )
 
 // pooledBytesMin is the size from which chunks use a buffer that is reused.
-const pooledBytesMin = 64 << 10
+const pooledBytesMin = 16 << 10
+
+// chunkBuffers has a pool of *[]byte for the sizes up to each power of two. With one pool, the short last chunk of a
+// stream and the full chunks of the next one would replace each other's buffer.
+type chunkBuffers [bits.UintSize]sync.Pool
+
+// poolFor returns the pool whose buffers have less than twice n bytes. All of a buffer counts for the memory of its reader.
+func (p *chunkBuffers) poolFor(n int) *sync.Pool { return &p[bits.Len(uint(n-1))] }
 
 // chunkReader reads the data of one chunk. It uses the blocks in memory where possible, and the
 // database for the rest.
 type chunkReader struct {
 	state  *stream.State
 	blocks []*block
-	pool   *sync.Pool // of *[]byte
+	pools  *chunkBuffers
 	memory stream.Memory
 	pos    uint64
 	limit  int
@@ -197,8 +205,7 @@ func (c *chunkReader) copyData(b []byte) bool {
 func (c *chunkReader) allocate() bool {
 	n := int(min(c.state.End-c.pos, uint64(c.limit)))
 	if n >= pooledBytesMin {
-		// A much larger buffer is dropped, because all of it would count for the memory of the reader.
-		if b, _ := c.pool.Get().(*[]byte); b != nil && n <= cap(*b) && cap(*b) <= 2*n {
+		if b, _ := c.pools.poolFor(n).Get().(*[]byte); b != nil && n <= cap(*b) {
 			c.pooled, c.buffer = b, (*b)[:0]
 			return c.memory.Reserve(cap(*b))
 		}
@@ -216,7 +223,7 @@ func (c *chunkReader) allocate() bool {
 // release returns the buffer to the pool.
 func (c *chunkReader) release() {
 	if c.pooled != nil {
-		c.pool.Put(c.pooled)
+		c.pools.poolFor(cap(*c.pooled)).Put(c.pooled)
 		c.pooled = nil
 	}
 }

@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"mainstem/storage"
 	"mainstem/stream"
@@ -75,7 +74,7 @@ func (m *Machine) Follow(name stream.Name, changed func()) (stop func()) {
 type dataReader struct {
 	cache   *streamCache
 	chunks  *chunkCache
-	buffers sync.Pool // of *[]byte, for chunks
+	buffers chunkBuffers
 }
 
 func (d *dataReader) readWithReload(
@@ -169,7 +168,7 @@ func (d *dataReader) readRecords(
 		chunk.FromIndex, chunk.NextIndex = b.record.Index, s.NextIndex
 		return chunk, nil
 	}
-	reader := &chunkReader{name: name, state: s, blocks: v.blocks, pool: &d.buffers, memory: memory, pos: pos, limit: limit}
+	reader := &chunkReader{name: name, state: s, blocks: v.blocks, pools: &d.buffers, memory: memory, pos: pos, limit: limit}
 	if v.hasBlocksFrom(pos) {
 		return readChunk(d.cache.engine, reader, chunk)
 	}

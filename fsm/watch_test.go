@@ -236,6 +236,25 @@ func TestBuffersAreReusedOnlyAfterRelease(t *testing.T) {
 	a.Release()
 }
 
+// The last chunk of a stream is usually shorter than the others.
+func TestChunksOfDifferentSizesKeepTheirBuffers(t *testing.T) {
+	n := openNode(t, vfs.NewMem(), fsm.Config{ChunkCacheBytes: -1})
+	n.must(create("long", strings.Repeat("a", 200_000)))
+	n.must(create("short", strings.Repeat("b", 70_000)))
+	const rounds = 50
+	buffers := map[*byte]bool{}
+	for range rounds {
+		for _, name := range []stream.Name{"long", "short"} {
+			_, chunk := n.read(name, stream.From{}, 1<<20)
+			buffers[&chunk.Body[0][0]] = true
+			chunk.Release()
+		}
+	}
+	if len(buffers) > rounds { // With the race detector, a pool drops a quarter of its buffers.
+		t.Fatalf("got %d buffers for %d chunks, want a few", len(buffers), 2*rounds)
+	}
+}
+
 // An append that does not fit into the cache must not leave a hole.
 func TestAppendLargerThanTheCacheIsRead(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), fsm.Config{StreamCacheBytes: 64 * 20_000})
