@@ -49,7 +49,7 @@ func proposes() bool {
 	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
 	for {
 		f, more := frames.Next()
-		if strings.HasSuffix(f.Function, ".writeEntry") || !more {
+		if strings.HasSuffix(f.Function, ".(*entryWriter).send") || !more {
 			return more
 		}
 	}
