@@ -37,8 +37,8 @@ func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
 // applySoon writes an entry, and passes the result of the machine or the error of Raft to finish. It returns within about
 // watchdogInterval. If the entry needs longer, another goroutine calls finish later.
 //
-// Nothing can interrupt the wait for a future, and a goroutine and a timer for each entry would cost a single writer a tenth
-// of its CPU time. So applySoon gets the result directly from the machine, and all entries share one timer.
+// Nothing can interrupt the wait for a future, and a goroutine and a timer for each entry would add two goroutine switches
+// to an append. So applySoon gets the result directly from the machine, and all entries share one timer.
 func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result any, err error)) {
 	p.add(1)
 	applied, watchdog := p.watch(entry)
