@@ -118,11 +118,11 @@ export class Mainstem extends Reader {
    */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
-    return this.writerAfter(response, name, options)
+    return new Writer(this.connection, this.#sharing, name, options, response)
   }
 
   /** @internal Returns the writer of a stream whose PUT has got this response. */
-  writerAfter<T = unknown>(put: Response | Reply, name: string, options: CreateOptions & LeaseOptions): Writer<T> {
+  writerAfter<T = unknown>(put: Response, name: string, options: CreateOptions & LeaseOptions): Writer<T> {
     return new Writer(this.connection, this.#sharing, name, options, put)
   }
 
