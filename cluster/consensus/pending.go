@@ -38,7 +38,8 @@ func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
 // watchdogInterval. If the entry needs longer, another goroutine calls finish later.
 //
 // Nothing can interrupt the wait for a future, and a goroutine and a timer for each entry would add two goroutine switches
-// to an append. So applySoon gets the result directly from the machine, and all entries share one timer.
+// to an append. So applySoon gets the result directly from the machine, and all entries share the watchdog. The timer
+// in Apply starts only if Raft is busy.
 func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result any, err error)) {
 	p.add(1)
 	applied, watchdog := p.watch(entry)
