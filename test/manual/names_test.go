@@ -63,7 +63,8 @@ func TestNamesInTheDocumentationExist(t *testing.T) {
 			}
 		}
 		for _, name := range metricForm.FindAllString(text, -1) {
-			if !strings.Contains(metrics, "`"+name+"`") && !slices.Contains(otherNames, name) {
+			isSum := strings.Contains(metrics, "`"+strings.TrimSuffix(name, "_sum")+"` | histogram")
+			if !strings.Contains(metrics, "`"+name+"`") && !isSum && !slices.Contains(otherNames, name) {
 				t.Errorf("%s: there is no metric %s", page, name)
 			}
 		}
