@@ -1,6 +1,7 @@
 """The body of a response on its way to the server: its cost, its keep-alives and its end."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncGenerator
 
 import pytest
@@ -67,3 +68,23 @@ async def test_body_is_at_most_one_chunk_ahead_and_ends_with_its_response(turns:
     await chunks.aclose()
     await ended.wait()
     assert count <= 2
+
+
+async def test_body_that_swallows_its_cancellation_ends_at_its_next_chunk() -> None:
+    waits, ended = asyncio.Event(), asyncio.Event()
+
+    async def body() -> AsyncGenerator[bytes, None]:
+        try:
+            waits.set()
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+            yield b"late"
+        finally:
+            ended.set()
+
+    source = body()  # Without a reference, the garbage collector could end it.
+    chunks = response_of(Reply(200, body=source, keep_alive=KeepAlive(None)))._chunks
+    await anext(chunks)
+    await waits.wait()
+    await chunks.aclose()
+    await ended.wait()

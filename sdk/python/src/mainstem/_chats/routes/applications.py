@@ -104,6 +104,7 @@ class _ReadAhead:
 
     def __init__(self, chunks: AsyncGenerator[bytes, None]) -> None:
         self._chunk: bytes | None = None
+        self._is_closed = False
         self._changed, self._taken = asyncio.Event(), asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._task = asyncio.create_task(self._read(chunks))
@@ -132,6 +133,7 @@ class _ReadAhead:
 
     async def close(self) -> None:
         """Ends the body. It does not wait for a read that it interrupts."""
+        self._is_closed = True
         if self._task.cancel() and self._chunk is not None:
             await asyncio.wait([self._task])
 
@@ -139,6 +141,8 @@ class _ReadAhead:
         impatience()
         async with aclosing(chunks):
             async for chunk in chunks:
+                if self._is_closed:  # The body has swallowed the cancellation.
+                    return
                 self._chunk = chunk
                 self._changed.set()
                 self._taken.clear()
