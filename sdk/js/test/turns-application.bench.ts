@@ -119,9 +119,8 @@ async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean):
   await Promise.all([stopped, received])
 }
 
-const other = newServer()
-const round = (turns: number) =>
-  inChats(chatCount, (i) => (load === "stops" ? stopFrom(other, i % 2 === 0) : converse(turns)))
+const other = load === "stops" && newServer()
+const round = (turns: number) => inChats(chatCount, (i) => (other ? stopFrom(other, i % 2 === 0) : converse(turns)))
 await round(1) // The compiler and the connections become warm.
 delays = newDelays()
 await measureTurns(chatCount * turnCount, delays, () => round(turnCount))
