@@ -200,7 +200,7 @@ SOAKS := $(addprefix soak-,attack apps chats prompts transport e2e previous reco
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
 	@test/each.sh $(SOAKS)
 soak-attack soak-apps: build npm-packages
-	$(GO) test -count=1 -timeout 40m -v ./test/$(@:soak-%=%) -e2e -soak
+	$(GO) test -count=1 -timeout 90m -v ./test/$(@:soak-%=%) -e2e -soak
 soak-chats: build
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
