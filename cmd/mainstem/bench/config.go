@@ -40,17 +40,6 @@ type Config struct {
 	// Loaded is called in the scenarios catchup and firstread before the measurement, when the data is complete.
 	// It can restart the server.
 	Loaded func() error
-	// Sampled is called in each interval of SampleEvery during a measurement with live readers.
-	Sampled     func(Sample)
-	SampleEvery time.Duration // 5 s
-}
-
-// Sample is the result of an interval of a run.
-type Sample struct {
-	At        time.Duration // end of the interval, from the start of the measurement
-	Sent      float64       // messages per second
-	Latencies map[string]Latency
-	Memory    float64 // of the processes of the server, in MiB
 }
 
 // RateUnlimited lets each writer send the next message when the previous one is acknowledged.
@@ -114,7 +103,6 @@ func (c Config) withDefaults() Config {
 	c.Rate = cmp.Or(c.Rate, s.Rate, 100)
 	c.Mode = cmp.Or(c.Mode, ModeSSE)
 	c.Megabytes = cmp.Or(c.Megabytes, 64)
-	c.SampleEvery = cmp.Or(c.SampleEvery, 5*time.Second)
 	return c
 }
 

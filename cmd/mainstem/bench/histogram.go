@@ -12,9 +12,8 @@ const latencyMax = time.Minute
 
 // histogram collects durations with three significant digits.
 type histogram struct {
-	mu       sync.Mutex // guards the fields below
-	total    *hdrhistogram.Histogram
-	interval *hdrhistogram.Histogram // since the last call of takeInterval; nil before the first call
+	mu    sync.Mutex // guards total
+	total *hdrhistogram.Histogram
 }
 
 func newHistogram() *histogram {
@@ -26,22 +25,6 @@ func (h *histogram) record(d time.Duration) {
 	defer h.mu.Unlock()
 	us := min(max(1, d.Microseconds()), latencyMax.Microseconds())
 	_ = h.total.RecordValue(us) // The value is in the range of the histogram.
-	if h.interval != nil {
-		_ = h.interval.RecordValue(us)
-	}
-}
-
-// takeInterval adds the durations since its last call to another histogram. The first call adds
-// nothing.
-func (h *histogram) takeInterval(to *histogram) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.interval == nil {
-		h.interval = newHistogram().total
-		return
-	}
-	to.total.Merge(h.interval)
-	h.interval.Reset()
 }
 
 // merge adds the durations of another histogram.

@@ -56,9 +56,8 @@ func runLive(ctx context.Context, t *trial) (*Result, error) {
 	}
 	var usage *usageMonitor
 	var start time.Time
-	var samples *sampler
 	err = t.measure(ctx, func() {
-		usage, start, samples = monitorUsage(t.Pids), time.Now(), l.startSampler(w)
+		usage, start = monitorUsage(t.Pids), time.Now()
 		l.measuring.Store(true)
 	})
 	seconds := time.Since(start).Seconds()
@@ -67,7 +66,6 @@ func runLive(ctx context.Context, t *trial) (*Result, error) {
 	if usage == nil {
 		return nil, err
 	}
-	samples.end()
 	server, client := usage.end()
 	l.awaitDelivery(ctx, readers, w)
 	disconnect()
