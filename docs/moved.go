@@ -13,6 +13,63 @@ var moved = map[string]string{
 	"guides/skip-entry.md":     "guides/troubleshooting.md#an-entry-cannot-be-applied",
 }
 
+// movedSections has, for each page, the anchors of a release that no longer exist, with their new places. A section
+// without a successor leads to the top of its page.
+var movedSections = map[string]map[string]string{
+	"benchmarks.md": {
+		"heavy-users": "benchmarks.md",
+		"long-run":    "benchmarks.md",
+	},
+	"guides/ai.md": {
+		"resume-and-stop-an-answer": "older-interfaces.md#resume-and-stop-an-answer",
+	},
+	"guides/chats.md": {
+		"attach-files":                   "guides/attachments.md",
+		"let-the-server-own-the-history": "chat-behaviour.md#what-a-browser-can-add",
+	},
+	"guides/database.md": {
+		"copy-each-finished-turn-to-your-database": "guides/database.md",
+		"1-create-the-table":                       "guides/database.md#1-create-the-tables",
+	},
+	"guides/deploys.md": {
+		"what-can-happen-twice":        "chat-behaviour.md#what-can-happen-twice",
+		"when-a-run-does-not-continue": "chat-behaviour.md#when-a-run-does-not-continue",
+	},
+	"guides/fastapi.md": {
+		"resume-and-stop-an-unchanged-route": "older-interfaces.md#resume-and-stop-an-unchanged-route",
+	},
+	"guides/jobs.md": {
+		"pass-the-user-to-the-model": "guides/jobs.md#write-the-model",
+	},
+	"guides/troubleshooting.md": {
+		"a-single-node-has-lost-all-its-data": "guides/recovery.md#a-single-node-has-lost-all-its-data",
+		"offsets-and-caches":                  "guides/recovery.md#offsets-and-caches",
+		"practise-on-one-machine":             "guides/practice.md",
+		"a-full-disk":                         "guides/practice.md#a-full-disk",
+		"a-lost-disk":                         "guides/practice.md#a-lost-disk",
+		"a-lost-majority":                     "guides/practice.md#a-lost-majority",
+	},
+	"javascript-chats.md": {
+		"what-a-model-gets":                "chat-behaviour.md#what-a-model-gets",
+		"what-a-browser-can-add":           "chat-behaviour.md#what-a-browser-can-add",
+		"tabs-at-a-new-attempt":            "chat-behaviour.md#runs-that-continue",
+		"a-change-of-user":                 "chat-behaviour.md#a-change-of-user",
+		"tools-in-the-browser":             "chat-behaviour.md#tools-in-the-browser",
+		"usechat-while-the-nodes-are-down": "older-interfaces.md#usechat-while-the-nodes-are-down",
+		"usechat-without-the-transport":    "older-interfaces.md#usechat-without-the-transport",
+	},
+	"operations.md": {
+		"send-the-lines-of-a-program-or-a-file": "command-line.md#mainstem-stream-append",
+	},
+	"python-chats.md": {
+		"jobs-from-version-020": "older-interfaces.md#jobs-from-version-020",
+	},
+}
+
 // MovedTo returns the new place of a page that a release prints, and "" for other pages. The place is a path below
 // docs, and can have a fragment.
 func MovedTo(page string) string { return moved[page] }
+
+// MovedSections returns the former anchors of a page, with places like those of MovedTo. The caller must not change
+// the map.
+func MovedSections(page string) map[string]string { return movedSections[page] }

@@ -68,6 +68,9 @@ func Find(target string) (string, error) {
 		page, section, _ = strings.Cut(place, "#")
 		anchor = cmp.Or(section, anchor)
 	}
+	if place := MovedSections(page)[anchorOf(anchor)]; place != "" {
+		page, anchor, _ = strings.Cut(place, "#")
+	}
 	text, _ := Read(page)
 	if anchor == "" {
 		return text, nil

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -32,6 +33,43 @@ func TestLinksThatReleasesPrintStillWork(t *testing.T) {
 	for _, page := range printedPages {
 		if _, ok := docs.Read(page); !ok && docs.MovedTo(page) == "" {
 			t.Errorf("%s does not exist; add its new place to docs/moved.go", page)
+		}
+	}
+}
+
+// TestSectionsOfAReleaseAreStillFound needs the history of the repository, so `make test` skips it.
+func TestSectionsOfAReleaseAreStillFound(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	const release = "82e47314:docs/" // 0.3.0
+	root, sections := harness.Root(t), 0
+	for page := range strings.FieldsSeq(harness.Output(t, root, "git", "ls-tree", "-r", "--name-only", release)) {
+		if filepath.Ext(page) != ".md" || page == "ARCHITECTURE.md" || strings.HasPrefix(page, "design/") {
+			continue // A release does not contain the pages for developers.
+		}
+		text, _ := docs.Read(page)
+		current := docs.Anchors(text)
+		for _, anchor := range docs.Anchors(harness.Output(t, root, "git", "show", release+page)) {
+			sections++
+			if slices.Contains(current, anchor) {
+				continue
+			}
+			if _, err := docs.Find(page + "#" + anchor); err != nil {
+				t.Errorf("%s#%s is not found; put its new place into docs/moved.go", page, anchor)
+			}
+		}
+	}
+	if sections < 1000 {
+		t.Fatalf("got only %d sections", sections)
+	}
+}
+
+func TestNoMovedSectionHidesAHeading(t *testing.T) {
+	for _, page := range docs.Pages() {
+		text, _ := docs.Read(page)
+		for _, anchor := range docs.Anchors(text) {
+			if docs.MovedSections(page)[anchor] != "" {
+				t.Errorf("%s#%s exists; remove it from docs/moved.go", page, anchor)
+			}
 		}
 	}
 }
