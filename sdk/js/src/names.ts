@@ -4,7 +4,7 @@ import { InvalidRequestError } from "./errors.ts"
 const nameBytesMax = 1024
 
 /**
- * Builds the name of a stream or of a folder. A *folder* is the beginning of a name up to a slash, such as
+ * Builds the name of a stream or of a [folder](concepts.md#streams), such as
  * `users/42/`. `path` escapes each value, so that an ID from a request cannot select another folder, or
  * act as a pattern in a token.
  *

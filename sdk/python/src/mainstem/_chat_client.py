@@ -200,10 +200,7 @@ class Chats:
         The response has the ID of the answer in its header `Mainstem-Answer`. An invalid body, a conflict and a
         failure of the store get [a status, a reason and a text](chat-routes.md#refusals).
 
-        The sender gets each event at once. For the store, the server collects events for 200 ms, so other tabs are
-        about 100 ms behind. If a message at another server replaces the answer, the history can lack the last 200 ms
-        of its text. Complete tool calls, their final results, approvals and steering messages are stored without
-        this delay.
+        The sender gets each event at once, [before it is stored](chat-behaviour.md#when-tokens-are-stored).
 
         Args:
             model: The [function that yields the answer](#models). Pass a [`Runs`](#runs-that-continue) object in its
