@@ -173,6 +173,14 @@ func TestRedirectsKeepThePrefixOfAProxy(t *testing.T) {
 	}
 }
 
+func TestAFormerSectionLinksToItsNewPlace(t *testing.T) {
+	page := get("GET", "/docs/guides/deploys.md", "text/html").Body.String()
+	note := regexp.MustCompile(`id="what-can-happen-twice">[^<]*<a href="([^"]*)"`).FindStringSubmatch(page)
+	if want := "../chat-behaviour.md#what-can-happen-twice"; note == nil || note[1] != want {
+		t.Fatalf("got %q, want a link to %s", note, want)
+	}
+}
+
 func TestOnlyABrowserGetsAPageForAMissingOne(t *testing.T) {
 	for accept, want := range map[string]string{"text/html": `href="../tutorial.md"`, "*/*": "lists the pages"} {
 		if w := get("GET", "/docs/guides/", accept); w.Code != 404 || !strings.Contains(w.Body.String(), want) {
