@@ -16,8 +16,8 @@ func TestNextjs(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	dir := filepath.Dir(harness.Need(t, "examples/nextjs/node_modules"))
 	harness.NeedChromium(t) // before the build, which is expensive
-	env := []string{"NEXT_TELEMETRY_DISABLED=1", "npm_config_update_notifier=false"}
-	outputAfterSuccess(t, startProgram(t, env, "npm", "run", "build", "--prefix", dir))
+	harness.Output(t, dir, "env", "NEXT_TELEMETRY_DISABLED=1", "npm_config_update_notifier=false",
+		harness.Need(t, "npm"), "run", "build")
 
 	cluster := harness.StartCluster(t, 3)
 	nodes := strings.Join(cluster.URLs(), ",")

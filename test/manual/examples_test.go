@@ -22,7 +22,7 @@ import (
 const clientPackages = "test/conformance/node_modules"
 
 const (
-	docCommandWithin = 5 * time.Minute // building a Go program may take long
+	docCommandWithin = 5 * time.Minute
 	docOutputWithin  = 30 * time.Second
 	docOutputEnd     = "--- end of the output of a command ---"
 	notFound         = "127" // exit code of a shell that does not find a program
@@ -143,6 +143,8 @@ func (r *docRun) prepare(ports map[string]string) {
 	if config, err := os.UserConfigDir(); err == nil && os.Getenv("GOENV") == "" {
 		r.env = append(r.env, "GOENV="+filepath.Join(config, "go", "env"))
 	}
+	// In another module, the packages of Mainstem miss the build cache. No page needs their optimised code or their symbols.
+	r.env = append(r.env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -ldflags=-s '-gcflags=mainstem/...=-N -l -dwarf=false'")
 	r.env = append(r.env, "XDG_CONFIG_HOME="+filepath.Join(r.dir, ".config"))
 	path := bin
 	if strings.Contains(readDoc(r.t, r.page), "\n$ python ") {
@@ -223,6 +225,9 @@ func (r *docRun) execute(c docCommand) string {
 	}
 	var lines []string
 	late := time.After(docCommandWithin)
+	if strings.HasPrefix(c.text, "go ") {
+		late = nil // The time of a build depends on its share of the processors. The limit of the suite still applies.
+	}
 	for {
 		select {
 		case line, ok := <-r.output:
