@@ -66,7 +66,6 @@ export async function startPostgres(): Promise<Store> {
 export async function measure<Delays>(script: string, args: string[], stores: Store[]): Promise<Result<Delays>> {
   const env = Object.fromEntries(stores.flatMap((store) => Object.entries(store.env)))
   const path = join(import.meta.dirname, script)
-  // On a busy machine, a stop can miss its answer, and the application would wait for ever.
   const options: SpawnOptions = { env, stdio: ["ignore", "pipe", "inherit"], timeout: 120_000 }
   const application = start(process.execPath, [path, ...args], options)
   const lines = createInterface({ input: application.stdout! })[Symbol.asyncIterator]()

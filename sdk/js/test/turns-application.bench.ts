@@ -6,7 +6,7 @@ import { MockLanguageModelV3 } from "ai/test"
 import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
 import { readableOf } from "../src/streams.ts"
 import { inChats, measureTurns, receive, tokenOf } from "./application.bench.ts"
-import { aborted, unique } from "./public/support.ts"
+import { aborted, unique, until } from "./public/support.ts"
 
 export type Load = "one reader" | "two readers" | "stops"
 
@@ -109,8 +109,11 @@ async function converse(turns: number): Promise<void> {
 
 // The other server has its own client, so its stop must pass the node.
 async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean): Promise<void> {
-  const [chat, script] = [unique(), { sentAt: [], ...(isSilent && { silentAfter: 15 }) } as Script]
+  const chat = unique()
+  const script: Script = { sentAt: [], silentAfter: isSilent ? 15 : tokenCount - 1 } // No answer ends before its stop.
   const received = receive(await backend.ask(chat, [userMessageFor(script)]))
+  // With a slow store, the model starts before the log has its run, and a stop without an ID would find none.
+  await until("the run in the log", () => other.lastAnswer(chat))
   await sleep(1000 + 1000 * Math.random())
   const stoppedAt = performance.now()
   const stopped = other.stop(chat)
