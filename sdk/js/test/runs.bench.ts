@@ -25,7 +25,8 @@ continue after a crash of the process. \`make bench-runs\` measures only this se
 The rival is DBOS 5.3.0 on Postgres, both with their defaults. **It uses a loop that we wrote, and stores no chat.** Each call of the
 model or of the tool is a step of a workflow. The loop writes the tokens to a stream of DBOS every 100 ms, and the sender reads this
 stream. DBOS has its own package for the AI SDK, which was not measured. Mainstem uses [\`createRuns\`](guides/deploys.md), and also
-stores the history. It stores the tokens every 200 ms, and its sender gets them directly from the process.
+stores the history. It [stores the tokens every 200 ms](chat-behaviour.md#when-tokens-are-stored),
+and its sender gets them directly from the process.
 
 The CPU times are for one run, and the ratio compares their sums, as for [a turn](#a-turn-of-a-chat).
 

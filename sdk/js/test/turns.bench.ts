@@ -40,7 +40,8 @@ thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader jo
 
 The rival is the usual recipe: Postgres for the messages, and Redis with the package \`resumable-stream\`. **The rival stores no tokens.**
 They stay in the memory of the application, and pass Redis only for a second reader. If the application dies, the whole answer is
-lost. The recipe also has no stop, no list of chats and no branches. Mainstem syncs the tokens to disk five times a second.
+lost. The recipe also has no stop, no list of chats and no branches. Mainstem
+[syncs the tokens to disk](chat-behaviour.md#when-tokens-are-stored) during the answer.
 
 - The CPU times are for one turn. That of the application includes the AI SDK and the simulated model.
 - The ratio compares the sums of both CPU times within a round. The table has its median, and its range in brackets. Each time is
