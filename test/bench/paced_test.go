@@ -10,6 +10,8 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -57,6 +59,7 @@ A token is a JSON object of about 48 bytes. The answers begin at random times, a
   over Redis and its relay. The CPU time of the application includes the timers that simulate the model.
 - p50 and p99 are the time from the moment at which a token is due to its arrival at the reader. The readers of a
   cluster use all nodes. A run is valid only if each reader receives each token once and in order.
+  The readers' process collects its garbage before a run, and then only at 2 GiB.
 - A run is measured for %v, after a warm-up of %v, or of %v with the package. Creating and closing the streams lie
   outside of this time. The answers of 400 tokens take 20 s, which includes the work in the background.
 - The memory is the resident size at the end. The disk space is that of the tables after a snapshot, or of the RDB
@@ -134,6 +137,11 @@ func newAnswers(count, tokens int) []answer {
 
 // runPaced writes and reads answers, and measures the part after the warm-up.
 func runPaced(t *testing.T, s running, c bench.Config, prepare prepareFunc) (*bench.Result, error) {
+	// A collection of this process delays the tokens of each server, so it would hide their own p99.
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	runtime.GC()
+
 	const spareTokens = 2 // keep the closes out of the measurement
 	warmupTokens, measuredTokens := int(max(c.Warmup, 0)/tokenInterval), int(c.Duration/tokenInterval)
 	answers := newAnswers(c.Streams, warmupTokens+measuredTokens+spareTokens)

@@ -122,10 +122,13 @@ func capacityRows() []row {
 
 func liveRows() []row {
 	delivery := []value{latency("delivery", 50), latency("delivery", 99)}
+	// All readers wait for the same message. With 100 messages, the two slowest would set the p99.
+	longPolls := tails(bench.ModeLongPoll, 100, 50)
+	longPolls.Duration = 10 * time.Second
 	return []row{
 		{name: "SSE, 1,000 readers, 20 messages/s", config: tails(bench.ModeSSE, 1000, 20),
 			values: delivery, servers: []string{oneNode, rust}},
-		{name: "long-poll, 100 readers, 50 messages/s", config: tails(bench.ModeLongPoll, 100, 50),
+		{name: "long-poll, 100 readers, 50 messages/s", config: longPolls,
 			values: delivery, servers: []string{oneNode, rust}},
 		{name: "1,000 streams with a reader each, 1,000 messages/s", follow: true,
 			config: bench.Config{Scenario: "mixed", Duration: measured},

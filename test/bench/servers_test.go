@@ -127,7 +127,7 @@ func startOne(t *testing.T, program string, args ...string) running {
 }
 
 // takeSnapshot moves the newest data to tables on disk. A restart would otherwise read it from the log into
-// memory. An erase causes a snapshot.
+// memory. An erase causes a snapshot. It must have ended, or a restarted node would repeat it during the measurement.
 func takeSnapshot(t *testing.T, r running) {
 	const metric = "mainstem_snapshot_last_timestamp_seconds"
 	c, before := harness.NewClient(r.url()), map[node]float64{}
@@ -146,6 +146,11 @@ func takeSnapshot(t *testing.T, r running) {
 	harness.Eventually(t, time.Minute, "a snapshot", func() error {
 		if slices.ContainsFunc(r.nodes, func(n node) bool { return metricSum(t, n, metric) == before[n] }) {
 			return errors.New("there is no new snapshot")
+		}
+		for _, n := range r.nodes {
+			if sizeOfFiles(t, filepath.Join(n.dir, "database", "*", "PURGE")) > 0 {
+				return errors.New("the erase is still pending")
+			}
 		}
 		return nil
 	})
