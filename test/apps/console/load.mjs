@@ -85,4 +85,20 @@ await page.evaluate(() => {
 await send("POST", "large", Array(1_000_000).fill(0))
 await see("1,000,000 messages received")
 assert((await page.evaluate(() => footers)).some((text) => /^\d+,\d+ messages/.test(text)))
+
+// During a burst, a change of the format draws as few rows as the tail does. A whole page follows the burst.
+await send("PUT", "burst")
+await open("stream/burst", "Waiting for messages")
+await page.getByText("Hex", { exact: true }).evaluate((hex) => {
+  const list = document.querySelector(".tail > div")
+  window.hexRows = new Promise((resolve) => new MutationObserver((_, observer) => {
+    if (list.children.length !== 25) return
+    observer.disconnect()
+    hex.click()
+    resolve(list.querySelectorAll(".hex").length)
+  }).observe(list, { childList: true }))
+})
+await send("POST", "burst", Array(1000).fill(0))
+assert.equal(await page.evaluate(() => hexRows), 25)
+await page.locator(".hex").nth(99).waitFor()
 await finish()

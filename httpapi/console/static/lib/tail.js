@@ -34,6 +34,7 @@ export class Tail {
   top = 0 // the last known scroll position
   received = 0 // messages of a JSON stream, or else bytes
   undrawn = 0
+  isBurst = false // more than a page has arrived between the last two timed drawings
   isAtStart = false // the stream has no message before the kept ones
   nextOffset // the offset after the kept messages; unknown in the middle of a response
   filter = search("Filter", () => this.redraw())
@@ -58,6 +59,7 @@ export class Tail {
   get paused() { return this.remaining !== Infinity }
   get amount() { return this.json ? count(this.received, "message") : bytes(this.received) }
   get pageMessages() { return this.view === "Text" ? PAGE_TOKENS : PAGE_ROWS }
+  get pagesToDraw() { return this.isBurst && !this.paused ? BURST_PAGES : 1 }
   get isAtEnd() { return this.output.scrollHeight - this.output.scrollTop - this.output.clientHeight < 40 }
 
   // accept sets the number of messages that the tail accepts before it stops reading.
@@ -261,11 +263,11 @@ export class Tail {
     this.timer ??= setTimeout(() => {
       const start = performance.now()
       this.timer = null
-      const isBurst = !this.paused && this.undrawn > PAGE_ROWS
+      this.isBurst = !this.paused && this.undrawn > PAGE_ROWS
       this.undrawn = 0
-      this.draw(isBurst ? BURST_PAGES : 1)
-      this.delay = Math.min(1000, 10 * (performance.now() - start)) + (isBurst ? 200 : 0)
-      if (isBurst) this.drawSoon()
+      this.draw(this.pagesToDraw)
+      this.delay = Math.min(1000, 10 * (performance.now() - start)) + (this.isBurst ? 200 : 0)
+      if (this.isBurst) this.drawSoon()
     }, this.delay)
   }
 
@@ -274,7 +276,7 @@ export class Tail {
     const from = this.paused && !this.filter.value ? this.kept.indexOf(this.first) : -1
     const to = from < 0 ? Infinity : this.walk(this.kept, from, 1)
     Object.assign(this, { first: this.kept[from], last: to < this.kept.length ? this.kept[to - 1] : undefined })
-    this.draw(1, true)
+    this.draw(this.pagesToDraw, true)
     if (from >= 0) this.scrollTo(0)
   }
 
