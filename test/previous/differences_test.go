@@ -149,6 +149,9 @@ func TestNotesOfTheReleaseHaveTheDifferences(t *testing.T) {
 		t.Fatalf("add the line \"from %s\" to %s", lastRelease(t), differencesFile)
 	}
 	page := readFile(t, path)
+	if !strings.Contains(page, "| `"+lastRelease(t)+"` |") {
+		t.Fatalf("add %s to the table of versions in docs/releases.md", lastRelease(t))
+	}
 	want := withLosses(t, page, slices.Concat(slices.Collect(maps.Values(all))...))
 	for commit, notes := range all {
 		begin, end := "<!-- differences from "+commit+" -->\n", "<!-- end of differences -->"

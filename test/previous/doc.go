@@ -11,9 +11,10 @@
 //	tests_test.go        turns their results into differences, and makes a copy of the release
 //	packages_test.go     the public tests of both packages
 //	go_test.go           those of client and embed
-//	program_test.go      the end-to-end tests, and those of the examples
-//	identical_test.go    finds the tests in Go that today's suites already run
-//	selection_test.go    selects the public tests of 0.3.0, with selection_go_test.go
+//	program_test.go      the end-to-end tests, and those of the manual and the examples
+//	changes_test.go      finds the files that differ today; all other tests are in today's suites
+//	changes_go_test.go   finds the files that a test in Go uses
+//	selection_test.go    tests both
 //
 // The others replay scenarios with both programs:
 //

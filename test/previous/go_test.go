@@ -1,7 +1,6 @@
 package previous
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -27,11 +26,15 @@ var exposedNames = []string{
 	"auth.Authenticator", "auth.Gate", "auth.KeysConfig", "auth.NewEntry", "auth.OpenKeys",
 }
 
-// goTests runs the release's public tests of client and embed, which an overlay adds to the current module.
+// goChanges compares the tests in Go, with their scripts.
+func (p pair) goChanges(t *testing.T) *comparison {
+	return p.changesIn(t, "python", "test", "examples", "deploy/*.sh")
+}
+
+// goTests runs the release's public tests of client and embed that have changed. An overlay adds them to the current module.
 func goTests(t *testing.T, p pair) attempt {
-	c := p.compare(t, publicFolder)
-	c.ignores = func(file string) bool { return path.Dir(file) != publicFolder } // Both run with the current product.
-	return goAttempt(t, c.tests(), c.isIdentical, func() func() *exec.Cmd {
+	pkg := p.goChanges(t).goPackage(publicFolder)
+	return goAttempt(t, pkg.changedTests(pkg.tests()), func() func() *exec.Cmd {
 		const released = "test/previous/released"
 		dir, texts := t.TempDir(), map[string]string{}
 		files, _ := filepath.Glob(filepath.Join(p.previous.source, publicFolder, "*.go"))
@@ -48,25 +51,14 @@ func goTests(t *testing.T, p pair) attempt {
 }
 
 // goAttempt returns the attempt for tests of one package in Go. It calls compile only if a test must run.
-func goAttempt(t *testing.T, tests []string, isIdentical func(test string) bool, compile func() func() *exec.Cmd) attempt {
-	var identical []result
-	var changed []string
-	for _, test := range tests {
-		if !*runAll && isIdentical(test) {
-			identical = append(identical, result{Name: test, Outcome: "identical"})
-		} else {
-			changed = append(changed, test)
-		}
-	}
-	fmt.Printf("%s: %d tests run, and %d are identical today\n", t.Name(), len(changed), len(identical)) // also without -v
-	t.Logf("these tests run: %q", changed)
-	if len(changed) == 0 {
-		return attemptOf(t, func([]string) []result { return identical })
+func goAttempt(t *testing.T, tests []string, compile func() func() *exec.Cmd) attempt {
+	if len(tests) == 0 {
+		return nothing
 	}
 	newCommand := compile()
 	return attemptOf(t, func(names []string) []result {
 		if len(names) == 0 {
-			return append(runGoTests(newCommand(), changed), identical...)
+			names = tests
 		}
 		return runGoTests(newCommand(), names)
 	})
@@ -82,9 +74,6 @@ func compileTests(t *testing.T, source string, args ...string) string {
 // runGoTests runs tests or subtests of a compiled package. A test that does not pass has failed, also if another one has
 // panicked.
 func runGoTests(cmd *exec.Cmd, tests []string) (results []result) {
-	if len(tests) == 0 {
-		return nil
-	}
 	var patterns []string
 	for _, test := range tests {
 		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^")+"$")

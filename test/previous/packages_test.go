@@ -29,14 +29,48 @@ func (p pair) stagePackages(t *testing.T) string {
 	return dir
 }
 
-// javaScriptTests runs the release's public tests of the JavaScript package.
-func javaScriptTests(t *testing.T, p pair) attempt {
-	return nodeTests(t, filepath.Join(p.stagePackages(t), "sdk/js"), "test/public/all.ts", p.hanging("javascript"))
+// sharedFiles are the paths outside their folder in which the public tests of a package find helpers, data and samples.
+var sharedFiles = []string{"README.md", "docs", "examples", "sdk/*.json", "sdk/*/README.md", "sdk/js/test"}
+
+func changedJavaScript(t *testing.T, p pair) []string {
+	return p.changesIn(t, "python", sharedFiles...).changedScripts("sdk/js/test/public", "*.test.ts")
 }
 
-// pythonTests runs the release's public tests of the Python package.
+func changedPython(t *testing.T, p pair) []string {
+	const folder = "sdk/python/tests/public"
+	return p.changesIn(t, "tsx?|jsx?|sh|console", append(sharedFiles, folder)...).changedScripts(folder, "test_*.py")
+}
+
+// javaScriptTests runs the release's public tests of the JavaScript package that have changed.
+func javaScriptTests(t *testing.T, p pair) attempt {
+	changed := changedJavaScript(t, p)
+	if len(changed) == 0 {
+		return nothing
+	}
+	dir, imports := filepath.Join(p.stagePackages(t), "sdk/js"), []string{}
+	list := filepath.Join(dir, "test/public/files.ts")
+	for line := range strings.Lines(readFile(t, list)) { // The order matters.
+		if slices.ContainsFunc(changed, func(file string) bool { return strings.Contains(line, `"./`+filepath.Base(file)+`"`) }) {
+			imports = append(imports, line)
+		}
+	}
+	if len(imports) != len(changed) {
+		t.Fatalf("of the files %q, files.ts of the release has only %q", changed, imports)
+	}
+	writeFile(t, list, strings.Join(imports, ""))
+	return nodeTests(t, dir, "test/public/all.ts", p.hanging("javascript"))
+}
+
+// pythonTests runs the release's public tests of the Python package that have changed.
 func pythonTests(t *testing.T, p pair) attempt {
-	return pytest(t, filepath.Join(p.stagePackages(t), "sdk/python"), "tests/public", p.hanging("python"))
+	changed := changedPython(t, p)
+	if len(changed) == 0 {
+		return nothing
+	}
+	for i, file := range changed {
+		changed[i] = strings.TrimPrefix(file, "sdk/python/")
+	}
+	return pytest(t, filepath.Join(p.stagePackages(t), "sdk/python"), changed, p.hanging("python"))
 }
 
 func nodeJS(t *testing.T) string {
@@ -64,7 +98,7 @@ func nodeTests(t *testing.T, dir, file string, skipped []string) attempt {
 	})
 }
 
-func TestOnlyAGroupThatAlwaysFailsIsADifference(t *testing.T) {
+func TestOnlyAGroupInJavaScriptThatAlwaysFailsIsADifference(t *testing.T) {
 	harness.Require(t)
 	dir := t.TempDir()
 	file := writeFile(t, filepath.Join(dir, "groups.mjs"), `
@@ -100,8 +134,8 @@ func runTests(t *testing.T, path string, cmd *exec.Cmd) (results []result) {
 	return results
 }
 
-// pytest runs the tests in a folder, with the package in the folder src.
-func pytest(t *testing.T, dir, folder string, skipped []string) attempt {
+// pytest runs the tests in some files, with the package in the folder src.
+func pytest(t *testing.T, dir string, files, skipped []string) attempt {
 	python := harness.Need(t, "sdk/python/.venv/bin/python")
 	return attemptOf(t, func(names []string) []result {
 		report := filepath.Join(t.TempDir(), "report.xml")
@@ -110,7 +144,7 @@ func pytest(t *testing.T, dir, folder string, skipped []string) attempt {
 			args = append(args, "--deselect="+name)
 		}
 		if len(names) == 0 {
-			names = []string{folder}
+			names = files
 		}
 		cmd := command(dir, python, append(args, names...)...)
 		// Without bytecode, each process of the tests would compile the frameworks again.
@@ -167,7 +201,7 @@ class TestClass:
     @pytest.mark.parametrize("value", ["a.b c", ""])
     def test_value(self, value): assert not value
 `)
-	unlisted, _ := judge(pytest(t, dir, ".", []string{"test_a.py::test_hangs"}), nil)
+	unlisted, _ := judge(pytest(t, dir, []string{"test_a.py"}, []string{"test_a.py::test_hangs"}), nil)
 	want := []string{"test_a.py::TestClass::test_value[a.b c]: fails", "test_a.py::test_fixture: fails"}
 	if got := keys(unlisted); !slices.Equal(got, want) {
 		t.Fatalf("got %q, want %q", got, want)

@@ -14,7 +14,6 @@ import (
 var (
 	previousCommit = flag.String("previous", "", "commit of the older version (default: the last release)")
 	currentCommit  = flag.String("current", "", "commit of the newer version (default: the checkout and bin/mainstem)")
-	runAll         = flag.Bool("all", false, "also run the tests of the release that are identical today")
 	showSteps      = flag.Bool("steps", false, "with -v: print what the newer version gives in each step of a scenario")
 	update         = flag.Bool("update", false, "write the differences to docs/releases.md")
 )
@@ -34,6 +33,7 @@ type pair struct {
 
 // suite finds differences. prepare returns a function for one attempt.
 type suite struct {
+	part    string // the test that runs the suite
 	name    string
 	group   harness.Group
 	prepare func(*testing.T, pair) attempt
@@ -47,35 +47,50 @@ const ownSlots harness.Group = -1
 type attempt func(doubted []string) map[string]string
 
 var suites = []suite{
-	{"javascript", harness.Busy, orSelected("sdk/js/test/public", javaScriptTests, selectedJavaScriptTests)},
-	{"python", harness.Waiting, orSelected("sdk/python/tests/public", pythonTests, selectedPythonTests)},
-	{"go", harness.Waiting, orSelected(publicFolder, goTests, selectedGoTests)},
-	{"examples", ownSlots, exampleTests},
-	{"program", ownSlots, programTests},
-	{"requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests,
+	{"JavaScript", "javascript", harness.Busy, javaScriptTests},
+	{"Python", "python", harness.Waiting, pythonTests},
+	{"Examples", "examples", ownSlots, exampleTests},
+	{"Manual", "manual", ownSlots, manualTests},
+	{"Server", "go", harness.Waiting, goTests},
+	{"Server", "program", ownSlots, programTests},
+	{"Server", "requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests,
 		requestsToFullFolder, requestsOfOtherPages)},
-	{"commands", harness.Waiting, replay(commands, restores, defaults)},
-	{"live", harness.Waiting, replay(pausedReads, silentReads, endingReads, readsOfOneUser)},
-	{"container", harness.Busy, replay(loadOfBackend, loadOfUser, loadOfAnonymous)},
-	{"slow", harness.Waiting, replay(slowClients, slowClientsInContainer)},
-	{"signals", harness.Waiting, replay(signalsToServe, signalsToDev)},
-	{"cluster", harness.Waiting, replay(clusterOfThree)},
+	{"Server", "commands", harness.Waiting, replay(commands, restores, defaults)},
+	{"Server", "live", harness.Waiting, replay(pausedReads, silentReads, endingReads, readsOfOneUser)},
+	{"Server", "container", harness.Busy, replay(loadOfBackend, loadOfUser, loadOfAnonymous)},
+	{"Server", "slow", harness.Waiting, replay(slowClients, slowClientsInContainer)},
+	{"Server", "signals", harness.Waiting, replay(signalsToServe, signalsToDev)},
+	{"Server", "cluster", harness.Waiting, replay(clusterOfThree)},
 }
 
-func TestBehaviourOfThePreviousRelease(t *testing.T) {
+// The parts have different inputs, so make runs them separately. Only the last one needs the program of the release.
+func TestPreviousJavaScript(t *testing.T) { compare(t, extract) }
+func TestPreviousPython(t *testing.T)     { compare(t, extract) }
+func TestPreviousExamples(t *testing.T)   { compare(t, extract) }
+func TestPreviousManual(t *testing.T)     { compare(t, extract) }
+func TestPreviousServer(t *testing.T)     { compare(t, build) }
+
+// compare runs the suites of the calling test.
+func compare(t *testing.T, release func(t *testing.T, commit string) version) {
 	harness.Require(t)
 	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
 		harness.Skip(t, "the source is not in a git repository")
+	}
+	if !harness.Soak() {
+		t.Parallel()
 	}
 	commit := *previousCommit
 	if commit == "" {
 		commit = lastRelease(t)
 	}
-	p := pair{previous: build(t, commit), current: build(t, *currentCommit)}
+	p := pair{previous: release(t, commit), current: build(t, *currentCommit)}
 	if *currentCommit == "" {
 		p.notes = readDifferences(t)[commit]
 	}
 	for _, s := range suites {
+		if "TestPrevious"+s.part != t.Name() {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
 			if s.group != ownSlots {
 				harness.Parallel(t, s.group)
@@ -126,6 +141,14 @@ func build(t *testing.T, commit string) version {
 	}
 	source, program := harness.BuildRelease(t, commit)
 	return version{source, program}
+}
+
+// extract returns a commit without its program.
+func extract(t *testing.T, commit string) version {
+	dir, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
+	mustRun(t, harness.Root(t), "git", "archive", "--output", archive, commit)
+	mustRun(t, dir, "tar", "-xf", archive)
+	return version{source: dir}
 }
 
 func lastRelease(t *testing.T) string {

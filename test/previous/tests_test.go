@@ -1,8 +1,7 @@
 package previous
 
 import (
-	"cmp"
-	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,16 +27,14 @@ func (p pair) hanging(suite string) (names []string) {
 	return names
 }
 
-// result is the end of a test of the release. Its outcome is passed, failed, excluded by a rule or by the test itself, or
-// identical if today's suites have the same test.
-type result struct {
-	Name, Outcome, Text string
-	Package             string // only in a suite with several packages
-	IsGroup             bool   // a describe of node:test
-}
+// result is the end of a test of the release. Its outcome is passed, failed, or excluded if the test was skipped.
+type result struct{ Name, Outcome, Text string }
+
+// nothing is the attempt of a suite in which no test must run.
+func nothing([]string) map[string]string { return nil }
 
 // attemptOf returns the attempt for a function that runs the tests with some names, or all if there are none.
-func attemptOf(t *testing.T, run func(names []string) []result, packages ...string) attempt {
+func attemptOf(t *testing.T, run func(names []string) []result) attempt {
 	isFirst := true
 	return func(doubted []string) map[string]string {
 		if !isFirst && len(doubted) == 0 {
@@ -49,7 +46,7 @@ func attemptOf(t *testing.T, run func(names []string) []result, packages ...stri
 		}
 		failures, ran, results := map[string]string{}, map[string]bool{}, run(names)
 		for _, r := range results {
-			if r.Outcome == "excluded" || r.Outcome == "identical" {
+			if r.Outcome == "excluded" {
 				continue
 			}
 			ran[r.Name] = true
@@ -58,8 +55,8 @@ func attemptOf(t *testing.T, run func(names []string) []result, packages ...stri
 			}
 		}
 		t.Logf("%d of %d tests ran, and these failed: %q", len(ran), len(results), keys(failures))
-		if err := checkSelection(results, packages); isFirst && err != nil {
-			t.Fatalf("the rule that selects the tests does not suit this release: %v", err)
+		if isFirst && len(results) == 0 {
+			t.Fatal("the selected files of the release have given no result")
 		}
 		for _, name := range names {
 			if !ran[name] {
@@ -71,42 +68,16 @@ func attemptOf(t *testing.T, run func(names []string) []result, packages ...stri
 	}
 }
 
-// checkSelection returns an error unless most tests of each package have run, here or in today's suites.
-func checkSelection(results []result, packages []string) error {
-	if len(packages) == 0 {
-		packages = []string{""}
-	}
-	for _, pkg := range packages {
-		ran, excluded := 0, 0
-		for _, r := range results {
-			switch {
-			case r.Package != pkg || r.IsGroup:
-			case r.Outcome == "excluded":
-				excluded++
-			default:
-				ran++
-			}
+// together returns the attempt for several others. Each gets only the doubted differences that it has found.
+func together(parts ...attempt) attempt {
+	found := make([]map[string]string, len(parts))
+	return func(doubted []string) map[string]string {
+		all := map[string]string{}
+		for i, part := range parts {
+			found[i] = part(slices.DeleteFunc(keys(found[i]), func(own string) bool { return !slices.Contains(doubted, own) }))
+			maps.Copy(all, found[i])
 		}
-		if ran <= excluded {
-			return fmt.Errorf("it must keep most tests of %s, but keeps %d and excludes %d", cmp.Or(pkg, "the suite"), ran, excluded)
-		}
-	}
-	return nil
-}
-
-func TestEachPackageMustKeepMostOfItsTests(t *testing.T) {
-	client := slices.Repeat([]result{{Package: "client", Outcome: "passed"}}, 10)
-	kept, excluded := result{Package: "embed", Outcome: "failed"}, result{Package: "embed", Outcome: "excluded"}
-	for name, c := range map[string]struct {
-		embed   []result
-		isValid bool
-	}{
-		"most": {[]result{kept, kept, excluded}, true}, "half": {[]result{kept, excluded}, false},
-		"all excluded": {[]result{excluded}, false}, "no tests": {nil, false},
-	} {
-		if err := checkSelection(slices.Concat(client, c.embed), []string{"client", "embed"}); (err == nil) != c.isValid {
-			t.Errorf("%s: got %v", name, err)
-		}
+		return all
 	}
 }
 
@@ -160,7 +131,7 @@ func mustRun(t *testing.T, dir, program string, args ...string) string {
 // endOf returns the part of a long output that a failure shows.
 func endOf(output string) string { return output[max(0, len(output)-4000):] }
 
-func TestAStagedReleaseInstallsNothingInTheCheckout(t *testing.T) {
+func TestAStagedReleaseInstallsNoJavaScriptInTheCheckout(t *testing.T) {
 	harness.Require(t)
 	previous := t.TempDir()
 	mustRun(t, previous, "sh", "-ec", `mkdir -p sdk/js sdk/python; cp "$0/sdk/js/setup.sh" sdk/js; echo {} >sdk/js/package-lock.json`,

@@ -14,6 +14,6 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
     const hasFailed = error && !(isGroup && error.failureType === "subtestsFailed")
     const outcome = skip ? "excluded" : hasFailed ? "failed" : "passed"
     const text = error && inspect(error.cause ?? error)
-    yield `${JSON.stringify({ name: [...path.slice(0, nesting), name].join(" > "), outcome, text, isGroup })}\n`
+    yield `${JSON.stringify({ name: [...path.slice(0, nesting), name].join(" > "), outcome, text })}\n`
   }
 }
