@@ -31,6 +31,7 @@ func isGoName(name string) bool { return strings.HasPrefix(name, "go ") }
 func checkGoAPI(t *testing.T, releases []*release) {
 	today := loadPackages(t, harness.Root(t))
 	for _, r := range releases {
+		r.build(t)
 		r.checkNothingMissing(t, brokenGoNames(t, loadPackages(t, r.source), today), isGoName)
 	}
 }

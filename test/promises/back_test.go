@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,20 +15,28 @@ import (
 	"mainstem/test/writers"
 )
 
-// holding returns the Wrap of a node that holds the level of the release. Both programs accept it.
-func (r *release) holding(t *testing.T) []string {
-	_, rest, _ := strings.Cut(readDoc(t, "docs/releases.md"), "| version | feature level | commit |")
-	for row := range strings.Lines(rest) {
-		if cells := strings.Split(row, "|"); len(cells) == 5 && strings.Contains(cells[3], r.commit) {
-			return []string{"env", "MAINSTEM_MAX_FEATURE_LEVEL=" + strings.TrimSpace(cells[2])}
-		}
+var levelForm = regexp.MustCompile(`\tFeatureLevel += (\d+)\n`)
+
+// levelOf returns the feature level of some source code.
+func levelOf(t *testing.T, source string) string {
+	code, err := os.ReadFile(filepath.Join(source, "stream", "level.go"))
+	m := levelForm.FindSubmatch(code)
+	if m == nil {
+		t.Fatalf("stream/level.go in %s has no FeatureLevel: %v", source, err)
 	}
-	t.Fatalf("docs/releases.md has no feature level for %s", r.commit)
-	return nil
+	return string(m[1])
 }
 
-// forRelease removes the facts that only today's program returns.
-func (o observation) forRelease() observation {
+// holding returns the Wrap of a node that holds the level of the release. Both programs accept it.
+func (r *release) holding(t *testing.T) []string {
+	return []string{"env", "MAINSTEM_MAX_FEATURE_LEVEL=" + levelOf(t, r.source)}
+}
+
+// returned removes the facts that only later programs return.
+func (r *release) returned(t *testing.T, o observation) observation {
+	if r.since(t, "224a57c2") {
+		return o
+	}
 	for _, facts := range o {
 		maps.DeleteFunc(facts, func(name, _ string) bool {
 			return name == "Stream-Close-Cause" || strings.HasSuffix(name, ".close_cause")
@@ -55,7 +64,10 @@ func (r *release) checkWayBack(t *testing.T) {
 		n.Stop()
 		start(n, today)
 	}
-	checkReminder(t, c.Nodes[0])
+	hasNewLevel := levelOf(t, r.source) != levelOf(t, harness.Root(t)) // Otherwise nothing is held, and no upgrade is final.
+	if hasNewLevel {
+		checkReminder(t, c.Nodes[0])
+	}
 
 	var aged, recent *dataset
 	var want observation
@@ -63,7 +75,7 @@ func (r *release) checkWayBack(t *testing.T) {
 		aged = r.store(t, c.Nodes[0], "aged")
 		r.age(t, aged) // Its erase drops the log, so an empty node needs a snapshot.
 		recent = r.store(t, c.Nodes[1], "recent")
-		want = observe(t, c.Nodes[0], aged, recent).forRelease()
+		want = r.returned(t, observe(t, c.Nodes[0], aged, recent))
 		r.eraseFolder(t, recent) // The release can have to finish the erases.
 		recent.request(201, "PUT", harness.StreamPath("deleted/photo"), asBinary, noise(packedBytes, 4))
 		recent.request(200, "DELETE", "/v1/streams?erase=true&block=3600&prefix=deleted/", "", "")
@@ -106,7 +118,9 @@ func (r *release) checkWayBack(t *testing.T) {
 	l.Finish()
 	l.Check(c)
 	want.checkCluster(t, c)
-	r.checkFinalUpgrade(t, c.Nodes[0])
+	if hasNewLevel {
+		r.checkFinalUpgrade(t, c.Nodes[0])
+	}
 }
 
 // waitForRestartOfAnother waits as docs/upgrading.md does between two nodes.
@@ -186,7 +200,7 @@ func (r *release) checkHeldData(t *testing.T) {
 	r.age(t, aged)
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	recent := r.store(t, n, "recent")
-	want := observe(t, n, aged, recent).forRelease()
+	want := r.returned(t, observe(t, n, aged, recent))
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
 	restoreTier := save(t, tier)
@@ -202,8 +216,10 @@ func (r *release) checkHeldData(t *testing.T) {
 		n := c.Nodes[0]
 		harness.Output(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
 		if restorer == today { // Its restore ends the leases, so the facts differ from those of the backup.
-			want = observe(t, startWith(c, today).Nodes[0], aged, recent).forRelease()
+			want = r.returned(t, observe(t, startWith(c, today).Nodes[0], aged, recent))
 			n.Stop()
+		} else if r.since(t, "224a57c2") { // So does that of the release.
+			want = want.afterRestore(aged).afterRestore(recent)
 		}
 		want.check(t, startWith(c, r.program).Nodes[0])
 		n.Kill()

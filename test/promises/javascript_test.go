@@ -20,12 +20,13 @@ var (
 
 func isJavaScriptName(name string) bool { return strings.HasPrefix(name, "js ") }
 
-// checkJavaScript checks that today's JavaScript package has the recorded exports of the releases, with types that
+// TestPromisesOfJavaScript checks that today's JavaScript package has the recorded exports of the releases, with types that
 // their programs can use.
-func checkJavaScript(t *testing.T, releases []*release) {
+func TestPromisesOfJavaScript(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	today := parseExports(t, listExports(t, filepath.Join(harness.Root(t), "sdk", "js")))
-	for _, r := range releases {
-		r.checkNothingMissing(t, today.broken(t, r.names(t, isJavaScriptName)), isJavaScriptName)
+	for _, r := range readReleases(t) {
+		r.checkNothingMissing(t, today.broken(t, r.newNames(t, isJavaScriptName)), isJavaScriptName)
 	}
 }
 

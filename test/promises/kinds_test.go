@@ -53,6 +53,10 @@ var dataKinds = []struct {
 	{"76d0d314", storeCloseReasons},
 	{"82e47314", storeStatedReasons},
 	{"82e47314", storeBlocks},
+	{"224a57c2", storeCloseCauses},
+	{"224a57c2", storeBlockNames},
+	{"224a57c2", storeLargeCreation},
+	{"224a57c2", storeWaitingRun},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -711,4 +715,45 @@ func storeBlocks(d *dataset) {
 		d.send(201, "PUT", "lifted/late", asText, "new")
 		d.awaitFact(question{method: "PUT", path: d.path("ending/late")}, "status", "201")
 	})
+}
+
+// storeCloseCauses leaves a stream with the cause that a copy has stated. The earlier kinds have the other causes.
+func storeCloseCauses(d *dataset) {
+	d.send(201, "PUT", "copied", asText+"Stream-Closed true Stream-Close-Reason lease_expired Stream-Close-Cause expiry", "a")
+	for stream, cause := range map[string]string{"copied": "expiry", "abandoned": "expiry", "failed": "failure"} {
+		d.expect("HEAD", stream, "Stream-Close-Cause", cause)
+		d.later(func() { d.expect("HEAD", stream, "Stream-Close-Cause", cause) })
+	}
+}
+
+// storeBlockNames checks that the list of blocks has the name of a folder of storeBlocks, which the nodes store encrypted.
+func storeBlockNames(d *dataset) {
+	isListed := func() {
+		a, err := d.node.Operate("GET", "/v1/streams?blocks=true")
+		if want := fmt.Sprintf(`"folder":"%s/"`, d.name("blocked")); err != nil || !strings.Contains(string(a.Body), want) {
+			d.t.Fatalf("the blocks at %s: got %s, %v, want %s", d.node.ID, a, err, want)
+		}
+	}
+	isListed()
+	d.later(isListed)
+}
+
+// storeLargeCreation leaves the packed body of a PUT.
+func storeLargeCreation(d *dataset) {
+	body := noise(packedBytes, 6)
+	tail := d.send(201, "PUT", "uploaded", asBinary+"Stream-Labels file=image", body)
+	d.later(func() {
+		d.send(204, "POST", "uploaded", asBinary, "end")
+		d.await("uploaded", "-1", body+"end")
+		d.await("uploaded", tail, "end")
+	})
+}
+
+// storeWaitingRun leaves the lease stream of a run that needs a server.
+func storeWaitingRun(d *dataset) {
+	lease := fmt.Sprintf(`{"chat":%q,"answerId":"a"}`, d.name("chat"))
+	d.send(201, "PUT", "runs/key.1", asJSON+"Stream-Closed true Stream-Labels take_within=1", lease)
+	waiting := question{method: "GET", path: "/v1/streams?closed_or_label=paused&prefix=" + d.name("runs/")}
+	d.awaitFact(waiting, ".streams[0].labels.take_within", `"1"`)
+	d.add(waiting)
 }

@@ -41,24 +41,29 @@ func isProgramName(name string) bool {
 	return !isGoName(name) && !isJavaScriptName(name) && !isPythonName(name)
 }
 
-// checkNames checks that today's program has the recorded names of the releases, and accepts their files with
-// settings. It checks a name once, however many releases have it.
-func checkNames(t *testing.T, releases []*release) {
+// TestPromisesOfNames checks that today's program has the recorded names of the releases.
+func TestPromisesOfNames(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	releases := readReleases(t)
 	today := releases[len(releases)-1].inspect(t, harness.Binary(t), harness.Root(t))
 	var all []string
 	for _, r := range releases {
-		all = append(all, r.names(t, isProgramName)...)
+		all = append(all, r.newNames(t, isProgramName)...)
 	}
-	slices.Sort(all)
-	missing := today.missing(slices.Compact(all))
+	missing := today.missing(all)
 	for _, r := range releases {
-		r.checkNothingMissing(t, r.names(t, func(name string) bool { return slices.Contains(missing, name) }), isProgramName)
-		settings := harness.Output(t, today.dir, r.program, "config", "show", "--data-dir", "data")
-		harness.Output(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
+		r.checkNothingMissing(t, r.newNames(t, func(name string) bool { return slices.Contains(missing, name) }), isProgramName)
 	}
 	if got := today.missing(inventedNames); !slices.Equal(got, inventedNames) {
 		t.Errorf("of the invented names, only these are missing: %q", got)
 	}
+}
+
+// checkSettings checks that today's program accepts a file with all settings of the release.
+func (r *release) checkSettings(t *testing.T) {
+	today := &inspector{t: t, program: harness.Binary(t), dir: t.TempDir()}
+	settings := harness.Output(t, today.dir, r.program, "config", "show", "--data-dir", "data")
+	harness.Output(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
 }
 
 func fileExists(path string) bool {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"mainstem/test/harness"
@@ -18,31 +19,21 @@ import (
 //	data_test.go        what a release has stored opens, and a cluster upgrades under load
 //	back_test.go        a release opens what today's program has stored with a held level
 //	kinds_test.go       the kinds of data that a release stores
-//	names_test.go       the recorded names of the releases exist
-//	record_test.go      records the names of a new release
-//	types_test.go       a record has each type once
 //	api_test.go         Go programs that use a release compile
-//	javascript_test.go  so do TypeScript programs
+//
+// The tests of the recorded names are separate, because they have other inputs:
+//
+//	names_test.go       the program has its names
+//	javascript_test.go  TypeScript programs compile
 //	python_test.go      Python programs find their names and parameters
+//	record_test.go      adds the names of a new release to releases/names.txt
+//	types_test.go       the names of a release have each type once
 //
 // Package test/previous compares the behaviour behind the names with that of the last release.
 func TestPromises(t *testing.T) {
-	harness.Require(t)
-	if !fileExists(filepath.Join(harness.Root(t), ".git")) {
-		harness.Skip(t, "the source is not in a git repository")
-	}
+	requireHistory(t)
 	t.Parallel()
-	var releases []*release
-	commits := readList(t, "commits.txt")
-	for _, commit := range commits {
-		r := &release{commit: commit, commits: commits}
-		r.build(t)
-		r.recordIfNew(t)
-		releases = append(releases, r)
-	}
-	if len(releases) == 0 {
-		t.Fatal("releases/commits.txt lists no commit")
-	}
+	releases := readReleases(t)
 	run := func(name string, test func(*testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t, harness.Waiting)
@@ -50,21 +41,33 @@ func TestPromises(t *testing.T) {
 		})
 	}
 	for _, r := range releases {
+		runBuilt := func(name string, test func(*testing.T)) {
+			run(r.commit+"/"+name, func(t *testing.T) {
+				r.build(t)
+				test(t)
+			})
+		}
+		runBuilt("settings", r.checkSettings)
 		if r.since(t, "51a6fae") {
-			run(r.commit+"/rolling", r.checkRollingUpgrade)
+			runBuilt("rolling", r.checkRollingUpgrade)
 		}
 		if r.since(t, "82e47314") {
-			run(r.commit+"/back", r.checkWayBack)
-			run(r.commit+"/held", r.checkHeldData)
+			runBuilt("back", r.checkWayBack)
+			runBuilt("held", r.checkHeldData)
 		}
 		for _, l := range r.layouts(t) {
-			run(r.commit+"/"+l.name, func(t *testing.T) { r.checkStoredData(t, l) })
+			runBuilt(l.name, func(t *testing.T) { r.checkStoredData(t, l) })
 		}
 	}
 	run("go", func(t *testing.T) { checkGoAPI(t, releases) })
-	run("names", func(t *testing.T) { checkNames(t, releases) })
-	run("javascript", func(t *testing.T) { checkJavaScript(t, releases) })
-	run("python", func(t *testing.T) { checkPython(t, releases) })
+}
+
+func requireHistory(t *testing.T) {
+	t.Helper()
+	harness.Require(t)
+	if !fileExists(filepath.Join(harness.Root(t), ".git")) {
+		harness.Skip(t, "the source is not in a git repository")
+	}
 }
 
 // release is a released commit with its source code and its program.
@@ -75,19 +78,49 @@ type release struct {
 	program string
 }
 
+func readReleases(t *testing.T) (releases []*release) {
+	commits := readList(t, "commits.txt")
+	for _, commit := range commits {
+		releases = append(releases, &release{commit: commit, commits: commits})
+	}
+	if len(releases) == 0 {
+		t.Fatal("releases/commits.txt lists no commit")
+	}
+	return releases
+}
+
+// building keeps two tests from building the same release.
+var building sync.Mutex
+
 // build sets the source code and the program.
 func (r *release) build(t *testing.T) {
 	t.Helper()
-	r.source, r.program = harness.BuildRelease(t, r.commit)
+	building.Lock()
+	defer building.Unlock()
+	if r.program == "" {
+		r.source, r.program = harness.BuildRelease(t, r.commit)
+	}
 }
 
-// names returns the recorded names of the release for which applies returns true.
-func (r *release) names(t *testing.T, applies func(name string) bool) []string {
+// recorded returns the lines of the release in releases/names.txt, without the commit.
+func (r *release) recorded(t *testing.T) (lines []string, isRecorded bool) {
+	for _, line := range readList(t, "names.txt") {
+		if name, ok := strings.CutPrefix(line, r.commit+" "); ok {
+			lines = append(lines, name)
+		}
+		isRecorded = isRecorded || line == r.commit
+	}
+	return lines, isRecorded
+}
+
+// newNames returns the names that no earlier release has had, and for which applies returns true.
+func (r *release) newNames(t *testing.T, applies func(name string) bool) []string {
 	t.Helper()
-	if !fileExists(filepath.Join(harness.Root(t), "test", "releases", r.commit+".txt")) {
+	lines, isRecorded := r.recorded(t)
+	if !isRecorded {
 		t.Fatalf("the names of %s are not recorded; run make promises FLAGS=-update", r.commit)
 	}
-	return slices.DeleteFunc(withoutReferences(t, readList(t, r.commit+".txt")), func(name string) bool { return !applies(name) })
+	return slices.DeleteFunc(withoutReferences(t, lines), func(name string) bool { return !applies(name) })
 }
 
 // since reports whether r is the release first or a later one.

@@ -12,11 +12,12 @@ import (
 
 func isPythonName(name string) bool { return strings.HasPrefix(name, "py ") }
 
-// checkPython checks that today's Python package has the recorded names of the releases, with their parameters.
-func checkPython(t *testing.T, releases []*release) {
+// TestPromisesOfPython checks that today's Python package has the recorded names of the releases, with their parameters.
+func TestPromisesOfPython(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	today := parseExports(t, listPythonNames(t, filepath.Join(harness.Root(t), "sdk", "python", "src")))
-	for _, r := range releases {
-		r.checkNothingMissing(t, today.broken(t, r.names(t, isPythonName)), isPythonName)
+	for _, r := range readReleases(t) {
+		r.checkNothingMissing(t, today.broken(t, r.newNames(t, isPythonName)), isPythonName)
 	}
 }
 

@@ -51,7 +51,8 @@ var jsonQueries = []string{
 	"/v1/streams?prefix=names/&delimiter=/", "/v1/streams?prefix=names/&usage=true", "/v1/streams?erase_id=last",
 	"/v1/stream/names/json?before=now&view=appends", "/v1/streams?name=names/abandoned",
 	"/v1/streams?prefix=names/&label=title&actions=true", "/v1/streams?prefix=names/&without_label=title",
-	"/v1/streams?name=names/failed",
+	"/v1/streams?name=names/failed", "/v1/streams?blocks=true", "/v1/streams?blocks=true&limit=1",
+	"/v1/streams?prefix=names/&closed_or_label=paused",
 }
 
 // jsonChanges are other requests than GET. The fields of a refusal count too.
@@ -71,22 +72,47 @@ var jsonCommands = []string{
 	"stream list names/ --json --url NODE", "stream du names/ --json --url NODE",
 	"stream delete --prefix names/empty/ --yes --json --url NODE", "stream show names/abandoned --json --url NODE",
 	"stream delete --prefix names/blocked/ --block 1s --yes --json --url NODE", "stream unblock names/mistake/ --json --url NODE",
+	"stream blocks --json --url NODE", "runs names/runs/ --json --url NODE",
 }
 
-// recordIfNew records the names of the release if they have no file yet and the flag -update is set.
-func (r *release) recordIfNew(t *testing.T) {
-	path := filepath.Join(harness.Root(t), "test", "releases", r.commit+".txt")
-	if !*update || fileExists(path) {
-		return
+// TestPromisesAreRecorded appends the names of each new release to releases/names.txt. It is not parallel, so it ends before the
+// other tests read the list.
+func TestPromisesAreRecorded(t *testing.T) {
+	if !*update {
+		t.Skip("this test runs with the flag -update")
 	}
-	if !t.Run(r.commit+"/record", func(t *testing.T) { r.recordNames(t, path) }) || !fileExists(path) {
-		t.Fatalf("the names of %s are not recorded", r.commit)
+	requireHistory(t)
+	known := map[string]bool{}
+	for _, r := range readReleases(t) {
+		if _, isRecorded := r.recorded(t); !isRecorded {
+			r.build(t)
+			r.record(t, slices.DeleteFunc(r.findNames(t), func(name string) bool { return known[name] }))
+		}
+		for _, name := range r.newNames(t, func(string) bool { return true }) {
+			known[name] = true
+		}
 	}
 }
 
-// recordNames writes the names of the release to a file. It collects candidates in the help, the
-// documentation and the source code, and keeps those that the program of the release has.
-func (r *release) recordNames(t *testing.T, path string) {
+// record appends the new names of the release to the list. A line with only the commit begins them.
+func (r *release) record(t *testing.T, names []string) {
+	if t.Failed() {
+		t.FailNow()
+	}
+	const file = "test/releases/names.txt"
+	lines := withReferences(names)
+	if !slices.Equal(withoutReferences(t, lines), slices.Sorted(slices.Values(names))) {
+		t.Fatal("the references of the record do not give the names back")
+	}
+	content := readDoc(t, file) + "\n" + strings.Join(append([]string{r.commit}, lines...), "\n"+r.commit+" ") + "\n"
+	if err := os.WriteFile(filepath.Join(harness.Root(t), file), []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// findNames returns all names of the release. It collects candidates in the help, the documentation and the source code, and keeps
+// those that the program of the release has.
+func (r *release) findNames(t *testing.T) []string {
 	i := r.inspect(t, r.program, r.source)
 	code := i.productCode()
 	var aliases []string
@@ -126,18 +152,7 @@ func (r *release) recordNames(t *testing.T, path string) {
 	names = slices.Compact(names)
 	missing := i.missing(names)
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(missing, name) })
-	names = slices.Concat(names, r.javaScriptNames(t), r.pythonNames(t))
-	if t.Failed() {
-		return
-	}
-	record := withReferences(names)
-	if !slices.Equal(withoutReferences(t, record), slices.Sorted(slices.Values(names))) {
-		t.Fatal("the references of the record do not give the names back")
-	}
-	content := "# The names of " + r.commit + ", recorded by make promises. Do not edit.\n" + strings.Join(record, "\n") + "\n"
-	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	return slices.Concat(names, r.javaScriptNames(t), r.pythonNames(t))
 }
 
 // documentedSettings returns the names of the settings, the variables and the keys of tables in docs/configuration.md.
