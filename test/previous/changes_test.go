@@ -97,7 +97,7 @@ func (c *comparison) namedIn(folder, code string) (files []string) {
 			files = append(files, near)
 		case slices.Contains(c.files, name):
 			files = append(files, name)
-		case path.Ext(name) != "": // The code adds another folder to this name.
+		case path.Ext(word) != "" && word == name: // The code adds another folder to this name.
 			for _, file := range c.files {
 				if strings.HasSuffix(file, "/"+name) && (strings.Contains(name, "/") || !strings.HasPrefix(file, folder+"/")) {
 					files = append(files, file)
@@ -182,5 +182,7 @@ func report(t *testing.T, unit string, changed, all int) {
 	if all == 0 {
 		t.Fatalf("the release has no %s with tests; adapt the suite to its layout", unit)
 	}
-	fmt.Printf("%s: %d %s run, and %d are identical today\n", t.Name(), changed, unit, all-changed)
+	if strings.HasPrefix(t.Name(), "TestPrevious") { // The tests of the selection stay silent.
+		fmt.Printf("%s: %d %s run, and %d are identical today\n", t.Name(), changed, unit, all-changed)
+	}
 }

@@ -57,7 +57,7 @@ func TestSelectionOfScriptsInTypeScript(t *testing.T) {
 		dir + "b.test.ts": "import data from \"../../../cases.json\"; fork(`${import.meta.dirname}/server.ts`)",
 		dir + "c.test.ts": `read("guides/chats.md")`,
 		dir + "pages.ts":  `import "./support.ts"`, dir + "support.ts": `import "./pages.ts"`, dir + "server.ts": "server",
-		"sdk/cases.json": "[]", "sdk/js/src/index.ts": "product", "sdk/js/test/times.ts": "times",
+		"sdk/cases.json": "[]", "sdk/js/src/index.ts": "product", "sdk/js/test/times.ts": "times", "sdk/js/test/files.ts": "private",
 		"docs/guides/chats.md": tsSample + pythonSample + signature,
 	}, []edit{
 		{dir + "a.test.ts", "other", "a.test.ts"},
@@ -67,6 +67,7 @@ func TestSelectionOfScriptsInTypeScript(t *testing.T) {
 		{"sdk/cases.json", "[1]", "b.test.ts"},
 		{dir + "cluster.ts", "other", all},
 		{dir + "files.ts", "other", ""},
+		{"sdk/js/test/files.ts", "other", ""},
 		{dir + "new.ts", "new", ""},
 		{"sdk/js/src/index.ts", "other", ""},
 		{"sdk/js/test/times.ts", "other", ""},
