@@ -9,7 +9,8 @@ projects=(sdk/js deploy/npm examples/chat examples/database examples/nextjs)
 
 sdk/js/setup.sh
 (cd sdk/js && npm run --silent format:check) || { echo "Run: npm --prefix sdk/js run format" >&2; exit 1; }
+sdk/js/node_modules/.bin/prettier --config sdk/js/.prettierrc.json --check --log-level warn 'test/applications/**/*.mjs'
 examples/setup.sh
 # Of the console, tsc checks the files that begin with @ts-check.
 for project in "${projects[@]}" httpapi/console; do sdk/js/node_modules/.bin/tsc --project "$project"; done
-sdk/js/node_modules/.bin/eslint --config sdk/js/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"
+sdk/js/node_modules/.bin/eslint --config sdk/js/eslint.config.js --max-warnings 0 "$@" "${projects[@]}" test/applications

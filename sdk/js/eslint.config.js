@@ -41,6 +41,8 @@ export default defineConfig(
       ],
     },
   },
+  // These scripts use the globals of Node.js, and their tests run each line.
+  { files: ["test/applications/**/*.mjs"], rules: { "no-undef": "off" } },
   {
     files: ["sdk/js/src/**/*.ts"],
     rules: { "no-restricted-syntax": ["error", ...hiddenSteps], "no-multi-assign": "error" },

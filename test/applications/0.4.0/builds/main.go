@@ -1,0 +1,74 @@
+// Builds is an application for 0.4.0 that stores the logs of builds with the package client. A user can cancel a build,
+// and a team can delete its account.
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"mainstem/client"
+	"mainstem/test/applications/scenario"
+)
+
+// build logs the numbers of 5,000 steps, and then calls finish.
+func build(ctx context.Context, c *client.Client, name string, finish func(context.Context) error) error {
+	w, err := c.NewWriter(ctx, "teams/red/builds/"+name, client.WriterOptions{Will: "broken"})
+	if err != nil {
+		return err
+	}
+	defer w.Fail()
+	for step := range 5000 {
+		if err := w.Write(step); err != nil {
+			return err
+		}
+	}
+	if _, err := w.Flush(); err != nil {
+		return err
+	}
+	if err := finish(w.Context()); err != nil {
+		return err
+	}
+	return w.CloseWithLabels(client.LabelsOf(map[string]string{"state": "passed"}))
+}
+
+// logFrom returns the lines of a log from one number on.
+func logFrom(ctx context.Context, c *client.Client, name string, line uint64) (lines []any) {
+	for message, err := range client.Messages[any](c.Follow(ctx, "teams/red/builds/"+name, client.AtIndex(line))) {
+		lines = append(lines, scenario.Value(message, err))
+	}
+	return lines
+}
+
+func main() {
+	ctx := context.Background()
+	c := scenario.Value(client.New(client.Config{
+		URL: os.Getenv("DS_URL") + "/v1/stream", Authorization: "Bearer " + os.Getenv("DS_TOKEN")}))
+	defer c.Close()
+
+	pass := func(context.Context) error { return nil }
+	scenario.Must(build(ctx, c, "good", pass))
+	scenario.Check("a log has each step once", logFrom(ctx, c, "good", 4998), []any{4998, 4999})
+	_ = build(ctx, c, "bad", func(context.Context) error { return errors.New("a test fails") })
+	scenario.Check("a failed build ends with its will", logFrom(ctx, c, "bad", 4999), []any{4999, "broken"})
+	err := build(ctx, c, "slow", func(running context.Context) error {
+		scenario.Value(c.Append(ctx, "teams/red/builds/slow", nil, client.AppendOptions{Close: true}))
+		<-running.Done()
+		return context.Cause(running)
+	})
+	scenario.Check("a close cancels a build", errors.Is(err, client.ErrClosed), true)
+
+	var passed []string
+	for info, err := range c.ListLabeled(ctx, "teams/red/", 100, "state=passed") {
+		passed = append(passed, scenario.Value(info, err).Name)
+	}
+	scenario.Check("a label selects builds", passed, []string{"teams/red/builds/good"})
+
+	var deleted uint64
+	for step, err := range c.DeleteFolder(ctx, "teams/red/", client.DeleteFolderOptions{Erase: true, Block: time.Hour}) {
+		deleted += scenario.Value(step, err).Deleted
+	}
+	scenario.Check("an erase removes all logs", deleted, 3)
+	scenario.Check("a late build is refused", errors.Is(build(ctx, c, "late", pass), client.ErrConflict), true)
+}

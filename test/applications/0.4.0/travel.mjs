@@ -1,0 +1,98 @@
+// A travel agent, written for 0.4.0. Its answers survive a deploy. One tool returns a map as an image, and another one
+// pays after an approval. Users upload photos, and keep their tickets in the application's bucket.
+import { path } from "@mainstem/sdk"
+import { createChats, createRuns, Mainstem, SharedChat } from "@mainstem/sdk/ai-sdk"
+import { stepCountIs, streamText, tool } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
+import { z } from "zod"
+import { check, until } from "../scenario/scenario.mjs"
+
+const mainstem = new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
+const png = (bytes) => Buffer.concat([Buffer.from("89504e470d0a1a0a", "hex"), Buffer.alloc(bytes - 8, bytes)])
+const effects = []
+let duringMap = () => {}
+
+const toolsOf = (user) => ({
+  map: tool({
+    inputSchema: z.object({}),
+    execute() {
+      effects.push(`${user} gets a map`)
+      duringMap()
+      return { image: png(300_000).toString("base64") }
+    },
+    toModelOutput: ({ output }) => ({
+      type: "content",
+      value: [{ type: "file", mediaType: "image/png", data: { type: "data", data: output.image } }],
+    }),
+  }),
+  pay: tool({ inputSchema: z.object({}), needsApproval: true, execute: () => effects.push(`${user} pays`) }),
+})
+
+// Stands in for a model. It calls each tool once, and then names the files in its prompt.
+const model = new MockLanguageModelV3({
+  supportedUrls: { "*/*": [/^s3:/] },
+  async doStream({ prompt }) {
+    const parts = prompt.flatMap(({ content }) => content).flatMap((part) => [part, part.output?.value ?? []].flat())
+    const toolName = ["map", "pay"].find((name) => !parts.some((part) => part.toolName === name))
+    const delta = parts.flatMap((part) => part.mediaType ?? []).join()
+    const chunks = toolName
+      ? [{ type: "tool-call", toolCallId: toolName, toolName, input: "{}" }]
+      : ["text-start", "text-delta", "text-end"].map((type) => ({ type, id: "t", delta }))
+    const finishReason = { unified: toolName ? "tool-calls" : "stop" }
+    const usage = { inputTokens: { total: 10 }, outputTokens: { total: 2 } }
+    return { stream: ReadableStream.from([...chunks, { type: "finish", finishReason, usage }]) }
+  },
+})
+
+async function agent(_signal, _messages, run) {
+  return streamText({ model, ...(await run.prepare({ tools: toolsOf(run.data.user), stopWhen: stepCountIs(20) })) })
+}
+
+async function startServer() {
+  const chats = createChats(mainstem, {
+    prefix: "users/",
+    history: true,
+    context: "store",
+    fileUrls: ["s3://tickets/"],
+  })
+  const runs = createRuns(chats, agent, { folder: "runs/chat/" })
+  await runs.start()
+  return runs
+}
+
+let server = await startServer()
+const handle = (request, user) => server.handle(request, { prefix: path`users/${user}/chats/`, data: { user } })
+
+// The scenario
+
+const fetch = (url, init) => handle(new Request(new URL(url, "http://localhost"), init), "ada")
+const tab = new SharedChat({ id: "trip", fetch })
+const close = tab.subscribe(() => {})
+const lastPart = () => tab.state.messages.at(-1)?.parts.at(-1)
+const settled = (condition) =>
+  until(() => tab.state.status === "error" || (tab.state.status === "ready" && condition()))
+const photo = (bytes) => new File([png(bytes)], "photo.png", { type: "image/png" })
+const pdf = (url) => ({ type: "file", mediaType: "application/pdf", url })
+
+const [oldServer, newServer] = [server, await startServer()]
+duringMap = () => {
+  server = newServer
+  void oldServer.handOver()
+}
+const files = [photo(1_000_000), pdf("s3://tickets/ada/oslo.pdf")]
+check("a message with files is stored", await tab.send({ text: "Book this.", files }), true)
+await settled(() => lastPart()?.approval)
+check("the new server continues the answer", Object.values(tab.state.attempts), [2])
+check("a payment waits for its approval", effects, ["ada gets a map"])
+
+await tab.approve(lastPart().approval.id, true)
+await settled(() => lastPart().type === "text")
+check("each tool runs once", effects, ["ada gets a map", "ada pays"])
+check("the model gets the photo, the ticket and the map", lastPart().text, "image/png,application/pdf,image/png")
+
+check("another bucket is closed", await tab.send({ text: "And this?", files: [pdf("s3://salaries/all.pdf")] }), false)
+const upload = async (bytes) =>
+  (await fetch("/api/chat/trip/stream?mainstem-file", { method: "PUT", body: photo(bytes) })).status
+check("the quota admits 2 MB, but not 3 MB more", [await upload(2_000_000), await upload(3_000_000)], [200, 413])
+close()
+await server.handOver()
