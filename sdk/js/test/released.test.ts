@@ -1,5 +1,5 @@
-// The chats that releases have stored open whole, and can be continued. released/record.ts writes the samples,
-// and sdk/python/tests/public/asgi/test_released_chats.py those of the Python package.
+// The chats that releases have stored open whole, and can be continued. CONTRIBUTING.md lists the recorders of the
+// samples, also those of the Python package.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
@@ -7,6 +7,7 @@ import { createChats } from "../src/adapters/ai-sdk.ts"
 import { valuesOf } from "../src/streams.ts"
 import { connect } from "./public/cluster.ts"
 import { continueRun, type Sample, show } from "./released/sample.ts"
+import { continueSteps, type StepsSample } from "./released/steps.ts"
 import { readSamples, restoreStreams } from "./released/streams.ts"
 import { all, streamOf, timeout, unique } from "./public/support.ts"
 
@@ -29,8 +30,16 @@ async function pageOf(events: unknown[]) {
   return JSON.parse(JSON.stringify({ ...message, parts, last: events.at(-1) })) as unknown
 }
 
-for (const [file, sample] of readSamples<Sample>("js/test/released", "python/tests/public/asgi/released/chats")) {
+for (const [file, sample] of readSamples<Sample & StepsSample>(
+  "js/test/released",
+  "python/tests/public/asgi/released/chats",
+)) {
   describe(`the chats of ${file}`, { concurrency: true, timeout }, () => {
+    if (sample.steps)
+      it("gives the next attempt the steps and their settings", async () => {
+        assert.deepEqual(await continueSteps(connect(), sample.streams), sample.steps)
+      })
+
     for (const [id, { history, running, continuation, resumed, ...shown }] of Object.entries(sample.chats)) {
       it(`opens and continues the chat "${id}"`, async () => {
         const [mainstem, prefix, work] = [connect(), `released/${unique()}/`, [] as Promise<unknown>[]]
