@@ -23,11 +23,14 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.Need(t, "examples/chat/node_modules")
-	harness.Need(t, "examples/nextjs/node_modules")
 	for _, kinds := range fleets {
 		t.Run(kinds, func(t *testing.T) {
+			var env []string
+			if strings.Contains(kinds, "nextjs") {
+				env = append(env, buildNextjs(t))
+			}
 			c := harness.StartCluster(t, 3)
-			env := []string{"DS_URL=" + strings.Join(c.URLs(), ",")}
+			env = append(env, "DS_URL="+strings.Join(c.URLs(), ","))
 			p := startWithChromium(t, env, "deploys/faults.mjs", kinds, runs, deploys, kills, fmt.Sprint(seed), freePorts(t, 13))
 			p.waitOutput(t, "the servers have started")
 			p.waitOutput(t, "the deploys have interrupted no tool")
@@ -39,38 +42,37 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	}
 }
 
-// TestRunsSurviveTheirSurroundings runs the other hosts of the guides through their orderly ends, a stalled store, outages
-// of the model, and a run that always crashes its server. With -soak, the faults last longer, and it tries all hosts.
+// TestRunsSurviveTheirSurroundings runs Celery, and with -soak also Hono and uvicorn. TestNextjs has the other hosts.
 func TestRunsSurviveTheirSurroundings(t *testing.T) {
-	fleets, stallSeconds, maxAttempts := []string{"nextjs,gunicorn", "celery"}, "5", "2"
-	if harness.Soak() {
-		fleets, stallSeconds, maxAttempts = append(fleets, "javascript,python"), "15", "4"
-	}
 	harness.Parallel(t, harness.Busy)
+	t.Run("celery", func(t *testing.T) {
+		harness.Need(t, "redis-server")
+		disturbSurroundings(t, "celery")
+	})
+	if harness.Soak() {
+		t.Run("javascript,python", func(t *testing.T) { disturbSurroundings(t, "javascript,python") })
+	}
+}
+
+// disturbSurroundings runs some hosts of the guides through their orderly ends, a stalled store, outages of the model, and
+// a run that always crashes its server. With -soak, the faults last longer.
+func disturbSurroundings(t *testing.T, kinds string, env ...string) {
+	stallSeconds, maxAttempts := "5", "2"
+	if harness.Soak() {
+		stallSeconds, maxAttempts = "15", "4"
+	}
 	harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.Need(t, "examples/chat/node_modules")
-	harness.Need(t, "examples/nextjs/node_modules")
-	for _, kinds := range fleets {
-		t.Run(kinds, func(t *testing.T) {
-			if kinds == "celery" {
-				harness.Need(t, "redis-server")
-			}
-			node := harness.NewNode(t, harness.Dir(t), "n1")
-			node.Start()
-			node.WaitReady()
-			env := []string{"DS_URL=" + node.URL()}
-			p := startProgram(t, env, "node", "deploys/surroundings.mjs", kinds, stallSeconds, maxAttempts, freePorts(t, 16))
-			if strings.Contains(kinds, "nextjs") {
-				p.waitOutput(t, "Compiled successfully") // On a busy machine, the whole build is too long for one step.
-			}
-			for _, step := range []string{
-				"the guide is built", "the servers have started", "each orderly end has handed over",
-				"the runs have outlasted the store", "the runs have outlasted the model", "the crashes have reached the limit",
-				"all checks passed",
-			} {
-				p.waitOutput(t, step)
-			}
-		})
+	node := harness.NewNode(t, harness.Dir(t), "n1")
+	node.Start()
+	node.WaitReady()
+	env = append(env, "DS_URL="+node.URL())
+	p := startProgram(t, env, "node", "deploys/surroundings.mjs", kinds, stallSeconds, maxAttempts, freePorts(t, 16))
+	for _, step := range []string{
+		"the servers have started", "each orderly end has handed over", "the runs have outlasted the store",
+		"the runs have outlasted the model", "the crashes have reached the limit", "all checks passed",
+	} {
+		p.waitOutput(t, step)
 	}
 }
 

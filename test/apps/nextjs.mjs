@@ -1,6 +1,6 @@
 // Uses examples/nextjs in Chromium: two devices and an old tab share a chat. This program starts two servers of the
 // application behind a load balancer, and kills one. Its caller kills the leader. Usage:
-//   node nextjs.mjs NODE_URLS FIRST_ADDRESS SECOND_ADDRESS
+//   NEXTJS=BUILD node nextjs.mjs NODE_URLS FIRST_ADDRESS SECOND_ADDRESS
 import assert from "node:assert/strict"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
@@ -13,7 +13,7 @@ let payments = 0
 const servers = addresses.map((address) => {
   const port = address.split(":")[1]
   const child = spawn(process.execPath, ["node_modules/next/dist/bin/next", "start", "--hostname=127.0.0.1", `--port=${port}`], {
-    cwd: new URL("../../examples/nextjs", import.meta.url),
+    cwd: process.env.NEXTJS,
     stdio: ["ignore", "pipe", "inherit"],
     env: { DS_URL: nodes, NEXT_TELEMETRY_DISABLED: "1" },
   })

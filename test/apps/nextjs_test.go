@@ -11,22 +11,33 @@ import (
 	"mainstem/test/harness"
 )
 
-// TestNextjs builds examples/nextjs without the address of a node, and uses it in Chromium.
+// TestNextjs has one build for examples/nextjs and for the server of docs/guides/deploys.md.
 func TestNextjs(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
-	dir := filepath.Dir(harness.Need(t, "examples/nextjs/node_modules"))
 	harness.NeedChromium(t) // before the build, which is expensive
-	harness.Output(t, dir, "env", "NEXT_TELEMETRY_DISABLED=1", "npm_config_update_notifier=false",
-		harness.Need(t, "npm"), "run", "build")
+	build := buildNextjs(t)
 
-	cluster := harness.StartCluster(t, 3)
-	nodes := strings.Join(cluster.URLs(), ",")
-	p := startWithChromium(t, nil, "nextjs.mjs", nodes, harness.FreeAddr(t), harness.FreeAddr(t))
-	for _, step := range []string{"a reload keeps the answer", "another device stops it", "kill the leader"} {
-		p.waitOutput(t, step)
-	}
-	cluster.Leader().Kill()
-	p.waitOutput(t, "all checks passed")
+	t.Run("example", func(t *testing.T) {
+		cluster := harness.StartCluster(t, 3)
+		nodes := strings.Join(cluster.URLs(), ",")
+		p := startWithChromium(t, []string{build}, "nextjs.mjs", nodes, harness.FreeAddr(t), harness.FreeAddr(t))
+		for _, step := range []string{"a reload keeps the answer", "another device stops it", "kill the leader"} {
+			p.waitOutput(t, step)
+		}
+		cluster.Leader().Kill()
+		p.waitOutput(t, "all checks passed")
+	})
+	t.Run("guide", func(t *testing.T) { disturbSurroundings(t, "nextjs,gunicorn", build) })
+}
+
+// buildNextjs builds the application without the address of a node. It returns the variable that names its directory.
+func buildNextjs(t *testing.T) string {
+	t.Helper()
+	harness.Need(t, "examples/chat/node_modules")
+	harness.Need(t, "examples/nextjs/node_modules")
+	dir := filepath.Join(t.TempDir(), "nextjs")
+	harness.Output(t, ".", harness.Need(t, "node"), "deploys/build-nextjs.mjs", dir)
+	return "NEXTJS=" + dir
 }
 
 func TestDocumentedNextjsIsTheExample(t *testing.T) {

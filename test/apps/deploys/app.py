@@ -25,6 +25,11 @@ for name in "search", "pay":
     agent.tool(name=name)(call)
 
 
+def tuning(option: str) -> dict[str, int]:
+    """Returns the option, if the environment has its name in capitals."""
+    return {option: int(value)} if (value := os.environ.get(option.upper())) else {}
+
+
 def current_user() -> str:
     return "ada"
 

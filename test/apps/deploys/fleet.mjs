@@ -1,15 +1,16 @@
 // Runs the servers of docs/guides/deploys.md and jobs.md, with the code of these pages, behind a load balancer.
 import assert from "node:assert/strict"
-import { execFileSync, spawn } from "node:child_process"
+import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { copyFileSync, mkdtempSync, rmSync, symlinkSync } from "node:fs"
 import { createServer, request } from "node:http"
 import { tmpdir } from "node:os"
-import { dirname, join } from "node:path"
+import { join } from "node:path"
 import { createInterface } from "node:readline"
 import { build } from "esbuild"
 import { until } from "../expect.mjs"
-import { hosts, next, root } from "./hosts.mjs"
+import { writeGuide } from "./guide.mjs"
+import { hosts, root } from "./hosts.mjs"
 
 export { root }
 const scratch = mkdtempSync(join(tmpdir(), "mainstem-deploys-"))
@@ -25,45 +26,15 @@ function kill({ child, worker }) {
   if (child.kill("SIGKILL") && worker) try { process.kill(worker, "SIGKILL") } catch {}
 }
 
-// The model of jobs.md yields only text, and that guide logs no attempts.
-const withAgent = (code) => code.replace("import model", "$&, log").replace("job=", 'format="ai-sdk", on_attempt=log, $&')
-
-// Writes the files of some sections of the guide, and returns their directory.
-function writeGuide(isWanted, edit) {
+// Builds the files of the guide, and returns their directory. `edit` can change each of them.
+export async function buildGuide(edit) {
   const dir = mkdtempSync(join(scratch, "guide-"))
-  const sections = ["deploys.md", "jobs.md"].flatMap((page) => readFileSync(join(root, "docs/guides", page), "utf8").split(/^(?=##+ )/m))
-  for (const [, name, code] of sections.filter(isWanted).join("").matchAll(/`([^`\s]+\.(?:ts|py))`[^`]*:\n\n```\w+\n(.*?)^```/gms)) {
-    mkdirSync(dirname(join(dir, name)), { recursive: true })
-    writeFileSync(join(dir, name), edit(name === "tasks.py" ? withAgent(code) : code))
-  }
-  for (const name of ["app.ts", "app.py", "wsgi.py"]) copyFileSync(join(import.meta.dirname, name), join(dir, name))
-  return dir
-}
-
-// Builds the files of the guide, and returns their directory. `edit` can change each of them. The build of Next.js is
-// expensive, so `kinds` must name this host.
-export async function buildGuide(edit = (code) => code, kinds = []) {
-  const dir = writeGuide((section) => !section.startsWith("### With self-hosted"), edit)
+  writeGuide(dir, (section) => !section.startsWith("### With self-hosted"), edit)
   copyFileSync(join(import.meta.dirname, "host.ts"), join(dir, "host.ts"))
   const options = { absWorkingDir: dir, bundle: true, format: "esm", logLevel: "error" }
   const alias = { "@/respond.ts": "./respond.ts", "@/invocation.ts": "./invocation.ts", "next/server": "./host.ts" }
   const output = { outdir: ".", outExtension: { ".js": ".mjs" }, platform: "node", packages: "external" }
   await build({ ...options, ...output, alias, entryPoints: ["server.ts", "host.ts"] })
-  if (kinds.includes("nextjs")) symlinkSync(buildNext(edit), join(dir, "nextjs"))
-  return dir
-}
-
-// The packages that examples/nextjs lacks come from the directory above.
-function buildNext(edit) {
-  const dir = writeGuide((section) => /^### With (the AI SDK|self-hosted)/.test(section), edit)
-  const compilerOptions = { allowImportingTsExtensions: true, noEmit: true, paths: { "@/*": ["./*"] } }
-  const experimental = { cpus: 1, turbopackMinify: false, turbopackSourceMaps: false, turbopackFileSystemCacheForBuild: false }
-  const config = { experimental, turbopack: { root: "/" }, typescript: { ignoreBuildErrors: true } }
-  symlinkSync(join(root, "examples/nextjs/node_modules"), join(dir, "node_modules"))
-  writeFileSync(join(dir, "tsconfig.json"), JSON.stringify({ compilerOptions }))
-  writeFileSync(join(dir, "next.config.mjs"), `export default ${JSON.stringify(config)}`)
-  const env = { PATH: process.env.PATH, NEXT_TELEMETRY_DISABLED: "1" }
-  execFileSync(process.execPath, [next, "build"], { cwd: dir, env, stdio: ["ignore", "inherit", "inherit"] })
   return dir
 }
 
@@ -92,10 +63,10 @@ export class Fleet {
   async listen(port = 0) {
     const balancer = createServer((incoming, response) => {
       if (incoming.url === "/") return response.setHeader("Content-Type", "text/html").end(`<link rel="icon" href="data:,">`)
-      const { port } = this.servers[this.#requests++ % this.servers.length] ?? {}
+      const { port, base } = this.servers[this.#requests++ % this.servers.length] ?? {}
       if (!port) return response.writeHead(503).end()
-      const { url: path, method, headers } = incoming
-      const outgoing = request({ host: "127.0.0.1", port, path, method, headers, agent: false }, (reply) => {
+      const { url, method, headers } = incoming
+      const outgoing = request({ host: "127.0.0.1", port, path: base + url, method, headers, agent: false }, (reply) => {
         response.writeHead(reply.statusCode, reply.headers).flushHeaders()
         reply.on("error", () => response.destroy()).pipe(response)
       })
@@ -109,8 +80,8 @@ export class Fleet {
     return this
   }
 
-  async start(kind) {
-    const server = await (hosts[kind].isWorker ? this.#startWorker(kind) : this.#spawn(kind))
+  async start(kind, variables) {
+    const server = await (hosts[kind].isWorker ? this.#startWorker(kind) : this.#spawn(kind, variables))
     this.servers.push(server)
     return server
   }
@@ -129,7 +100,7 @@ export class Fleet {
     const [program, ...args] = hosts[kind].command(port)
     const env = { ...this.env, ...hosts[kind].env, ...variables, PORT: port, WORLD: `${this.world.url}/${name}` }
     const child = spawn(program, args, { cwd: this.dir, env, stdio: ["ignore", "pipe", "pipe"] })
-    const server = { name, kind, port, child, log: [], exited: once(child, "exit") }
+    const server = { name, kind, port, base: hosts[kind].base ?? "", child, log: [], exited: once(child, "exit") }
     started.add(server)
     createInterface(child.stdout).on("line", (line) => (line.startsWith("users/") ? this.attempts : server.log).push(line))
     createInterface(child.stderr).on("line", (line) => {
@@ -148,7 +119,7 @@ export class Fleet {
   // Sends the first message of a chat. Its text is the ID of the chat.
   ask(id, server, fields) {
     const body = JSON.stringify({ ...fields, id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
-    return fetch(`${server ? `http://127.0.0.1:${server.port}` : this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+    return fetch(`${server ? `http://127.0.0.1:${server.port}${server.base}` : this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
   }
 
   // Takes a server out of the load balancer, and sends it a signal.

@@ -1,6 +1,7 @@
 // The kinds of servers that can run the code of docs/guides/deploys.md and jobs.md. Each has these fields:
 //   command    returns its program and arguments for a port
 //   env        further variables
+//   base       the path before /api/chat
 //   keepsPort  it goes on listening after SIGTERM
 //   recycle    ends its worker in an orderly way, and the server starts another one; all others get SIGTERM
 //   ready      a text in its output that shows its start, if it serves no HTTP
@@ -9,7 +10,7 @@ import { join } from "node:path"
 import { until } from "../expect.mjs"
 
 export const root = join(import.meta.dirname, "../../..")
-export const next = join(root, "examples/nextjs/node_modules/next/dist/bin/next")
+const next = join(root, "examples/nextjs/node_modules/next/dist/bin/next")
 const python = [join(root, "sdk/python/.venv/bin/python"), "-u", "-m"]
 const maxRequests = 50
 
@@ -17,8 +18,9 @@ export const hosts = {
   javascript: { command: () => [process.execPath, "server.mjs"] },
   function: { command: () => [process.execPath, "host.mjs"] },
   nextjs: {
-    command: (port) => [process.execPath, next, "start", "nextjs", "--hostname=127.0.0.1", `--port=${port}`],
+    command: (port) => [process.execPath, next, "start", process.env.NEXTJS, "--hostname=127.0.0.1", `--port=${port}`],
     env: { NEXT_MANUAL_SIG_HANDLE: "true", NEXT_TELEMETRY_DISABLED: "1" },
+    base: "/guide",
     keepsPort: true,
   },
   python: {

@@ -28,12 +28,9 @@ const proxy = createServer({ noDelay: true }, (client) => {
 })
 await once(proxy.listen(0, "127.0.0.1"), "listening")
 
-const withLimit = (code) =>
-  code.replace('folder: "runs/chat/",', `$& maxAttempts: ${maxAttempts},`).replace('folder="runs/chat/",', `$& max_attempts=${maxAttempts},`)
-const dir = await buildGuide(withLimit, kinds)
-console.log("the guide is built")
 const world = await new World().listen()
-const fleet = new Fleet(dir, world, { DS_URL: `http://127.0.0.1:${proxy.address().port}` }, ports)
+const env = { DS_URL: `http://127.0.0.1:${proxy.address().port}`, MAX_ATTEMPTS: maxAttempts }
+const fleet = new Fleet(await buildGuide(), world, env, ports)
 await Promise.all(kinds.map((kind) => fleet.start(kind)))
 console.log("the servers have started")
 
