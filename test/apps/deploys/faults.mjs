@@ -21,8 +21,10 @@ const pick = (list) => list[Math.floor(random() * list.length)]
 const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
 const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
 const world = await new World().listen()
-const fleet = await new Fleet(await buildGuide(undefined, kinds), world, { DS_URL, DS_TOKEN }, ports).listen()
-await Promise.all(kinds.map((kind) => fleet.start(kind)))
+const fleet = await new Fleet(await buildGuide(), world, { DS_URL, DS_TOKEN }, ports).listen()
+// The lease and the grace of a server that a deploy ends outlast each wait of the test. So a busy machine cuts no step.
+const patient = { LEASE_SECONDS: 500, GRACE_SECONDS: 500 }
+await Promise.all(kinds.map((kind) => fleet.start(kind, patient)))
 console.log("the servers have started")
 
 // Each model pauses within a step, so that no run ends before the last fault.
@@ -59,9 +61,21 @@ function isClosed(port) {
   const socket = connect(port, "127.0.0.1")
   return once(socket, "connect").then(() => !socket.destroy(), () => true)
 }
+// A server of the last deploy has the usual lease. If it loses a run, it may repeat only a call that is its own.
+const ended = new Set()
+function checkModelCalls(count) {
+  for (const id of ids) {
+    const calls = world.modelCalls.filter(({ chat, step, server }) => chat === id && (step < count || ended.has(server)))
+    const what = `a deploy has repeated a call of the model, or its old server has begun another: ${JSON.stringify(calls)}`
+    assert.deepEqual(calls.map(({ step }) => step), [...Array(count).keys()], what)
+  }
+  return true
+}
 for (let i = 0; i < Number(deploys); i++) {
   const old = [...fleet.servers]
-  await Promise.all(old.toReversed().map(({ kind }) => fleet.start(kind)))
+  const isLast = i === Number(deploys) - 1
+  await Promise.all(old.toReversed().map(({ kind }) => fleet.start(kind, isLast ? {} : patient)))
+  for (const { name } of old) ended.add(name)
   const inTool = ids.filter((id) => id === ids[i] || random() < 0.4)
   const held = []
   const hold = (call) => (call.isHeld = !!held.push(call))
@@ -77,10 +91,11 @@ for (let i = 0; i < Number(deploys); i++) {
   }
   for (const call of held) call.isHeld = false
   ids.filter((id) => !inTool.includes(id)).forEach(advance)
+  await until("the end of the old servers", () => checkModelCalls(i + 2) && old.every(({ child }) => child.exitCode !== null || child.signalCode))
   for (const [index, [code, signal]] of (await Promise.all(exits)).entries()) {
     assert.ok(code === 0 || signal === "SIGTERM", `${old[index].name} has ended with ${code} and ${signal}`)
   }
-  await settle()
+  await until("the next steps", () => checkModelCalls(i + 2) && ids.every((id) => isPaused(id) && hasServer(id)))
 }
 const afterDeploys = world.toolCalls.map(({ chat, step }) => `${chat} ${step}`)
 assert.equal(new Set(afterDeploys).size, afterDeploys.length, "a deploy has repeated a tool")
