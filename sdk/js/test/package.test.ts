@@ -1,7 +1,7 @@
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
 import { before, describe, it } from "node:test"
 import { promisify } from "node:util"
 import { gzipSync } from "node:zlib"
@@ -32,6 +32,17 @@ function compile(file: string, ...more: string[]): Promise<string> {
   return run(join(root, "node_modules/.bin/tsc"), [...options, ...more, file])
 }
 
+// npm pack replaces the folders dist and docs, which other suites use at the same time.
+function copyOfPackage(): string {
+  const copy = join(directory, "checkout/sdk/js")
+  cpSync(root, copy, { recursive: true, filter: (path) => !["node_modules", "dist", "docs"].includes(basename(path)) })
+  symlinkSync(join(root, "node_modules"), join(copy, "node_modules"))
+  for (const name of ["docs", "LICENSE", "NOTICE"]) {
+    cpSync(join(root, "../..", name), join(copy, "../..", name), { recursive: true })
+  }
+  return copy
+}
+
 const application = `
 import { MockLanguageModelV3 } from "ai/test"
 const chunks = [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "Hello" }] as const
@@ -60,7 +71,7 @@ describe("the packed file", { timeout: 600_000 }, () => {
   before(async () => {
     mkdirSync(project)
     write("package.json", '{"type":"module"}')
-    await run("npm", ["pack", "--pack-destination", project], root)
+    await run("npm", ["pack", "--pack-destination", project], copyOfPackage())
     await install(/npm install (\S+)/.exec(read("README.md"))![1]!)
   })
 
