@@ -4,11 +4,13 @@ import { readdirSync, readFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
 import { describe, it } from "node:test"
 import ts from "typescript"
+import { files, partOf, parts } from "./parts.ts"
 import { root, sources } from "./public/examples.ts"
 import { defaults, type Times, usual } from "./times.ts"
 
 const folder = join(root, "test/public")
 const read = (file: string) => readFileSync(file, "utf8")
+const withoutComments = (file: string) => read(file).replace(/^\s*\/\/.*/gm, "")
 const filesIn = (folder: string) =>
   readdirSync(folder, { recursive: true, encoding: "utf8" })
     .filter((name) => /\.(ts|mjs)$/.test(name))
@@ -36,19 +38,29 @@ describe("the files of the tests", () => {
     }
   })
 
-  it("have no describe with an async function, for the reason in untracked.ts", () => {
-    const files = [
-      ...readdirSync(import.meta.dirname).map((name) => join(import.meta.dirname, name)),
-      ...filesIn(folder),
-    ]
+  it("include each file that a part names, and no file has two parts", () => {
+    const named = Object.values(parts).flat()
+    assert.deepEqual(named.sort(), files.filter((file) => partOf(file) !== "main").sort())
+  })
+
+  it("are in the part manual or package if they read a page or an example", () => {
+    const form = /\.md["`]|[/"`]examples(\/|\.ts")/
+    const readers = files.filter((file) => form.test(withoutComments(join(import.meta.dirname, file))))
     assert.deepEqual(
-      files.filter((file) => file.endsWith(".ts") && /^ *describe\(.*, async /m.test(read(file))),
+      readers.filter((file) => !["manual", "package"].includes(partOf(file))),
+      ["layout.test.ts"],
+    )
+  })
+
+  it("have no describe with an async function, for the reason in untracked.ts", () => {
+    const all = [...readdirSync(import.meta.dirname).map((name) => join(import.meta.dirname, name)), ...filesIn(folder)]
+    assert.deepEqual(
+      all.filter((file) => file.endsWith(".ts") && /^ *describe\(.*, async /m.test(read(file))),
       [],
     )
   })
 
   it("in public use only their folder, the entry points, data and times.ts", () => {
-    const withoutComments = (file: string) => read(file).replace(/^\s*\/\/.*/gm, "")
     const uses = filesIn(folder).flatMap((file) =>
       forbiddenIn(file, withoutComments(file)).map((path) => `${file}: ${path}`),
     )
