@@ -85,6 +85,8 @@ PARTS = {
         "public/test_writer.py",
         "public/asgi/test_chats.py::test_scenario",
         "public/asgi/test_routes.py::test_cases",
+        "private/test_connection.py",
+        "private/test_sharing.py",
     ],
     # Both packages together.
     "javascript": [
