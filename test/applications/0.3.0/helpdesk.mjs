@@ -81,11 +81,21 @@ for (const [where, ...messages] of [
 }
 
 const ids = Array.from({ length: 48 }, (_, number) => `case-${number}`)
+const closers = []
+function open(user, id) {
+  const tab = new SharedChat({ id, fetch: fetchAs(user) })
+  closers.push(tab.subscribe(() => {}))
+  return tab
+}
+
+// The server already follows a chat of one team when the other team begins its day.
+const stranger = open("bob", ids[0])
+await until(() => stranger.state.status === "ready")
+await chatsOf("blue").addMessages(ids[0], [question()])
+await until(() => stranger.state.messages.length > 0)
 for (const id of ids) await chatsOf("red").addMessages(id, [question()])
-const open = (user, id) => new SharedChat({ id, fetch: fetchAs(user) })
-const [stranger, ...tabs] = [open("bob", ids[0]), ...ids.map((id) => open("ada", id))]
-const closers = [stranger, ...tabs].map((tab) => tab.subscribe(() => {}))
-await until(() => [stranger, ...tabs].every(({ state }) => state.status === "ready"))
+const tabs = ids.map((id) => open("ada", id))
+await until(() => tabs.every(({ state }) => state.status === "ready"))
 check("48 idle tabs of a team do not poll", await nodeComesToRest(), true)
 
 for (const id of ids) await chatsOf("red").addMessages(id, [answer({ type: "text", text: id })])
@@ -95,5 +105,5 @@ check("each tab gets the reply in its chat", lastTexts(), ids)
 await tabs[47].send({ text: "And this?", files: [file("/files/terms.pdf")] })
 await until(() => tabs[47].state.messages.length > 3 && tabs[47].state.status === "ready")
 check("the last tab gets an answer", lastTexts()[47], "I have read the terms.")
-check("another team sees nothing", stranger.state.messages, [])
+check("another team sees only its own message", stranger.state.messages.length, 1)
 for (const close of closers) close()

@@ -81,9 +81,14 @@ async def scenario() -> None:
     check("another team cannot use a document", await send("bob", file("/terms.pdf")), "I have read nothing.")
 
     ids = [f"case-{number}" for number in range(48)]
+    # The server already follows a chat of one team when the other team begins its day.
+    tabs = [asyncio.create_task(tab("bob", ids[0]))]
+    await until(lambda: shown)
+    await chats.add_messages(f"teams/blue/chats/{ids[0]}", ["Hello"])
+    await until(lambda: shown["bob", ids[0]])
     for id in ids:
         await chats.add_messages(f"teams/red/chats/{id}", [id])
-    tabs = [asyncio.create_task(tab(user, id)) for user, id in [("bob", ids[0]), *(("ada", id) for id in ids)]]
+    tabs += [asyncio.create_task(tab("ada", id)) for id in ids]
     await until(lambda: len(shown) == len(tabs))
     check("48 idle tabs of a team do not poll", await node_comes_to_rest(), True)
 
@@ -91,7 +96,7 @@ async def scenario() -> None:
     await until(lambda: all(len(shown["ada", id]) > 2 for id in ids))
     want = [[id, "Sum this up.", "I have read nothing."] for id in ids]
     check("each tab gets the answer in its chat", [shown["ada", id] for id in ids], want)
-    check("another team sees nothing", shown["bob", ids[0]], [])
+    check("another team sees only its own message", shown["bob", ids[0]], ["Hello"])
     for task in tabs:
         task.cancel()
     await mainstem.aclose()
