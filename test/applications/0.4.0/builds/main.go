@@ -18,7 +18,7 @@ func build(ctx context.Context, c *client.Client, name string, finish func(conte
 	if err != nil {
 		return err
 	}
-	defer w.Fail()
+	defer w.Fail() //nolint:errcheck // The build has an error already, or has passed.
 	for step := range 5000 {
 		if err := w.Write(step); err != nil {
 			return err
