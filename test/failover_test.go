@@ -20,7 +20,7 @@ const (
 var failovers = flag.Int("failovers", 3, "how often TestFailoverTime kills the leader")
 
 // TestFailoverTime kills the leader several times under load and logs the longest time without an
-// acknowledgement. Only a run with -soak checks this time. It accepts a longer one than the
+// acknowledgement. Only a run with -speed checks this time. It accepts a longer one than the
 // documentation promises, because other programs can use the machine.
 func TestFailoverTime(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
@@ -45,7 +45,7 @@ func TestFailoverTime(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("longest times without an acknowledgement after %d kills of the leader: median %v, max %v, all %v",
 		*failovers, gaps[len(gaps)/2], gaps[len(gaps)-1], gaps)
-	if longest := gaps[len(gaps)-1]; longest > harness.Limit(failoverGapMax) {
+	if longest := gaps[len(gaps)-1]; harness.Speed() && longest > failoverGapMax {
 		t.Errorf("the longest time without an acknowledgement is %v, want at most %v", longest, failoverGapMax)
 	}
 }

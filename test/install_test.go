@@ -225,7 +225,7 @@ func (in *snapshotTest) installWithoutFault() {
 		if peak > installMemoryMax {
 			t.Errorf("%s used %d MiB of memory, want at most %d", n.ID, peak>>20, installMemoryMax>>20)
 		}
-		if harness.Soak() && slow > 0 {
+		if harness.Speed() && slow > 0 {
 			t.Errorf("%s: %.0f applies took longer than 250 ms", n.ID, slow)
 		}
 	}

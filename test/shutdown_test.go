@@ -36,7 +36,7 @@ func TestShutdownLeader(t *testing.T) {
 		n.Stop()
 		took := time.Since(start).Round(time.Millisecond)
 		t.Logf("%s stopped in %v", n.ID, took)
-		if took > harness.Limit(stopWithoutQuorumMax) {
+		if harness.Speed() && took > stopWithoutQuorumMax {
 			t.Errorf("%s took longer than %v to stop", n.ID, stopWithoutQuorumMax)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 const (
 	shortAttack  = 3 * time.Second  // in CI
-	soakAttack   = time.Minute      // in make soak
-	soakBaseline = 20 * time.Second // without an attack, for comparison
-	// soakSlowdown is how much the p99 latency of other clients may grow during an attack.
-	soakSlowdown = 2
+	soakAttack   = time.Minute      // with -soak
+	baselineTime = 20 * time.Second // without an attack, for comparison
+	// slowdownMax is how much the p99 latency of other clients may grow during an attack.
+	slowdownMax = 2
 	// memoryMax is the most memory that one node may use during an attack.
 	memoryMax = 700 << 20
 )
@@ -42,15 +42,14 @@ var attacks = map[string]attack{
 }
 
 // TestOtherClientsWorkDuringAttacks runs each attack for a few seconds. With the flag -soak, each
-// attack takes a minute, and the test compares the latency of other clients with the time before
-// the attack.
+// attack takes a minute. With -speed, the test also compares the latency of other clients with the time
+// before the attack.
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	s := newTarget(t, 3)
 	s.started = time.Now()
 	others := newOtherClients(t, s)
-	soak := harness.Soak()
 	others.run(time.Second) // fills caches
 	for name, a := range attacks {
 		t.Run(name, func(t *testing.T) {
@@ -59,8 +58,11 @@ func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 			}
 			var baseline report
 			took := shortAttack
-			if soak {
-				baseline, took = others.run(soakBaseline), soakAttack
+			if harness.Soak() {
+				took = soakAttack
+			}
+			if harness.Speed() {
+				baseline = others.run(baselineTime)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), took+time.Second)
 			defer cancel()
@@ -76,7 +78,7 @@ func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 			s.check(t, seen)
 			t.Logf("%d requests of other clients, p99 %v; before the attack %v", len(seen.latencies), seen.p99(),
 				baseline.p99())
-			if soak && seen.p99() > soakSlowdown*baseline.p99() {
+			if harness.Speed() && seen.p99() > slowdownMax*baseline.p99() {
 				t.Errorf("the p99 latency of other clients grew from %v to %v", baseline.p99(), seen.p99())
 			}
 		})

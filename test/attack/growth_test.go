@@ -40,7 +40,7 @@ func TestLoadsFitIntoAContainerAndGrowLinearly(t *testing.T) {
 	harness.Require(t)
 	harness.NeedLinux(t) // for the peak of the memory
 	if !harness.Soak() {
-		t.Skip("takes minutes; run make soak")
+		t.Skip("takes minutes; run make soak-attack")
 	}
 	for name, l := range loads {
 		t.Run(name, func(t *testing.T) {

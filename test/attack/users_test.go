@@ -24,7 +24,7 @@ import (
 
 const (
 	greedyConnections = 500
-	// greedyTime is the shortest duration of each kind of request in make soak, and of their mixture.
+	// greedyTime is the shortest duration of each kind of request with -soak, and of their mixture.
 	greedyTime = 3 * time.Second
 	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
 	modestSamplesMin = 101

@@ -20,7 +20,7 @@ import (
 // The writers repeat nothing, so each refusal fails the test. So does each token that a reader misses.
 func TestANodeWith256MiBCarries300Answers(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("takes ten minutes; run make soak")
+		t.Skip("takes ten minutes; run make soak-memory")
 	}
 	const tokens, duration = 400, 10 * time.Minute
 	wrap := harness.Container(t, 256<<20)
@@ -55,7 +55,7 @@ func TestANodeWith256MiBCarries300Answers(t *testing.T) {
 // Each node gets two writers with the largest appends. A refusal is allowed, but not the end of a node.
 func TestANodeWith256MiBSurvivesTheLargestAppends(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("measures memory; run make soak")
+		t.Skip("measures memory; run make soak-memory")
 	}
 	const appendsOfWriter = 5
 	wraps := [][]string{harness.Container(t, 256<<20), harness.Container(t, 256<<20), harness.Container(t, 256<<20)}
@@ -104,7 +104,7 @@ func TestANodeWith256MiBSurvivesTheLargestAppends(t *testing.T) {
 // The leader restarts before the members return, so it also applies the large entries again.
 func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
 	if !harness.Soak() {
-		t.Skip("measures memory; run make soak")
+		t.Skip("measures memory; run make soak-memory")
 	}
 	const appends, members = 20, 3
 	wrap, dir := harness.Container(t, 256<<20), harness.Dir(t)

@@ -17,12 +17,12 @@ const smallStreamBytes = 16 << 10
 
 var historyMegabytes = flag.Int64("tier-mb", 0, "megabytes of TestLongHistory (default 200, or 10240 with -soak)")
 
-// TestLongHistory stores twenty times as much as stays local. Only a soak run measures speeds.
+// TestLongHistory stores twenty times as much as stays local. Only a run with -speed measures.
 func TestLongHistory(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	s := startStore(t)
-	soak, megabytes := harness.Soak(), int64(200)
-	if soak {
+	megabytes := int64(200)
+	if harness.Soak() {
 		megabytes = 10240
 	}
 	size := cmp.Or(*historyMegabytes, megabytes) << 20
@@ -32,7 +32,7 @@ func TestLongHistory(t *testing.T) {
 		"--tier-cache-bytes", fmt.Sprint(max(2*local, 64<<20)), "--tier-local-bytes", fmt.Sprint(local)}
 
 	var fullCopy time.Duration
-	if soak {
+	if harness.Speed() {
 		t.Run("full copy", func(t *testing.T) { // from one node, to save disk space
 			c := newCluster(t, nil, 1, args...).start()
 			c.writeHistory(size)
@@ -53,7 +53,7 @@ func TestLongHistory(t *testing.T) {
 	must(t, err)
 	t.Logf("the database of the new node has %d of %d MiB", stored>>20, size>>20)
 
-	if soak {
+	if harness.Speed() {
 		c.logCatchUp(fourth, large)
 		c.checkCatchUpOverALink(large)
 		t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
