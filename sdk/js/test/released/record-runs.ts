@@ -36,7 +36,10 @@ const again = { id: "resumed", messages: [{ id: "a", role: "assistant" as const,
 const request = { ...again, mainstem: { continues: true } }
 await (await chats.answer(request, () => streamOf<UIMessageChunk>(...say("whole"), { type: "finish" }))).text()
 
-await stored(await chats.start({ id: "stopped-tool", messages }, (s) => streamOf(start, call, aborted(s))), /"pay"/)
+await stored(
+  await chats.start({ id: "stopped-tool", messages }, (s) => streamOf<UIMessageChunk>(start, call, aborted(s))),
+  /"pay"/,
+)
 await chats.stop("stopped-tool")
 await Promise.all(work)
 
