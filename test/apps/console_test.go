@@ -24,7 +24,8 @@ func startConsole(t *testing.T, script string, c *harness.Cluster, env ...string
 	t.Helper()
 	env = append(env, "NODES="+strings.Join(c.URLs(), ","), "MAINSTEM="+harness.Binary(t), "SCRATCH="+t.TempDir(),
 		"TOKEN_FILE="+filepath.Join(c.Nodes[0].Dir, harness.AdminTokenFile))
-	env = append(env, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak()))
+	env = append(env, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak()),
+		fmt.Sprint("SPEED=", harness.Speed()))
 	return startWithChromium(t, env, filepath.Join("console", script))
 }
 

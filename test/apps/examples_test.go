@@ -84,7 +84,7 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s: the stream ended %v after the kill", name, took)
-		if harness.Soak() && took > lease+time.Second {
+		if harness.Speed() && took > lease+time.Second {
 			t.Errorf("%s: got %v, want at most %v", name, took, lease+time.Second)
 		}
 	}

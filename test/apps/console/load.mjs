@@ -4,7 +4,7 @@ import { click, devtools, enter, env, finish, nodes, open, page, see, send, text
 
 function checkTime(name, milliseconds, limit) {
   console.log(`${name}: ${Math.round(milliseconds)} ms`)
-  if (env.SOAK === "true") assert(milliseconds < limit, `${name} must be below ${limit} ms`)
+  if (env.SPEED === "true") assert(milliseconds < limit, `${name} must be below ${limit} ms`)
 }
 
 async function timed(name, limit, action) {
