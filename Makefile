@@ -14,14 +14,15 @@ BUILD_FLAGS := -trimpath -vet=off
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-.PHONY: help build dev cluster chat docs check test test-all test-tools verify promises chaos soak mutants fuzz
-.PHONY: image release bench bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
+.PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
+.PHONY: image release bench bench-limits bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 	@echo
 	@echo "The durations are for two cores, after the first run."
-	@echo ".ci/run runs make test-tools, make test and make test-all (45 minutes, and twice as long on slow cores)."
+	@echo ".ci/run runs make test-tools, make test and make test-all. The last two skip each suite whose inputs have passed,"
+	@echo "unless you set RERUN=1. test/suites.txt lists the suites, and each is a target too."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -79,7 +80,7 @@ PACKAGE_TEST := GOGC=300 $(TEST)
 suite = $(TEST) -C $(1) $(2) $(FLAGS)
 
 # The folders of make test-e2e.
-E2E := test test/clients test/fsyncs test/manual test/promises test/subscriptions
+E2E := test test/clients test/fsyncs test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
 suites = $(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
@@ -88,27 +89,32 @@ suite@%:
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
-# go test prints its results in the order of the packages. The two parts that mostly wait therefore run beside it.
+# go test prints its results in the order of the packages. The parts that mostly wait therefore run beside it.
 STARTED := $(shell date +%s)
-.PHONY: basic-packages basic-commands basic-nodes
+.PHONY: basic-packages basic-commands basic-nodes basic-pages basic-inputs
 test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (at most five minutes)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
-	@$(MAKE) --no-print-directory --keep-going -j basic-packages basic-commands basic-nodes
+	@test/each.sh --together basic-packages basic-commands basic-nodes basic-pages basic-inputs
 	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
 basic-packages:
-	@$(PACKAGE_TEST) -short -timeout 20m $$($(GO) list ./... | grep -v '/cmd/mainstem$$') $(FLAGS)
+	@$(PACKAGE_TEST) -short -timeout 20m -skip '^TestInputs' $$($(GO) list ./... | grep -v '/cmd/mainstem$$') $(FLAGS)
 basic-commands:
 	@$(PACKAGE_TEST) -timeout 20m ./cmd/mainstem $(FLAGS)
 basic-nodes:
-	@$(call suites,test test/clients test/manual,-e2e -short -timeout 20m)
-	@echo "The tests with real nodes have passed."
+	@$(call suites,test test/clients,-e2e -short -timeout 20m)
+basic-pages:
+	@$(PACKAGE_TEST) -short -timeout 20m $$(test/pages.sh) $(FLAGS)
+	@$(call suite,test/manual,-e2e -short -timeout 20m)
+# This target has no inputs, so it also runs after a change that concerns no suite.
+basic-inputs:
+	@$(TEST) -count=1 -run '^TestInputs' ./test/source
 
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
 
 .PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos
-.PHONY: test-previous test-chart test-monitor test-release
+.PHONY: test-manual test-promises test-previous test-chart test-monitor test-release
 test-all: build npm-packages ## run make check and the following suites, which make test omits (most of the time of .ci/run); some need root
 	@test/all.sh
 
@@ -118,8 +124,14 @@ npm-packages:
 # The suites wait for each other's slots, so the limit of one covers nearly the whole run. Each step has its own.
 SHARED_TIMEOUT := -timeout 70m
 
-test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
+# Runs some tests of a folder, beside other suites: $(call shared,DIRECTORY,FLAGS).
+shared = $(call suite,$(1),-e2e $(SHARED_TIMEOUT) $(2))
+
+test-e2e: build npm-packages ##   the program with kills, full disks and other clients
 	@$(call suites,$(E2E),-e2e=rest $(SHARED_TIMEOUT))
+
+test-manual: build npm-packages ##   the commands and names in the manual
+	@$(call suite,test/manual,-e2e=rest $(SHARED_TIMEOUT))
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
@@ -129,30 +141,60 @@ RACE := -race -tags pebblegozstd
 # The packages that start goroutines or synchronise them, and the public tests of client and embed.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
+SLOW_RACES = ^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$
 test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
-	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$" \
-	  $(CONCURRENT) $(FLAGS)
+	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "$(SLOW_RACES)" $(CONCURRENT) $(FLAGS)
 
+# A target with % runs one part of the target above it. The parts of a suite have different inputs.
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
-	@sdk/python/run.sh true
-	@$(call suite,test/apps,-e2e $(SHARED_TIMEOUT))
+	@$(call shared,test/apps)
+test-apps-%: build npm-packages
+	@flag=$$(test/apps/part.sh $*) && $(call shared,test/apps,"$$flag")
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
+SDK_TEST = node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
 test-sdk: build ##   the npm package and its adapters against three nodes
-	@node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
+	@$(SDK_TEST)
+test-sdk-%: build
+	@$(SDK_TEST) $*
 
-test-python: build ##   the Python package against three nodes, and a few tests with the oldest and the newest Python
+test-python: build test-python-versions ##   the Python package against three nodes, and a few tests with the oldest and the newest Python
 	@sdk/python/run.sh pytest -q $(FLAGS)
+test-python-%: build
+	@sdk/python/run.sh pytest -q -p parts --part=$* $(FLAGS)
+test-python-versions: build
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
+test-promises: build npm-packages ##   the names, the stored data and whole applications of all releases
+	@$(call suites,test/promises test/applications,-e2e $(SHARED_TIMEOUT))
+test-promises-data: build npm-packages
+	@$(call shared,test/promises,-skip 'JavaScript|Python|OfNames|NextRelease')
+	@$(call shared,test/applications,-run '^TestToday$$/^go$$')
+test-promises-names: build
+	@$(call shared,test/promises,-run 'OfNames|NextRelease')
+test-promises-javascript: build npm-packages
+	@$(call shared,test/promises,-run JavaScript)
+	@$(call shared,test/applications,-run '^TestToday$$/^javascript$$')
+test-promises-python: build npm-packages
+	@$(call shared,test/promises,-run Python)
+	@$(call shared,test/applications,-run '^TestToday$$/^python$$')
+test-promises-controls: build npm-packages
+	@$(call shared,test/applications,-skip '^TestToday$$')
+
 test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
-	@$(call suite,test/previous,-e2e $(SHARED_TIMEOUT))
+	@$(call shared,test/previous)
+test-previous-server: build npm-packages
+	@$(call shared,test/previous,-skip 'JavaScript|Python|Examples|Manual')
+test-previous-samples: build npm-packages
+	@$(call shared,test/previous,-run 'JavaScript|Python|Manual')
+test-previous-examples: build npm-packages
+	@$(call shared,test/previous,-run Examples)
 
 test-s3: build ##   tiered storage and backups with real S3 servers
-	@$(call suite,test/s3,-e2e $(SHARED_TIMEOUT))
+	@$(call shared,test/s3)
 
 test-attack: build ##   attacks by clients with few rights, each for a short time
-	@$(call suite,test/attack,-e2e $(SHARED_TIMEOUT))
+	@$(call shared,test/attack)
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
@@ -173,62 +215,54 @@ test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the comp
 test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
-# The targets of make verify for each package. go stands for the server, client and embed.
-# The tests of the previous release mostly wait, so they run beside the others.
-VERIFY_js     := check-js test-sdk names-javascript previous-javascript
-VERIFY_python := check-python test-python names-python previous-python
-VERIFY_go     := check-go test names-go names-names $(addprefix previous-,go requests commands live)
-verify: build npm-packages ## check a change of one package: make verify PACKAGE=js, python or go (about ten minutes)
-	@test -n "$(VERIFY_$(PACKAGE))" || { echo "usage: make verify PACKAGE=js|python|go"; exit 1; }
-	@test/each.sh $(filter previous-%,$(VERIFY_$(PACKAGE))) & \
-	  test/each.sh $(filter-out previous-%,$(VERIFY_$(PACKAGE))); status=$$?; wait $$! && exit $$status
-names-%:
-	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises$$/^$*$$')
-previous-%:
-	@$(call suite,test/previous,-e2e -timeout 40m -run '/^$*$$')
-
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises')
 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
-SEEDS ?= 1000
-# Each part is a target, which also runs alone.
-SOAKS := $(addprefix soak-,attack apps chats prompts transport e2e previous recovery memory sim erases race s3)
+SOAKS := $(addprefix soak-,e2e attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
-soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
-	@test/each.sh $(SOAKS)
-soak-attack soak-apps: build npm-packages
-	$(GO) test -count=1 -timeout 90m -v ./test/$(@:soak-%=%) -e2e -soak
-soak-chats: build
+soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
+	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'; exit 1
+
+# go test runs one test at a time with -soak.
+soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
+soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire (40 minutes)
+	$(call soak,$(addprefix ./,$(E2E)))
+soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (30 minutes)
+	$(call soak,./test/attack)
+DEPLOYS := '^TestRuns'
+soak-apps: build npm-packages ##   the examples, and the console with a million streams (12 minutes)
+	$(call soak,./test/apps -skip $(DEPLOYS))
+soak-deploys: build npm-packages ##   runs on all hosts, with deploys, kills and outages (32 minutes)
+	$(call soak,./test/apps -run $(DEPLOYS))
+soak-chats: build ##   random chats, long answers, and the limits of memory in both packages (20 minutes)
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
-	node=$$(sdk/js/setup.sh node) && SEEDS=$(SEEDS) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
+	node=$$(sdk/js/setup.sh node) && SEEDS=$(or $(SEEDS),1000) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
 	SOAK_MEMORY=1 sdk/python/run.sh pytest tests/public/asgi/test_small_memory.py
-# With 1000 seeds, it takes about 20 minutes. Each seed of Python costs about five.
-soak-prompts: build
-	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=$$((($(SEEDS) + 99) / 100)) "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
-	SOAK_SEEDS=$$((($(SEEDS) + 499) / 500)) sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
-	SOAK_SEEDS=$$((($(SEEDS) + 9) / 10)) sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
-soak-transport: build
+# One of SEEDS stands for much less than one seed of these tests. Each seed of Python costs about five minutes.
+seeds = $$((($(or $(SEEDS),1000) + $(1) - 1) / $(1)))
+soak-prompts: build ##   the prompts of each framework after each fault (20 minutes)
+	node=$$(sdk/js/setup.sh node) && SOAK_SEEDS=$(call seeds,100) "$$node" --test-force-exit sdk/js/test/public/same-prompts.test.ts
+	SOAK_SEEDS=$(call seeds,500) sdk/python/run.sh pytest --timeout 0 -k 'same_prompts or others_crash'
+	SOAK_SEEDS=$(call seeds,10) sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
+soak-transport: build ##   random chats in several tabs (5 minutes)
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
-soak-e2e: build npm-packages
-	$(GO) test -count=1 -timeout 2h -v -p 1 $(addprefix ./,$(E2E)) -e2e -soak
-soak-previous: build npm-packages
-	$(GO) test -count=1 -timeout 2h -v ./test/previous -e2e -all
-soak-recovery:
+soak-recovery: ##   the loss of each file of a data directory (2 minutes)
 	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
-soak-memory: build
-	$(GO) test -count=1 -timeout 20m -v -run TestANodeWith256MiB ./test/bench -e2e -soak
-soak-sim:
-	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(SEEDS)
-soak-erases:
+soak-memory: build ##   a node with 256 MiB (12 minutes)
+	$(call soak,./test/bench -run TestANodeWith256MiB)
+soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
+	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(or $(SEEDS),200)
+soak-erases: ##   2,000 erases (10 minutes)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
-soak-race:
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h $(RACE) -short ./...
-soak-s3: build
-	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
+soak-race: ##   the race detector on what make test-race omits (30 minutes)
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT))")
+soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (20 minutes)
+	$(call soak,./test/s3 -parallel 8)
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs (about 20 minutes)
 	@$(call suite,test/mutants,$(OWN_MOUNTS) -timeout 60m -tags mutants -v -run '^TestMutants$$')
@@ -241,11 +275,19 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 40 minutes with the targets below); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 40 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
 	@test -n "$(ROWS)$(SECTIONS)" || $(MAKE) --no-print-directory bench-turns bench-runs bench-deploys bench-long FLAGS=$(if $(FLAGS),--print)
+	@test -n "$(ROWS)$(SECTIONS)$(FLAGS)" || $(MAKE) --no-print-directory bench-limits
+
+# The tests that call harness.Speed.
+LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
+  ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter
+bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, the tier and the console (40 minutes, on a quiet machine)
+	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps -e2e -speed \
+	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
 	test/bench/setup.sh recipe

@@ -5,8 +5,7 @@ set -u
 cd "$(dirname "$0")/.."
 . test/targets.sh
 
-# make help indents the suites.
-expect check $(sed -n 's/^\(test-[a-z0-9]*\):.*##   .*/\1/p' Makefile)
+expect $(sed -n '/^basic-/d; s/^\([a-z][a-z0-9-]*\):.*/\1/p' test/suites.txt)
 
 # macOS has no timeout. Each suite also has limits of its own. A suite with the lowest priority can end only after
 # all others, so its limit covers the whole run.
@@ -21,16 +20,23 @@ run() { measure "$1" >"$logs/$1"; cat "$logs/$1"; }
 # In parentheses, wait waits only for the lanes of one stage.
 (
   # One process runs all tests of the npm package, so it needs a larger share than the many of the race detector.
-  # It and the release both write sdk/js/dist, which the later suites read.
-  (nice_lane 0 test-sdk test-release & nice_lane 3 test-race & wait)
-  # These suites share the slots of harness.Parallel. The npm package of the previous release needs a larger share too.
-  (nice_lane 0 test-previous & for suite in e2e apps s3 chaos attack; do nice_lane 3 test-$suite & done; wait)
+  # The release writes sdk/js/dist, which the later suites read.
+  (
+    nice_lane 0 test-sdk-{main,server,manual,frameworks} &
+    nice_lane 3 test-race test-sdk-package test-release &
+    wait
+  )
+  # These suites share the slots of harness.Parallel.
+  for suite in promises-{data,names,javascript,python,controls} previous-{server,samples,examples} \
+    e2e manual s3 chaos attack apps-{main,manual,console,clients,examples,hosts}; do
+    nice_lane 3 test-$suite &
+  done
+  wait
 ) &
-nice_lane 0 test-chart test-monitor test-python &
+nice_lane 0 test-python-{main,versions,frameworks} &
+nice_lane 0 test-chart test-monitor test-python-{manual,javascript,server} &
 # These suites only compute, so they use the time in which the others wait.
 nice_lane 19 test-sim &
-nice_lane 19 check &
-# Background jobs ignore Ctrl-C.
-trap 'trap - INT; kill 0' INT
-wait
+nice_lane 19 check-{js,python,go} &
+wait_for_lanes
 report
