@@ -112,16 +112,30 @@ func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Co
 	return nil
 }
 
-func auditDelete(*request.Context) (action string, attrs []any) { return "delete", nil }
-
-func auditPatch(c *request.Context) (action string, attrs []any) {
-	switch h := c.Request().Header; {
-	case h[header.Labels] != nil: // Labels are data, like an append.
+// auditStream names a DELETE or a PATCH for the log.
+func (s *Server) auditStream(c *request.Context) (action string, attrs []any) {
+	h, isPatch := c.Request().Header, c.Operation == request.Patch
+	switch {
+	case isPatch && h[header.Labels] != nil: // Labels are data, like an append.
 		return "", nil
-	case h[header.Erase] != nil:
+	case isPatch && h[header.Erase] != nil:
 		return "erase", nil
-	case h[header.EarliestOffset] != nil:
+	case s.isTemporary(c): // Programs delete and renew such streams all the time, and their expiry has no line either.
+		return "", nil
+	case !isPatch:
+		return "delete", nil
+	case h[header.EarliestOffset] != nil, h[header.RetentionHorizon] != nil:
 		return "trim", nil
 	}
 	return "change stream", nil
+}
+
+// isTemporary reports whether the local replica knows that the stream of a request will expire.
+func (s *Server) isTemporary(c *request.Context) bool {
+	name, err := c.StreamName()
+	if err != nil {
+		return false
+	}
+	info, ok, err := s.replica.Info(name)
+	return err == nil && ok && info.Deadline != 0
 }

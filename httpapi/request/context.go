@@ -37,6 +37,9 @@ type Context struct {
 	name   stream.Name
 	parsed any
 
+	change      string // the result of Route.Audit
+	changeAttrs []any
+
 	isAuthorized bool // The request has reached its handler.
 	isDetached   bool
 	isInner      bool // see InnerReads

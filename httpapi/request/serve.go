@@ -60,6 +60,7 @@ type Route struct {
 	Handle    Handler
 
 	// Audit, unless nil, names the change that the log records with its sender. It returns "" for other requests.
+	// It is called for a permitted request, before Handle.
 	Audit func(*Context) (action string, attrs []any)
 	// KeepAlive, unless nil, is called for a permitted request that is delayed: while its body arrives, while it waits
 	// for a limit, and if a limit refuses it.
@@ -169,6 +170,9 @@ func (c *Context) serve() error {
 		return err
 	}
 	c.isAuthorized = true
+	if c.route.Audit != nil {
+		c.change, c.changeAttrs = c.route.Audit(c)
+	}
 	for {
 		err := c.route.Handle(c)
 		canRepeat := c.request.Method == http.MethodGet && !c.response.isCommitted
@@ -210,13 +214,10 @@ func (c *Context) finish(panicked any) {
 	c.recycle()
 }
 
-// audit logs who has requested a change, unless it was rejected.
+// audit logs who has requested a change, unless it was rejected. A PUT gets 200 if it repeats an earlier one.
 func (c *Context) audit() {
-	if c.route.Audit == nil || !c.isAuthorized {
-		return
-	}
-	if action, attrs := c.route.Audit(c); action != "" {
-		auth.LogChange(c.pipeline.cfg.Log, c.request, c.Principal, action, c.response.Status, attrs...)
+	if c.change != "" && (c.request.Method != http.MethodPut || c.response.Status != http.StatusOK) {
+		auth.LogChange(c.pipeline.cfg.Log, c.request, c.Principal, c.change, c.response.Status, c.changeAttrs...)
 	}
 }
 
