@@ -27,7 +27,7 @@ const (
 	keyFileBytesMax = 4 << 20
 	// apiKeyPrefix is the beginning of all API keys, so that secret scanners can find leaked ones.
 	apiKeyPrefix = "ms_"
-	// formerTime is the time after which the holder of a removed or expired key is a stranger.
+	// formerTime is the time after which the holder of a removed key is a stranger.
 	formerTime = time.Hour
 )
 
@@ -159,7 +159,7 @@ func (k *APIKeys) rememberRemoved(previous, keys map[keyHash]*apiKey) {
 	maps.DeleteFunc(removed, func(_ keyHash, r removal) bool { return time.Since(r.at) >= formerTime })
 	for hash, key := range previous {
 		if keys[hash] == nil {
-			removed[hash] = removal{key.former(errRemoved, k.cfg.Now()), time.Now()}
+			removed[hash] = removal{&FormerKeyError{key.principal.Name, errRemoved}, time.Now()}
 		}
 	}
 	k.removed.Store(&removed)
@@ -174,11 +174,6 @@ func (k *APIKeys) removedKey(token string) *FormerKeyError {
 		return r.cause
 	}
 	return nil
-}
-
-func (key *apiKey) former(err error, now time.Time) *FormerKeyError {
-	expires := key.principal.expires
-	return &FormerKeyError{Name: key.principal.Name, IsRecent: expires.IsZero() || now.Sub(expires) < formerTime, err: err}
 }
 
 func (k *APIKeys) warnAboutPatterns(e keyEntry) {
@@ -216,7 +211,8 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 	if err != nil {
 		return hash, nil, err
 	}
-	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires}
+	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires,
+		isProgram: true}
 	principal.backend = &backendRights{streams: principal.Patterns(Delete)}
 	return hash, &apiKey{principal: principal, entry: e}, nil
 }
@@ -252,7 +248,7 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		}
 		key.refusedAt.Store(&now)
 		k.expiredUsedAt.Store(&now)
-		return nil, key.former(errExpired, k.cfg.Now())
+		return nil, &FormerKeyError{key.principal.Name, errExpired}
 	}
 	return key.principal, nil
 }

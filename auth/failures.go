@@ -118,7 +118,7 @@ func (f *tokenFailures) record(token string, err error) {
 		f.expired.succeed()
 		f.unknown.succeed()
 	case errors.Is(err, errExpired):
-		f.expired.fail("they have expired by the clock of this node", token, expiredTokensMin)
+		f.expired.fail(e.text, token, expiredTokensMin)
 	case e == nil:
 	case e.IsSigned:
 		f.refused.fail(e.text, token, 1)
@@ -127,33 +127,36 @@ func (f *tokenFailures) record(token string, err error) {
 	}
 }
 
-// TokenError is the Cause of the Rejection of a JWT or a signed URL that has not expired. Its text describes several tokens, and
-// contains nothing of them.
+// TokenError is the Cause of the Rejection of a JWT or a signed URL. Its text describes several tokens, and contains
+// nothing of them.
 type TokenError struct {
-	IsSigned bool // with a key of this node
+	IsSigned bool       // with a key of this node
+	Backend  *Principal // whose token it is; nil unless that is known to be a backend
 	text     string
 }
 
 func (e *TokenError) Error() string { return e.text }
 
-// tokenErrorOf returns nil for an expired token, and for other errors than those of a signature or of claims.
+// tokenErrorOf returns nil for other errors than those of a signature or of claims.
 func tokenErrorOf(err error) *TokenError {
 	switch {
-	case err == nil, errors.Is(err, errExpired):
+	case err == nil:
+	case errors.Is(err, errExpired):
+		return &TokenError{IsSigned: true, text: "they have expired by the clock of this node"}
 	case errors.Is(err, errNotYetValid):
-		return &TokenError{true, "they are not valid yet by the clock of this node"}
+		return &TokenError{IsSigned: true, text: "they are not valid yet by the clock of this node"}
 	case errors.Is(err, errIssuer):
-		return &TokenError{true, "their issuer (iss) differs from auth.jwt.issuer"}
+		return &TokenError{IsSigned: true, text: "their issuer (iss) differs from auth.jwt.issuer"}
 	case errors.Is(err, errAudience):
-		return &TokenError{true, "their audience (aud) does not contain auth.jwt.audience"}
+		return &TokenError{IsSigned: true, text: "their audience (aud) does not contain auth.jwt.audience"}
 	case errors.As(err, new(signedError)):
-		return &TokenError{true, "their claims are missing or invalid, as the response to the client explains"}
+		return &TokenError{IsSigned: true, text: "their claims are missing or invalid, as the response to the client explains"}
 	case errors.Is(err, errKeyID):
-		return &TokenError{false, "they name an unknown key ID (kid)"}
+		return &TokenError{text: "they name an unknown key ID (kid)"}
 	case errors.Is(err, errSignature):
-		return &TokenError{false, "they are signed with another key or secret"}
+		return &TokenError{text: "they are signed with another key or secret"}
 	case errors.Is(err, errAlgorithm):
-		return &TokenError{false, "they name an algorithm that auth.jwt.algorithms does not list"}
+		return &TokenError{text: "they name an algorithm that auth.jwt.algorithms does not list"}
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (f *ForwardAuth) authenticate(r *http.Request) (*Principal, *Rejection) {
 			Detail: "the authorisation service rejected the request", Response: &Response{endToEndHeaders(res.Header), body}}
 	}
 	granted := grantedRequest{
-		headers: http.Header{}, principal: f.principalOf(res.Header), expires: f.cfg.Now().Add(f.cfg.CacheTTL),
+		headers: http.Header{}, principal: f.principalOf(r, res.Header), expires: f.cfg.Now().Add(f.cfg.CacheTTL),
 	}
 	for _, name := range f.cfg.CopyHeaders {
 		name = http.CanonicalHeaderKey(name)
@@ -167,14 +167,16 @@ func (f *ForwardAuth) recordStatus(status int) {
 }
 
 // principalOf returns the client that a positive response describes. No response has a header with the name "".
-func (f *ForwardAuth) principalOf(response http.Header) *Principal {
-	if slices.Equal(response.Values(f.cfg.AdminHeader), []string{"true"}) {
-		return forwardAuthAdmin
-	}
-	p := *forwardAuthClient
-	if user := response.Get(f.cfg.UserHeader); user != "" {
+// A backend is no user, and has the header Authorization. Without UserHeader, each client but an administrator can be a user.
+func (f *ForwardAuth) principalOf(r *http.Request, response http.Header) *Principal {
+	p, user := *forwardAuthClient, response.Get(f.cfg.UserHeader)
+	isAdmin := slices.Equal(response.Values(f.cfg.AdminHeader), []string{"true"})
+	if isAdmin {
+		p = *forwardAuthAdmin
+	} else if user != "" {
 		p.ClientID, p.isUser = "user "+user, true
 	}
+	p.isProgram = user == "" && (isAdmin || f.cfg.UserHeader != "") && r.Header.Get("Authorization") != ""
 	return &p
 }
 

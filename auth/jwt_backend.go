@@ -8,6 +8,18 @@ func (c jwtClaims) isOfBackend(p *Principal, subject string, backendSubjects []s
 	return slices.Contains(backendSubjects, subject) || c.hasRightsOfBackend(p) || c.isOfMachine(subject)
 }
 
+// isOfProgram is isOfBackend without the people who have wide rights. A token without a subject can also be that of a page,
+// which creates no streams.
+func (c jwtClaims) isOfProgram(p *Principal, subject string, backendSubjects []string) bool {
+	if subject == "" {
+		return c.hasRightsOfBackend(p) || p.CanSome(Create)
+	}
+	return slices.Contains(backendSubjects, subject) || c.isOfMachine(subject) || c.hasRightsOfBackend(p) && !c.isOfLogin()
+}
+
+// isOfLogin reports whether claims describe the login of a person (RFC 9068 §2.2.1).
+func (c jwtClaims) isOfLogin() bool { return c.has("auth_time") || c.has("amr") }
+
 // hasRightsOfBackend reports whether the rights are too wide for one user. A grant to read all streams is no sign of a
 // backend, because it can apply to each user.
 func (c jwtClaims) hasRightsOfBackend(p *Principal) bool {
@@ -27,7 +39,7 @@ func (c jwtClaims) isOfMachine(subject string) bool {
 		return true
 	case subject == c.text("cid") && !c.has("uid"): // Okta. These tokens can have auth_time.
 		return true
-	case c.has("auth_time") || c.has("amr"): // They describe the login of a person (RFC 9068 §2.2.1).
+	case c.isOfLogin():
 		return false
 	}
 	if id := c.text("client_id"); id != "" && (subject == id || subject == id+"@clients") {

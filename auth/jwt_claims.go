@@ -38,11 +38,8 @@ func (c jwtClaims) validate(cfg JWTsConfig) (end time.Time, err error) {
 	if !c.has("exp") {
 		return end, errors.New("has no expiry; the claim exp is required")
 	}
-	if cfg.Issuer != "" && c.text("iss") != cfg.Issuer {
-		return end, errIssuer
-	}
-	if cfg.Audience != "" && !slices.Contains(c.audience(), cfg.Audience) {
-		return end, errAudience
+	if err := c.checkParties(cfg); err != nil {
+		return end, err
 	}
 	now := cfg.Now()
 	for _, name := range []string{"nbf", "iat"} {
@@ -63,6 +60,17 @@ func (c jwtClaims) validate(cfg JWTsConfig) (end time.Time, err error) {
 	return end, nil
 }
 
+// checkParties checks the issuer and the audience.
+func (c jwtClaims) checkParties(cfg JWTsConfig) error {
+	switch {
+	case cfg.Issuer != "" && c.text("iss") != cfg.Issuer:
+		return errIssuer
+	case cfg.Audience != "" && !slices.Contains(c.audience(), cfg.Audience):
+		return errAudience
+	}
+	return nil
+}
+
 // audience returns the claim aud. An access token of Cognito has client_id in its place.
 func (c jwtClaims) audience() []string {
 	if !c.has("aud") && c.text("token_use") == "access" {
@@ -74,7 +82,7 @@ func (c jwtClaims) audience() []string {
 
 // principal returns the client and its permissions. The token must name its streams: a scope alone
 // grants nothing, because it can be meant for another application. The grants apply only to a token that
-// names no streams, so that a token for one stream opens no other one.
+// names no streams, so that a token for one stream opens no other one. With an error, the principal only says whose token it is.
 func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Principal, err error) {
 	p = &Principal{Name: "JWT"}
 	subject, err := c.subject()
@@ -99,13 +107,11 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 		err = errors.New("has none of these claims: server; stream and permissions; streams and scopes; " +
 			"without them, it needs auth.jwt.grants")
 	}
-	if err != nil {
-		return nil, err
-	}
+	p.isProgram = c.isOfProgram(p, subject, backendSubjects)
 	if subject != "" {
 		p.isUser, p.backend = !c.isOfBackend(p, subject, backendSubjects), c.backendRightsOf(p, subject, backendSubjects)
 	}
-	return p, nil
+	return p, err
 }
 
 // subject returns the claim sub. A number keeps all its digits.

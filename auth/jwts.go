@@ -153,13 +153,13 @@ func (j *JWTs) principalOf(payload []byte) (*Principal, error) {
 	if err != nil {
 		return nil, err
 	}
-	expires, err := claims.validate(j.cfg)
-	if err != nil {
-		return nil, err
+	expires, invalid := claims.validate(j.cfg)
+	if invalid != nil && j.cfg.JWKSURL != "" && claims.checkParties(j.cfg) != nil { // A shared issuer also signs for strangers.
+		return nil, invalid
 	}
 	p, err := claims.principal(j.grants, j.cfg.BackendSubjects)
-	if err != nil {
-		return nil, err
+	if err = cmp.Or(invalid, err); err != nil {
+		return nil, refusedToken{err, p}
 	}
 	j.warnAboutPatterns(claims)
 	p.expires = expires

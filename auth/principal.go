@@ -18,6 +18,7 @@ type Principal struct {
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
+	isProgram   bool           // see IsBackend
 	backend     *backendRights // nil unless the client is known to be a backend
 	tokenHash   uint64
 	expires     time.Time   // of the credential; zero for never
@@ -84,6 +85,10 @@ func (p *Principal) RequestOnly() bool { return p.requestOnly }
 // that belongs to no backend, or a user whom the authorisation service names. It is a guess, so only the limits that an
 // operator sets for users depend on it, and no permission.
 func (p *Principal) IsUser() bool { return p.isUser }
+
+// IsBackend reports whether the refusal of a client stops an application, and not one person. Some clients are neither a backend
+// nor a user, such as the holder of a token for one stream. Like Principal.IsUser, it is a guess that grants nothing.
+func IsBackend(p *Principal) bool { return p != nil && p.isProgram }
 
 // TokenHash tells apart the signed URLs and the JWTs that have no ClientID. It is 0 for other credentials.
 func (p *Principal) TokenHash() uint64 { return p.tokenHash }

@@ -41,13 +41,20 @@ var ErrUnknownCredential = errors.New("the credential is unknown")
 
 // FormerKeyError is the Cause of the Rejection of an API key that has expired, or that was removed recently.
 type FormerKeyError struct {
-	Name     string // in the file
-	IsRecent bool   // The key was valid within the last hour.
-	err      error
+	Name string // in the file
+	err  error
 }
 
 func (e *FormerKeyError) Error() string { return e.err.Error() }
 func (e *FormerKeyError) Unwrap() error { return e.err }
+
+// refusedToken is the refusal of a JWT whose client is known, because its signature is or was valid.
+type refusedToken struct {
+	error
+	client *Principal // may be nil
+}
+
+func (e refusedToken) Unwrap() error { return e.error }
 
 var (
 	errRemoved = errors.New("was removed from auth.api_keys_path or replaced")
@@ -85,8 +92,11 @@ func rejectionOf(c credential, err error) *Rejection {
 	if key, ok := errors.AsType[*FormerKeyError](err); ok {
 		rejection.Cause = key
 	} else if token := tokenErrorOf(err); token != nil {
+		if refused, _ := errors.AsType[refusedToken](err); IsBackend(refused.client) {
+			token.Backend = refused.client
+		}
 		rejection.Cause = token
-	} else if !errors.Is(err, errExpired) {
+	} else {
 		rejection.Cause = ErrUnknownCredential
 	}
 	return rejection

@@ -53,6 +53,9 @@ type serviceFunc func(*http.Request) int
 
 func (f serviceFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
+	if r.Header.Get("Authorization") == "Bearer session" {
+		w.Header().Set("User", "ann")
+	}
 	w.WriteHeader(f(r))
 	return w.Result(), nil
 }
@@ -61,6 +64,7 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 	const (
 		key, own, public = "Bearer the-key-of-a-test", "10.0.0.1:5", "203.0.113.1:5"
 		stream           = "/v1/stream/users/ann/s"
+		later            = 4102444800
 	)
 	// send sends a request from an address. The headers follow the credential.
 	type send func(from, method, path, body, credential string, headers ...string) int
@@ -73,8 +77,21 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 	}
 	user := func(i int) string { return token(map[string]any{"sub": fmt.Sprint("ann", i), "exp": 4102444800}) }
 	expired, large := token(map[string]any{"sub": "ann", "exp": 1}), strings.Repeat("x", 2000)
+	service := func(exp int64) string { return token(map[string]any{"sub": "app", "client_id": "app", "exp": exp}) }
+	repeat := func(claims map[string]any) func(send, int) {
+		return func(s send, _ int) { s(public, "GET", stream, "", token(claims)) }
+	}
+	// turn is the turn of a chat in a folder, with far more reads than writes.
+	turn := func(s send, folder string, i int, credential string, headers ...string) {
+		s(own, "PUT", fmt.Sprint("/v1/stream/", folder, i, "/log"), "", credential, headers...)
+		for range 25 {
+			s(own, "GET", stream, "", credential)
+		}
+	}
 	for name, c := range map[string]struct {
 		hasService bool // It accepts all requests for five seconds.
+		namesUsers bool // The node knows the header in which the service names a user.
+		isOpen     bool // without access control
 		anyOrigin  bool
 		step       func(s send, i int)
 		want       string // the severity and a part of the message
@@ -132,13 +149,53 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 				s(own, "GET", stream, "", key)
 			}
 		}},
-		"one user of a backend at a quota": {step: func(s send, i int) {
+		"one user of a backend at a quota": {want: "notice QUOTA_EXCEEDED", step: func(s send, i int) {
 			s(own, "PUT", fmt.Sprint("/v1/stream/small/a/", i), "", key)
 			s(own, "GET", stream, "", key)
 		}},
-		"a backend that is always at a quota": {want: "advice QUOTA_EXCEEDED", step: func(s send, i int) {
+		"a backend that is always at a quota": {want: "warning QUOTA_EXCEEDED", step: func(s send, i int) {
 			s(own, "PUT", fmt.Sprint("/v1/stream/small/a/", i), "", key)
 		}},
+		"a quota for all chats":         {want: "warning QUOTA_EXCEEDED", step: func(s send, i int) { turn(s, "chats/", i, key) }},
+		"a quota of a user by name":     {want: "notice QUOTA_EXCEEDED", step: func(s send, i int) { turn(s, "small/b/", i, key) }},
+		"a quota that no user can meet": {want: "warning QUOTA_EXCEEDED", step: func(s send, i int) { turn(s, "tiny/", i, key) }},
+		"many users at a quota, and others below it": {step: func(s send, i int) {
+			turn(s, "tiny/", i, key)
+			turn(s, "users/", i, key)
+		}},
+		"a quota without access control": {isOpen: true, want: "warning QUOTA_EXCEEDED", step: func(s send, i int) { turn(s, "chats/", i, "") }},
+		"a page at a quota":              {isOpen: true, step: func(s send, i int) { turn(s, "chats/", i, "", "Origin", "https://app.example") }},
+		"users at their quotas": {step: func(s send, i int) {
+			if status := s(own, "PUT", fmt.Sprint("/v1/stream/users/ann", i, "/full/s"), "", user(i)); status != 413 {
+				t.Errorf("got status %d", status)
+			}
+		}},
+		"a backend that may only read": {want: "warning lacks the scope", step: func(s send, i int) {
+			turn(s, "users/", i, token(map[string]any{"streams": "**", "scopes": "read", "exp": later}))
+		}},
+		"an expired service token": {want: `warning "app": their tokens are refused, because they have expired`,
+			step: func(s send, i int) { s(public, "GET", stream, "", service(int64(i+1))) }},
+		"a service token that is renewed": {step: func(s send, _ int) {
+			s(own, "GET", stream, "", service(1))
+			s(own, "GET", "/v1/stream/users/app/s", "", service(later))
+		}},
+		"an expired token for the server": {want: "warning have expired", step: repeat(map[string]any{"server": true, "exp": 1})},
+		"an expired token for a folder":   {want: "warning have expired", step: repeat(map[string]any{"streams": "a/**", "scopes": "create", "exp": 1})},
+		"a service token without rights":  {want: "warning claims", step: repeat(map[string]any{"sub": "a", "idtyp": "app", "streams": "**", "exp": later})},
+		"an expired token of a page":      {step: repeat(map[string]any{"stream": "a", "permissions": "read write", "exp": 1})},
+		"an expired login of an operator": {step: repeat(map[string]any{"sub": "ann", "server": true, "auth_time": 1, "exp": 1})},
+		"expired tokens of many users": {step: func(s send, i int) {
+			s(own, "GET", stream, "", token(map[string]any{"sub": fmt.Sprint("ann", i), "exp": 1}))
+		}},
+		"a forged service token": {want: "notice another key", step: func(s send, _ int) {
+			signed, other := service(1), service(2)
+			s("203.0.113.2:5", "GET", stream, "", signed[:strings.LastIndex(signed, ".")]+other[strings.LastIndex(other, "."):])
+		}},
+		"a service that refuses a backend": {hasService: true, namesUsers: true, want: "warning of a backend",
+			step: func(s send, _ int) { s(own, "GET", stream, "", key) }},
+		"a service that refuses a user": {hasService: true, namesUsers: true, want: "advice of users",
+			step: func(s send, _ int) { s(own, "GET", stream, "", "Bearer session") }},
+		"a service that names nobody": {hasService: true, want: "advice of users", step: func(s send, _ int) { s(own, "GET", stream, "", key) }},
 		"a curious user": {step: func(s send, _ int) {
 			s(own, "GET", "/v1/stream/foreign", "", user(0))
 			s(own, "GET", "/v1/stream/users/ann1/s", "", user(1))
@@ -154,7 +211,7 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			want: "advice of users"},
 		"a prefix for all users": {step: func(s send, i int) { s(own, "GET", "/api"+stream, "", user(i)) }, want: "warning a prefix"},
 		"invalid requests of a key": {step: func(s send, _ int) { s(own, "POST", stream, "a", key, "Content-Encoding", "br") },
-			want: "advice 415"},
+			want: "warning 415"},
 		"a long origin": {step: func(s send, _ int) { s(own, "GET", stream, "", key, "Origin", "https://\u202e"+large) },
 			want: `advice "https://\u202exxx`},
 		"a URL as the origin": {step: func(s send, _ int) { s(own, "GET", stream, "", key, "Origin", "https://a.example/?key=secret") }},
@@ -169,11 +226,16 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				if start := time.Now(); c.hasService {
 					service, _ := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: "http://service.test",
-						Transport: serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
+						UserHeader: map[bool]string{true: "User"}[c.namesUsers],
+						Transport:  serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
 					clients = &auth.Authenticator{ForwardAuth: service}
 				}
 				cfg := httpapi.Config{Authenticator: clients, BodyBytesMax: 1024,
-					Quotas: []httpapi.FolderQuota{{Folders: "small/*/", StreamsMax: 1}}}
+					Quotas: []httpapi.FolderQuota{{Folders: "small/b/", StreamsMax: 2}, {Folders: "small/*/", StreamsMax: 1},
+						{Folders: "chats/", StreamsMax: 1}, {Folders: "tiny/*/", BytesMax: 1}, {Folders: "users/*/full/", BytesMax: 1}}}
+				if c.isOpen {
+					cfg.Authenticator = nil
+				}
 				if !c.anyOrigin {
 					cfg.CORSOrigins = []string{"https://app.example"}
 				}

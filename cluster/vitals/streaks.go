@@ -44,8 +44,9 @@ const (
 
 // Operation is what a request does. The zero value stands for all operations.
 type Operation struct {
-	Verb  string // completes "attempts to", such as "append"
-	Depth int    // of the name of the stream, which tells apart the uses that an application has for one verb
+	Verb   string // completes "attempts to", such as "append"
+	Depth  int    // of the name of the stream, which tells apart the uses that an application has for one verb
+	IsRead bool
 }
 
 // Failure is an attempt of a client that has failed. Texts from the client must be quoted and short.
@@ -60,6 +61,8 @@ type Failure struct {
 	Owner string
 	// Operation gives the failure a streak of its own, which can stand while other operations succeed.
 	Operation Operation
+	// IgnoresReads keeps successful reads from counting against the streak of an Operation.
+	IgnoresReads bool
 	// Target is set if a stranger varies only what it asks for. The streak is a notice until a target has been repeated.
 	// Only its hash is kept.
 	Target string
@@ -272,6 +275,7 @@ func (s *streaks) weighLocked(owner uint64, e evidence) {
 		case e.isOfConnection && !st.majority.IsOfConnection:
 		case only.Verb == "", e.operation.Verb == "", e.operation == only:
 			st.others += e.weight
+		case e.operation.IsRead && st.majority.IgnoresReads:
 		case e.operation.Verb == only.Verb, st.owner != st.sources[0]: // One source does not speak for a shared owner.
 			st.others += otherUseWeight
 		default:
@@ -329,7 +333,8 @@ func (s *streaks) faults(k *conditions.Kind) (faults []conditions.Fault) {
 	ranks := []conditions.Severity{conditions.Warning, conditions.Advice, conditions.Notice}
 	slices.SortFunc(lasting, func(a, b *streak) int {
 		return cmp.Or(cmp.Compare(slices.Index(ranks, a.severity()), slices.Index(ranks, b.severity())),
-			cmp.Compare(a.id.room, b.id.room), a.first.Compare(b.first), cmp.Compare(a.id.who, b.id.who))
+			cmp.Compare(a.id.room, b.id.room), a.first.Compare(b.first), cmp.Compare(a.id.who, b.id.who),
+			cmp.Compare(b.id.operation.Verb, a.id.operation.Verb))
 	})
 	for _, st := range lasting {
 		isGuess := st.id.room != ofKnown && st.id.operation.Verb == "" && len(st.sources) < manySources &&

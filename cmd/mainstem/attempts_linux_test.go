@@ -109,7 +109,7 @@ func mistakesWithKeys(t *testing.T) []mistake {
 	return at(n, []mistake{
 		{method: "PUT", url: url, credential: keys["good"]},
 		{url: url, credential: "ms_RANDOMRANDOM"},
-		{url: url, credential: keys["ancient"]},
+		{url: url, credential: keys["ancient"], want: `"ancient": the key has expired`},
 		{url: "http://" + n.client + "/RANDOM"},
 		{url: url, credential: keys["pattern"], want: `"pattern": the credential has the scope, but not for these streams`},
 		{method: "PUT", url: url, credential: keys["scope"], want: `to create with the credential "scope": the credential lacks the scope`},
@@ -148,6 +148,13 @@ func mistakesWithTLS(t *testing.T) []mistake {
 	ca := newAuthority(t)
 	n := launchNode(t, newTLSDir(t, ca).args("mtls")...)
 	url, own, foreign := "https://"+n.client+"/v1/stream/s", ca.pair(), newAuthority(t).pair()
+	expiredBy := func(a *authority) tls.Certificate {
+		pair, err := tls.X509KeyPair(a.Issue(func(c *x509.Certificate) { c.NotAfter = c.NotBefore.Add(time.Second) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return pair
+	}
 	with := func(pair tls.Certificate) func(*tls.Config) {
 		return func(c *tls.Config) {
 			c.RootCAs.AddCert(ca.Cert)
@@ -160,6 +167,8 @@ func mistakesWithTLS(t *testing.T) []mistake {
 		{url: "http://" + n.client + "/v1/stream/s", want: "they use plain HTTP, but the port expects TLS"},
 		{url: url, want: "the clients refuse the certificate of this node"},
 		{url: url, tls: with(tls.Certificate{}), want: "they have no client certificate"},
+		{url: url, tls: with(expiredBy(ca)), want: `with the certificate "test": the client certificate has expired`},
+		{url: url, tls: with(expiredBy(newAuthority(t))), want: "at the client port: the client certificate has expired"},
 		{url: url, tls: with(foreign), want: "this node does not trust it"},
 	})
 }
@@ -170,12 +179,15 @@ func mistakesWithTokens(t *testing.T) []mistake {
 	secret := func(fill string) []byte {
 		return pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: []byte(strings.Repeat(fill, 32))})
 	}
-	token := func(fill, issuer, audience string, expires int) string {
-		signed, err := auth.SignJWT(secret(fill), "", map[string]any{"iss": issuer, "aud": audience, "exp": expires, "server": true})
+	signed := func(fill string, claims map[string]any) string {
+		token, err := auth.SignJWT(secret(fill), "", claims)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return signed
+		return token
+	}
+	token := func(fill, issuer, audience string, expires int) string {
+		return signed(fill, map[string]any{"iss": issuer, "aud": audience, "exp": expires, "sub": "ann", "streams": "s", "scopes": "read"})
 	}
 	n := launchNode(t, "--auth-jwt-key", writeFileIn(t, t.TempDir(), "key.pem", string(secret("a"))), "--auth-jwt-algorithms=HS256",
 		"--auth-jwt-issuer=login", "--auth-jwt-audience=app", "--auth-forward", service.URL)
@@ -183,6 +195,8 @@ func mistakesWithTokens(t *testing.T) []mistake {
 	return at(n, []mistake{
 		{url: url, credential: token("a", "login", "app", later)},
 		{url: url, credential: token("a", "login", "app", 1)},
+		{url: url, credential: signed("a", map[string]any{"iss": "login", "aud": "app", "exp": 1, "sub": "job", "server": true}),
+			want: `"job": their tokens are refused, because they have expired`},
 		{url: url, credential: "RANDOM"},
 		{url: url, credential: token("a", "other", "app", later), want: "auth.jwt.issuer"},
 		{url: url, credential: token("a", "login", "other", later), want: "auth.jwt.audience"},

@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"mainstem/cluster/peer/peertls"
 	"mainstem/httpapi/adminapi/wire"
@@ -100,9 +103,32 @@ func (o *Observer) ClosedUnused(c *tls.Conn) {
 	}
 	remote := c.RemoteAddr().String()
 	err := c.Handshake() // It returns the result of the first call.
-	if why, ok := handshakeReason(err, c.ConnectionState().NegotiatedProtocol != ""); ok {
+	why, isFailure := handshakeReason(err, c.ConnectionState())
+	if own := o.ownCertificate(err); own != nil {
+		o.Monitor.CountFailure(ofBackend("with the certificate "+quote(own.Subject.CommonName), "", why))
+	} else if isFailure {
 		o.failConnection(TLSPort, remote, why)
 	}
+}
+
+// ownCertificate returns a refused client certificate if it has once been valid, and otherwise nil.
+func (o *Observer) ownCertificate(err error) *x509.Certificate {
+	refusal, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok {
+		return nil
+	}
+	leaf, chain := refusal.UnverifiedCertificates[0], x509.NewCertPool()
+	for _, c := range refusal.UnverifiedCertificates[1:] {
+		chain.AddCert(c)
+	}
+	// An issuer can date a certificate back to a time before its own, or let it outlast its own.
+	for _, at := range []time.Time{leaf.NotAfter, leaf.NotBefore, time.Now()} {
+		if _, err := leaf.Verify(x509.VerifyOptions{Roots: o.Authorities(), Intermediates: chain, CurrentTime: at,
+			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+			return leaf
+		}
+	}
+	return nil
 }
 
 func (o *Observer) failConnection(p Port, remote string, why reason) {
@@ -113,7 +139,7 @@ func (o *Observer) failConnection(p Port, remote string, why reason) {
 
 // handshakeReason returns false for a connection that a check of the port can have opened. crypto/tls has no values for most
 // of these errors.
-func handshakeReason(err error, offersHTTP bool) (reason, bool) {
+func handshakeReason(err error, state tls.ConnectionState) (reason, bool) {
 	const (
 		fixServer = "check the names, the expiry and the chain of transport.tls.cert_path, and that the clients trust its authority"
 		fixClient = "give the clients a valid certificate from the authority in transport.tls.client_ca_path"
@@ -132,13 +158,18 @@ func handshakeReason(err error, offersHTTP bool) (reason, bool) {
 		return reason{cause: "the clients refuse the certificate of this node (" + op.Err.Error() + ")", fix: fixServer}, true
 	case strings.Contains(text, "bad record MAC"): // OpenSSL does not encrypt its alert.
 		return reason{cause: "the clients seem to refuse the certificate of this node", fix: fixServer}, true
+	case strings.Contains(text, "unsupported versions: []"): // SSL 3, with which HAProxy checks a port
+		return reason{}, false
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "no cipher suite"),
 		strings.Contains(text, "unsupported application protocols"):
 		return reason{cause: "the clients and this node have no common version, cipher or protocol of TLS",
 			fix: "compare the transport.tls settings with those of the clients"}, true
 	}
-	// Node.js sends no alert. The check of a load balancer that only shakes hands offers no protocol.
-	return reason{cause: "the clients leave without a request, so they seem to refuse the certificate of this node", fix: fixServer}, offersHTTP
+	// Node.js sends no alert. It ends a handshake of TLS 1.3 early, while a check completes it or resets the connection. With
+	// TLS 1.2 it completes the handshake too, and differs from a check only by what it asks for.
+	isRefusal := errors.Is(err, io.EOF) && state.Version != 0 ||
+		state.Version == tls.VersionTLS12 && state.NegotiatedProtocol != "" && state.ServerName != ""
+	return reason{cause: "the clients leave without a request, so they seem to refuse the certificate of this node", fix: fixServer}, isRefusal
 }
 
 // parseHead returns the request with the complete lines of the input, or nil.

@@ -1,11 +1,13 @@
 package attempts
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
 	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,12 +62,29 @@ func TestScannersAndNodesAreNoClientsAtAWrongPort(t *testing.T) {
 	}
 }
 
-func TestASilentEndOfAHandshakeCountsOnlyForHTTP(t *testing.T) {
-	for _, err := range []error{nil, io.EOF, errors.New("connection reset by peer")} {
-		for _, offersHTTP := range []bool{false, true} {
-			if _, counts := handshakeReason(err, offersHTTP); counts != offersHTTP {
-				t.Errorf("%v: got %v, want %v", err, counts, offersHTTP)
-			}
+// The errors and states are those that the real programs cause.
+func TestChecksOfAPortAreNoFailedHandshakes(t *testing.T) {
+	state := func(version uint16, protocol, name string) tls.ConnectionState {
+		return tls.ConnectionState{Version: version, NegotiatedProtocol: protocol, ServerName: name}
+	}
+	for name, c := range map[string]struct {
+		err    error
+		state  tls.ConnectionState
+		counts bool
+	}{
+		"a check with TCP":           {err: io.EOF},
+		"HAProxy":                    {state: state(tls.VersionTLS13, "", "")},
+		"HAProxy with alpn":          {state: state(tls.VersionTLS13, "h2", "a.example")},
+		"HAProxy with TLS 1.2":       {state: state(tls.VersionTLS12, "h2", "")},
+		"HAProxy with a quick reset": {err: syscall.ECONNRESET, state: state(tls.VersionTLS13, "h2", "")},
+		"HAProxy with ssl-hello-chk": {err: errors.New("tls: client offered only unsupported versions: []")},
+		"a client with TLS 1.1":      {err: errors.New("tls: client offered only unsupported versions: [302 301]"), counts: true},
+		"fetch of Node.js":           {err: io.EOF, state: state(tls.VersionTLS13, "http/1.1", ""), counts: true},
+		"https.get of Node.js":       {err: io.EOF, state: state(tls.VersionTLS13, "", ""), counts: true},
+		"Node.js with TLS 1.2":       {state: state(tls.VersionTLS12, "http/1.1", "a.example"), counts: true},
+	} {
+		if _, counts := handshakeReason(c.err, c.state); counts != c.counts {
+			t.Errorf("%s: got %v, want %v", name, counts, c.counts)
 		}
 	}
 }

@@ -26,9 +26,7 @@ var (
 func (o *Observer) Read(r *http.Request, p *auth.Principal, response http.Header) {
 	_, host, _ := strings.Cut(r.Header.Get("Origin"), "://")
 	if response.Get(allowOrigin) == "" && host != r.Host && r.Header.Get("Sec-Fetch-Site") != "same-origin" {
-		why := notListed
-		why.isMinor = true // A proxy can add the missing header.
-		o.refusedOrigin(r, p, why)
+		o.refusedOrigin(r, p, notListed)
 	}
 }
 
@@ -67,6 +65,9 @@ func (o *Observer) refusedOrigin(r *http.Request, p *auth.Principal, why reason)
 		return
 	case p != nil:
 		f = ofPrincipal(p, r, why)
+		if why == notListed { // A proxy can add the missing header.
+			f.Severity, f.SeverityOfMany = conditions.Advice, conditions.Advice
+		}
 	case r.Method != http.MethodOptions && o.Clients != nil && o.Clients.ForwardAuth == nil:
 		return // The request would also fail from a trusted origin.
 	}

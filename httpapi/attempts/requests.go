@@ -21,7 +21,7 @@ func (o *Observer) Served(r *http.Request, p *auth.Principal, operation vitals.O
 	if p == nil {
 		return
 	}
-	o.Monitor.CountSuccess(ownerOf(p), operation)
+	o.Monitor.CountSuccess(ownerOf(p, r), operation)
 	if p.RequestOnly() {
 		if credential := credentialOf(r); credential != "" {
 			o.Monitor.CountSuccess(credentialOwner(credential), operation)
@@ -47,8 +47,8 @@ func (o *Observer) Refused(r *http.Request, p *auth.Principal, operation vitals.
 		o.rejected(r, k, rejection)
 	case k == problem.NoRoute, k == problem.Method:
 		o.withoutRoute(r, k)
-	case isOfRequest(k), k.Party != "" && p != nil && ownerOf(p) != users: // Each user can exceed a share or a quota.
-		o.refusedRequest(r, p, k, operation)
+	case isOfRequest(k), k.Party != "":
+		o.refusedRequest(r, p, problem.Of(err), operation)
 	case !k.IsLimit(): // The state of a stream is a matter of the application.
 		o.Served(r, p, operation)
 	}
@@ -85,24 +85,52 @@ func reasonOf(k *problem.Kind) reason {
 	return why
 }
 
-func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, k *problem.Kind, operation vitals.Operation) {
-	why, isForbidden := reasonOf(k), k.Status == http.StatusForbidden
-	why.isMinor = !isForbidden && k != problem.BodyTooLarge
-	if isOfRequest(k) { // One user of a backend can reach a quota with an operation that nobody else needs just now.
-		why.operation = operation
-	}
-	if p == nil {
-		o.Monitor.CountFailure(o.ofAnonymous(r, why))
-		return
-	}
-	f := ofPrincipal(p, r, why)
-	if isForbidden && p.IsUser() && !p.RequestOnly() {
-		f.Kind, f.Fix, f.SeverityOfMany = conditions.UsersForbidden, "", conditions.Advice
-		if k != problem.LacksScope {
-			f.Operation = vitals.Operation{} // Each user can ask for foreign streams.
+// refusedRequest counts a request that is invalid, is not permitted, or exceeds a limit of its client, folder or stream.
+func (o *Observer) refusedRequest(r *http.Request, p *auth.Principal, refusal *problem.Error, operation vitals.Operation) {
+	k, address := refusal.Kind, addressOf(r.RemoteAddr)
+	switch why := reasonOf(k); {
+	case auth.IsBackend(p):
+		o.refusedBackend(ofPrincipal(p, r, why), refusal, operation)
+	case p == nil && refusal.Folder != "" && r.Header["Origin"] == nil: // Without access control, only a page is known to be a user.
+		o.refusedBackend(ofBackend("from "+address, address, why), refusal, operation)
+	case !isOfRequest(k): // Each user can exceed a share or a quota.
+	case p == nil:
+		f := o.ofAnonymous(r, why)
+		f.Operation = operation
+		o.Monitor.CountFailure(f)
+	default:
+		f := ofOperation(ofPrincipal(p, r, why), k, operation)
+		if k.Status == http.StatusForbidden && p.IsUser() && !p.RequestOnly() {
+			f.Kind, f.Fix, f.SeverityOfMany = conditions.UsersForbidden, "", conditions.Advice
+			if k != problem.LacksScope {
+				f.Operation = vitals.Operation{} // Each user can ask for foreign streams.
+			}
 		}
+		o.Monitor.CountFailure(f)
 	}
-	o.Monitor.CountFailure(f)
+}
+
+// refusedBackend counts a failure for its operation, and for all attempts of its backend.
+func (o *Observer) refusedBackend(all vitals.Failure, refusal *problem.Error, operation vitals.Operation) {
+	k, hasQuota := refusal.Kind, refusal.Folder != ""
+	if isOfRequest(k) || hasQuota {
+		f := ofOperation(all, k, operation)
+		f.IgnoresReads = !operation.IsRead && (hasQuota || k.Status == http.StatusForbidden)
+		if hasQuota && o.Quotas.IsOneOfMany(refusal.Folder) { // It can be the folder of one user.
+			f.Source, f.Severity, f.SeverityOfMany = refusal.Folder, conditions.Notice, conditions.Warning
+		}
+		o.Monitor.CountFailure(f)
+	}
+	o.Monitor.CountFailure(all)
+}
+
+// ofOperation limits a failure to an operation. Invalid requests are an advice, because users can cause them with their input.
+func ofOperation(f vitals.Failure, k *problem.Kind, operation vitals.Operation) vitals.Failure {
+	f.Operation = operation
+	if k.Status != http.StatusForbidden && k.Status != http.StatusRequestEntityTooLarge {
+		f.Severity, f.SeverityOfMany = conditions.Advice, conditions.Advice
+	}
+	return f
 }
 
 func (o *Observer) withoutRoute(r *http.Request, k *problem.Kind) {
@@ -125,26 +153,28 @@ func (o *Observer) withoutRoute(r *http.Request, k *problem.Kind) {
 	o.misdirected(r, "", why)
 }
 
-// rejected counts a request that has not passed the authentication or the check of its host. An expired token does not count,
-// because a forgotten tab repeats one.
+// rejected counts a request that has not passed the authentication or the check of its host. The expired token of a user does
+// not count, because a forgotten tab repeats one.
 func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Rejection) {
 	why := reasonOf(k)
 	key, isKey := errors.AsType[*auth.FormerKeyError](rejection.Cause)
 	token, isToken := errors.AsType[*auth.TokenError](rejection.Cause)
 	switch {
-	case isKey && !key.IsRecent: // conditions.APIKeyExpired remains.
 	case isKey: // It has no owner, because its successor can have the same name.
 		why = reason{cause: fmt.Sprintf("the key %v (401 %s)", key, k.Reason), fix: "give the client a valid key"}
-		f := why.failure("with the former API key " + quote(key.Name))
-		f.Severity = conditions.Warning
-		o.Monitor.CountFailure(f)
+		o.Monitor.CountFailure(ofBackend("with the former API key "+quote(key.Name), "", why))
 	case isToken:
-		f := o.ofAddress(r.RemoteAddr, reason{cause: "their tokens are refused, because " + token.Error() + " (401 BAD_CREDENTIALS)",
-			fix: "compare the auth settings with those of the issuer; `mainstem auth check` explains a token"})
-		if !token.IsSigned {
-			f.Secret = credentialOf(r)
+		why = reason{cause: fmt.Sprintf("their tokens are refused, because %v (401 %s)", token, k.Reason),
+			fix: "let the client renew its token, and compare the auth settings with those of the issuer; `mainstem auth check` explains a token"}
+		if token.Backend != nil {
+			o.Monitor.CountFailure(ofPrincipal(token.Backend, r, why))
+		} else if k.Reason != "CREDENTIALS_EXPIRED" {
+			f := o.ofAddress(r.RemoteAddr, why)
+			if !token.IsSigned {
+				f.Secret = credentialOf(r)
+			}
+			o.Monitor.CountFailure(f)
 		}
-		o.Monitor.CountFailure(f)
 	case rejection.Response != nil:
 		o.refusedByService(r, rejection.Status)
 	case errors.Is(rejection.Cause, auth.ErrUnknownCredential):
@@ -181,12 +211,13 @@ func (o *Observer) unknownCredential(r *http.Request) {
 func (o *Observer) refusedByService(r *http.Request, status int) {
 	why := reason{cause: fmt.Sprintf("the authorisation service refuses them with the status %d", status),
 		fix: "read the log of the service at auth.forward.url, and check that it receives the credentials"}
-	credential := credentialOf(r)
-	if isExpiredJWT(credential) {
+	credential, f := credentialOf(r), o.ofAnonymous(r, why)
+	switch owner := ownerAtService(r); {
+	case o.Monitor.HasServed(owner):
+		f = ofBackend(ofUnnamed, owner, why)
+	case isExpiredJWT(credential):
 		return
-	}
-	f := o.ofAnonymous(r, why)
-	if o.Monitor.HasServed(credentialOwner(credential)) {
+	case o.Monitor.HasServed(credentialOwner(credential)):
 		f = why.failure("of users whom the service has accepted before")
 		f.Owner, f.Source, f.Severity, f.SeverityOfMany = users, credential, conditions.Advice, conditions.Warning
 	}

@@ -2,6 +2,7 @@ package attempts
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 
 	"mainstem/auth"
 	"mainstem/cluster/vitals"
+	"mainstem/httpapi/replica"
 	"mainstem/internal/conditions"
 )
 
@@ -23,6 +25,9 @@ const (
 
 	// users is the owner of all requests of signed-in users. The log must not name a user, because no erase reaches it.
 	users = "users"
+	// unnamedTokens is the owner of all JWTs of backends that have no subject, and the name of their principals.
+	unnamedTokens = "JWT"
+	ofUnnamed     = "of a backend whose credential has no name"
 )
 
 // Observer passes the attempts of clients to a vitals.Monitor. It is safe for concurrent use. A nil Observer ignores them.
@@ -30,29 +35,38 @@ type Observer struct {
 	Monitor *vitals.Monitor     // may be nil
 	Clients *auth.Authenticator // nil if clients need no credentials, or another program checks them
 	Base    string              // the base path and a slash
+	Quotas  replica.Quotas
+	// Authorities returns those that this node has trusted for client certificates. It is nil without TLS.
+	Authorities func() *x509.CertPool
 }
 
 // reason is why an attempt has failed.
 type reason struct {
 	cause, fix string
-	operation  vitals.Operation
-	isMinor    bool // The users of a backend can cause it with their input.
 }
 
 func (why reason) failure(who string) vitals.Failure {
-	return vitals.Failure{Who: who, Cause: why.cause, Fix: why.fix, Operation: why.operation}
+	return vitals.Failure{Who: who, Cause: why.cause, Fix: why.fix}
+}
+
+// ofBackend returns the failure of a backend, which is a warning whatever its reason. No success ends it if owner is "".
+func ofBackend(who, owner string, why reason) vitals.Failure {
+	f := why.failure(who)
+	f.Owner, f.Source, f.Secret, f.Severity = owner, owner, owner, conditions.Warning
+	return f
 }
 
 // ofPrincipal returns the failure of a valid credential. One user can cause at most an advice.
 func ofPrincipal(p *auth.Principal, r *http.Request, why reason) vitals.Failure {
+	if auth.IsBackend(p) {
+		who := "with the credential " + quote(p.Name)
+		if p.ClientID == "" { // The name is that of a kind.
+			who = ofUnnamed
+		}
+		return ofBackend(who, ownerOf(p, r), why)
+	}
 	f := why.failure("of users with a valid credential")
-	f.Owner, f.Source, f.Severity, f.SeverityOfMany = ownerOf(p), sourceOf(p, r), conditions.Advice, conditions.Warning
-	if f.Owner != users {
-		f.Who, f.Severity = "with the credential "+quote(p.Name), conditions.Warning
-	}
-	if why.isMinor {
-		f.Severity, f.SeverityOfMany = conditions.Advice, conditions.Advice
-	}
+	f.Owner, f.Source, f.Severity, f.SeverityOfMany = users, sourceOf(p, r), conditions.Advice, conditions.Warning
 	return f
 }
 
@@ -141,12 +155,21 @@ func isProbe(r *http.Request) bool {
 		strings.Contains(path, "live")
 }
 
-func ownerOf(p *auth.Principal) string {
-	if p.IsUser() || p.ClientID == "" {
+// ownerOf returns a name that stays the same when a client renews its token.
+func ownerOf(p *auth.Principal, r *http.Request) string {
+	switch {
+	case !auth.IsBackend(p):
 		return users
+	case p.ClientID != "":
+		return p.ClientID
+	case p.Name == unnamedTokens:
+		return unnamedTokens
 	}
-	return p.ClientID
+	return ownerAtService(r)
 }
+
+// ownerAtService returns the owner of a backend that only the authorisation service knows.
+func ownerAtService(r *http.Request) string { return "backend " + r.Header.Get("Authorization") }
 
 func sourceOf(p *auth.Principal, r *http.Request) string {
 	switch {

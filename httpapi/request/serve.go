@@ -74,7 +74,7 @@ type Handler func(*Context) error
 func New(cfg Config) *Pipeline {
 	clients, _ := cfg.Authenticator.(*auth.Authenticator) // nil for that of another program
 	return &Pipeline{cfg: cfg, metrics: newMetrics(cfg.Metrics), bodies: body.Reader{BytesMax: cfg.BodyBytesMax},
-		attempts: attempts.Observer{Monitor: cfg.Vitals, Clients: clients, Base: cfg.Base},
+		attempts: attempts.Observer{Monitor: cfg.Vitals, Clients: clients, Base: cfg.Base, Quotas: cfg.Replica.Quotas()},
 		contexts: sync.Pool{New: func() any { return new(Context) }}}
 }
 
@@ -137,7 +137,7 @@ func (c *Context) attempted() vitals.Operation {
 			verb = "append without a body"
 		}
 	}
-	return vitals.Operation{Verb: verb, Depth: min(strings.Count(name, "/"), depthMax)}
+	return vitals.Operation{Verb: verb, Depth: min(strings.Count(name, "/"), depthMax), IsRead: !c.Operation.isWrite()}
 }
 
 // KeepAlive implements admit.Keeper. It calls Route.KeepAlive if the request is permitted.

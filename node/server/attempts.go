@@ -19,6 +19,9 @@ func (s *server) observeAttempts() {
 	if s.credentials.clients.Required() {
 		o.Clients = s.credentials.clients
 	}
+	if t := s.credentials.clientTLS; t != nil {
+		o.Authorities = t.authorities.Load
+	}
 	s.attempts.Store(o)
 }
 
