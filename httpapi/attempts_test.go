@@ -163,8 +163,10 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			turn(s, "tiny/", i, key)
 			turn(s, "users/", i, key)
 		}},
-		"a quota without access control": {isOpen: true, want: "warning QUOTA_EXCEEDED", step: func(s send, i int) { turn(s, "chats/", i, "") }},
-		"a page at a quota":              {isOpen: true, step: func(s send, i int) { turn(s, "chats/", i, "", "Origin", "https://app.example") }},
+		"a quota without access control": {isOpen: true, want: "warning QUOTA_EXCEEDED",
+			step: func(s send, i int) { turn(s, "chats/", i, "") }},
+		"a page at a quota": {isOpen: true,
+			step: func(s send, i int) { turn(s, "chats/", i, "", "Origin", "https://app.example") }},
 		"users at their quotas": {step: func(s send, i int) {
 			if status := s(own, "PUT", fmt.Sprint("/v1/stream/users/ann", i, "/full/s"), "", user(i)); status != 413 {
 				t.Errorf("got status %d", status)
@@ -180,8 +182,10 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			s(own, "GET", "/v1/stream/users/app/s", "", service(later))
 		}},
 		"an expired token for the server": {want: "warning have expired", step: repeat(map[string]any{"server": true, "exp": 1})},
-		"an expired token for a folder":   {want: "warning have expired", step: repeat(map[string]any{"streams": "a/**", "scopes": "create", "exp": 1})},
-		"a service token without rights":  {want: "warning claims", step: repeat(map[string]any{"sub": "a", "idtyp": "app", "streams": "**", "exp": later})},
+		"an expired token for a folder": {want: "warning have expired",
+			step: repeat(map[string]any{"streams": "a/**", "scopes": "create", "exp": 1})},
+		"a service token without rights": {want: "warning claims",
+			step: repeat(map[string]any{"sub": "a", "idtyp": "app", "streams": "**", "exp": later})},
 		"an expired token of a page":      {step: repeat(map[string]any{"stream": "a", "permissions": "read write", "exp": 1})},
 		"an expired login of an operator": {step: repeat(map[string]any{"sub": "ann", "server": true, "auth_time": 1, "exp": 1})},
 		"expired tokens of many users": {step: func(s send, i int) {
@@ -195,7 +199,8 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			step: func(s send, _ int) { s(own, "GET", stream, "", key) }},
 		"a service that refuses a user": {hasService: true, namesUsers: true, want: "advice of users",
 			step: func(s send, _ int) { s(own, "GET", stream, "", "Bearer session") }},
-		"a service that names nobody": {hasService: true, want: "advice of users", step: func(s send, _ int) { s(own, "GET", stream, "", key) }},
+		"a service that names nobody": {hasService: true, want: "advice of users",
+			step: func(s send, _ int) { s(own, "GET", stream, "", key) }},
 		"a curious user": {step: func(s send, _ int) {
 			s(own, "GET", "/v1/stream/foreign", "", user(0))
 			s(own, "GET", "/v1/stream/users/ann1/s", "", user(1))
@@ -227,7 +232,9 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 				if start := time.Now(); c.hasService {
 					service, _ := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: "http://service.test",
 						UserHeader: map[bool]string{true: "User"}[c.namesUsers],
-						Transport:  serviceFunc(func(*http.Request) int { return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second] })})
+						Transport: serviceFunc(func(*http.Request) int {
+							return map[bool]int{true: 200, false: 403}[time.Since(start) < 5*time.Second]
+						})})
 					clients = &auth.Authenticator{ForwardAuth: service}
 				}
 				cfg := httpapi.Config{Authenticator: clients, BodyBytesMax: 1024,

@@ -169,7 +169,8 @@ func handshakeReason(err error, state tls.ConnectionState) (reason, bool) {
 	// TLS 1.2 it completes the handshake too, and differs from a check only by what it asks for.
 	isRefusal := errors.Is(err, io.EOF) && state.Version != 0 ||
 		state.Version == tls.VersionTLS12 && state.NegotiatedProtocol != "" && state.ServerName != ""
-	return reason{cause: "the clients leave without a request, so they seem to refuse the certificate of this node", fix: fixServer}, isRefusal
+	return reason{cause: "the clients leave without a request, so they seem to refuse the certificate of this node",
+		fix: fixServer}, isRefusal
 }
 
 // parseHead returns the request with the complete lines of the input, or nil.

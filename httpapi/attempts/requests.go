@@ -165,7 +165,7 @@ func (o *Observer) rejected(r *http.Request, k *problem.Kind, rejection *auth.Re
 		o.Monitor.CountFailure(ofBackend("with the former API key "+quote(key.Name), "", why))
 	case isToken:
 		why = reason{cause: fmt.Sprintf("their tokens are refused, because %v (401 %s)", token, k.Reason),
-			fix: "let the client renew its token, and compare the auth settings with those of the issuer; `mainstem auth check` explains a token"}
+			fix: "renew the token, or compare the auth settings with those of the issuer; `mainstem auth check` explains a token"}
 		if token.Backend != nil {
 			o.Monitor.CountFailure(ofPrincipal(token.Backend, r, why))
 		} else if k.Reason != "CREDENTIALS_EXPIRED" {
