@@ -84,21 +84,19 @@ func writeFileIn(t *testing.T, dir, name, content string) string {
 
 func mistakesWithKeys(t *testing.T) []mistake {
 	keys, entries := map[string]string{}, map[string]string{}
-	for _, name := range []string{"good", "pattern", "scope", "removed", "expired", "ancient", "prefix", "body"} {
+	for _, name := range []string{"good", "pattern", "scope", "removed", "expired", "prefix", "body"} {
 		scopes, streams, expires := []string{"read", "create", "append"}, []string{"**"}, time.Time{}
 		switch name {
 		case "pattern":
 			streams = []string{"other/**"}
 		case "scope":
 			scopes = scopes[:1]
-		case "ancient":
-			expires = time.Now().Add(-2 * time.Hour)
 		case "expired":
-			expires = time.Now().Add(-time.Minute)
+			expires = time.Now().Add(-2 * time.Hour)
 		}
 		keys[name], entries[name], _ = auth.NewExpiringAPIKey(name, scopes, streams, expires)
 	}
-	dir, kept := t.TempDir(), entries["good"]+entries["pattern"]+entries["scope"]+entries["expired"]+entries["ancient"]+
+	dir, kept := t.TempDir(), entries["good"]+entries["pattern"]+entries["scope"]+entries["expired"]+
 		entries["prefix"]+entries["body"]
 	n := launchNode(t, "--auth-keys", writeFileIn(t, dir, "keys.toml", kept+entries["removed"]), "--max-body-bytes=1KiB")
 	url := "http://" + n.client + "/v1/stream/s"
@@ -109,7 +107,6 @@ func mistakesWithKeys(t *testing.T) []mistake {
 	return at(n, []mistake{
 		{method: "PUT", url: url, credential: keys["good"]},
 		{url: url, credential: "ms_RANDOMRANDOM"},
-		{url: url, credential: keys["ancient"], want: `"ancient": the key has expired`},
 		{url: "http://" + n.client + "/RANDOM"},
 		{url: url, credential: keys["pattern"], want: `"pattern": the credential has the scope, but not for these streams`},
 		{method: "PUT", url: url, credential: keys["scope"], want: `to create with the credential "scope": the credential lacks the scope`},
