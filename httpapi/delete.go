@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
@@ -112,30 +113,33 @@ func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Co
 	return nil
 }
 
-// auditStream names a DELETE or a PATCH for the log.
-func (s *Server) auditStream(c *request.Context) (action string, attrs []any) {
-	h, isPatch := c.Request().Header, c.Operation == request.Patch
-	switch {
-	case isPatch && h[header.Labels] != nil: // Labels are data, like an append.
+// auditDelete omits the deletion of a lease stream, with which each run ends.
+func (s *Server) auditDelete(c *request.Context) (action string, attrs []any) {
+	// The admin token can delete only without access control. The node then does not examine the header.
+	canBeOperator := c.Principal == nil && c.Request().Header.Get("Authorization") != ""
+	if name, err := c.StreamName(); err == nil && !canBeOperator && s.isLeaseStream(name) {
 		return "", nil
-	case isPatch && h[header.Erase] != nil:
+	}
+	return "delete", nil
+}
+
+// isLeaseStream asks for a label and not for a writer lease, which ends at a hand-over, and which answers have too. The log omits
+// changes of labels, so the label alone must not hide the deletion of data that would stay for long.
+func (s *Server) isLeaseStream(name stream.Name) bool {
+	const ttlMax = 2 * stream.LeaseSecondsMax * time.Second // the longest deadline of a run, and a day
+	info, ok, err := s.replica.Info(name)
+	ttl, hasTTL := info.Lifetime.TTL()
+	return err == nil && ok && hasTTL && ttl <= ttlMax && info.Labels.Get(stream.TakeWithinLabel) != ""
+}
+
+func auditPatch(c *request.Context) (action string, attrs []any) {
+	switch h := c.Request().Header; {
+	case h[header.Labels] != nil: // Labels are data, like an append.
+		return "", nil
+	case h[header.Erase] != nil:
 		return "erase", nil
-	case s.isTemporary(c): // Programs delete and renew such streams all the time, and their expiry has no line either.
-		return "", nil
-	case !isPatch:
-		return "delete", nil
 	case h[header.EarliestOffset] != nil, h[header.RetentionHorizon] != nil:
 		return "trim", nil
 	}
 	return "change stream", nil
-}
-
-// isTemporary reports whether the local replica knows that the stream of a request will expire.
-func (s *Server) isTemporary(c *request.Context) bool {
-	name, err := c.StreamName()
-	if err != nil {
-		return false
-	}
-	info, ok, err := s.replica.Info(name)
-	return err == nil && ok && info.Deadline != 0
 }

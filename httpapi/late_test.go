@@ -41,7 +41,7 @@ func TestTheLogNamesNoHash(t *testing.T) {
 	user, hash := strings.Repeat("c", 32), strings.Repeat("0a", 32)
 	for _, folder := range []string{user + "/files/", user + "%2Ffiles%2F"} {
 		do(s, "PUT", base+folder+hash, "").want(t, 201)
-		do(s, "PATCH", base+folder+hash, "", "Stream-TTL", "none").want(t, 204)
+		do(s, "PATCH", base+folder+hash, "", "Stream-TTL", "60").want(t, 204)
 		do(s, "DELETE", base+folder+hash, "").want(t, 204)
 		if got := strings.Count(log.String(), folder+"HASH "); got != 2 {
 			t.Errorf("want two lines for %s, got %s", folder, &log)

@@ -43,9 +43,9 @@ func (s *Server) registerRoutes() {
 	read := request.Route{Operation: request.Read, Needs: needsRead, Handle: s.read}
 	s.route(streams, read, get)
 	s.route(streams, request.Route{Operation: request.Head, Needs: needsRead, Handle: s.head}, head)
-	s.route(streams, request.Route{Operation: request.Delete, Needs: needsDelete, Handle: s.delete, Audit: s.auditStream},
+	s.route(streams, request.Route{Operation: request.Delete, Needs: needsDelete, Handle: s.delete, Audit: s.auditDelete},
 		http.MethodDelete)
-	s.route(streams, request.Route{Operation: request.Patch, Needs: needsPatch, Handle: s.patch, Audit: s.auditStream}, http.MethodPatch)
+	s.route(streams, request.Route{Operation: request.Patch, Needs: needsPatch, Handle: s.patch, Audit: auditPatch}, http.MethodPatch)
 	s.route(pathAppends, request.Route{Operation: request.Shared, Needs: needsAnyAppend, Handle: s.appendShared}, post)
 
 	f := &folders.API{Replica: s.replica, Readers: s.readers, Subscriptions: s.cfg.Subscriptions, Secret: s.cfg.ListingSecret,

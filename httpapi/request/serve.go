@@ -214,9 +214,9 @@ func (c *Context) finish(panicked any) {
 	c.recycle()
 }
 
-// audit logs who has requested a change, unless it was rejected. A PUT gets 200 if it repeats an earlier one.
+// audit logs who has requested a change, unless it was rejected.
 func (c *Context) audit() {
-	if c.change != "" && (c.request.Method != http.MethodPut || c.response.Status != http.StatusOK) {
+	if c.change != "" {
 		auth.LogChange(c.pipeline.cfg.Log, c.request, c.Principal, c.change, c.response.Status, c.changeAttrs...)
 	}
 }
