@@ -211,8 +211,7 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 	if err != nil {
 		return hash, nil, err
 	}
-	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires,
-		isProgram: true}
+	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires}
 	principal.backend = &backendRights{streams: principal.Patterns(Delete)}
 	return hash, &apiKey{principal: principal, entry: e}, nil
 }

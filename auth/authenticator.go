@@ -167,8 +167,7 @@ func (a *Authenticator) verify(ctx context.Context, token string) (*Principal, e
 	return nil, errOtherKind
 }
 
-var adminTokenPrincipal = &Principal{Name: "the admin token", ClientID: "operator", isProgram: true,
-	permissions: onAllStreams(setOf(Admin))}
+var adminTokenPrincipal = &Principal{Name: "the admin token", ClientID: "operator", permissions: onAllStreams(setOf(Admin))}
 
 // equalSecrets compares two secrets in constant time.
 func equalSecrets(a, b string) bool {

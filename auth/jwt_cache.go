@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"time"
 
 	"mainstem/internal/lru"
@@ -27,14 +26,11 @@ type verifiedToken struct {
 // verifiedTokenLifetime. The check takes longer than most requests, and precedes all limits of the client.
 func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
 	key, now := sha256.Sum256([]byte(token)), j.cfg.Now()
-	v, ok := j.verified.Get(key)
-	if ok && now.Sub(v.at).Abs() < verifiedTokenLifetime && now.Before(v.principal.expires) && !v.principal.Revoked() {
+	if v, ok := j.verified.Get(key); ok && now.Sub(v.at).Abs() < verifiedTokenLifetime &&
+		now.Before(v.principal.expires) && !v.principal.Revoked() {
 		return v.principal, nil
 	}
 	p, err := j.verifySignature(ctx, token)
-	if errors.Is(err, errSignature) && now.Sub(v.at) < formerTime { // Its key has been removed.
-		return nil, refusedToken{err, v.principal}
-	}
 	if err == nil {
 		if p.ClientID == "" {
 			p.tokenHash = binary.BigEndian.Uint64(key[:])

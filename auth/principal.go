@@ -18,7 +18,7 @@ type Principal struct {
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
-	isProgram   bool           // see IsBackend
+	isProgram   bool           // The client is known to be no person, so the refusal of its credential is no forgotten tab.
 	backend     *backendRights // nil unless the client is known to be a backend
 	tokenHash   uint64
 	expires     time.Time   // of the credential; zero for never
@@ -88,7 +88,7 @@ func (p *Principal) IsUser() bool { return p.isUser }
 
 // IsBackend reports whether the refusal of a client stops an application, and not one person. Some clients are neither a backend
 // nor a user, such as the holder of a token for one stream. Like Principal.IsUser, it is a guess that grants nothing.
-func IsBackend(p *Principal) bool { return p != nil && p.isProgram }
+func IsBackend(p *Principal) bool { return p != nil && (p.isProgram || p.ClientID != "" && !p.isUser) }
 
 // TokenHash tells apart the signed URLs and the JWTs that have no ClientID. It is 0 for other credentials.
 func (p *Principal) TokenHash() uint64 { return p.tokenHash }

@@ -48,7 +48,7 @@ type FormerKeyError struct {
 func (e *FormerKeyError) Error() string { return e.err.Error() }
 func (e *FormerKeyError) Unwrap() error { return e.err }
 
-// refusedToken is the refusal of a JWT whose client is known, because its signature is or was valid.
+// refusedToken is the refusal of a JWT whose client is known, because its signature is valid.
 type refusedToken struct {
 	error
 	client *Principal // may be nil
@@ -92,7 +92,7 @@ func rejectionOf(c credential, err error) *Rejection {
 	if key, ok := errors.AsType[*FormerKeyError](err); ok {
 		rejection.Cause = key
 	} else if token := tokenErrorOf(err); token != nil {
-		if refused, _ := errors.AsType[refusedToken](err); IsBackend(refused.client) {
+		if refused, _ := errors.AsType[refusedToken](err); refused.client != nil && refused.client.isProgram {
 			token.Backend = refused.client
 		}
 		rejection.Cause = token

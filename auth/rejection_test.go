@@ -4,8 +4,6 @@ import (
 	"errors"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 // refusedBackend returns the name of the backend that a node sees behind a token that it must refuse.
@@ -21,28 +19,6 @@ func refusedBackend(t *testing.T, a *Authenticator, token string) string {
 		return e.Backend.Name
 	}
 	return ""
-}
-
-func TestABackendIsKnownForAnHourAfterTheRemovalOfItsKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := openForClaims(t, "EdDSA", JWTsConfig{})
-		watched(t, a)
-		backend, user := signClaims("EdDSA", `"sub":"app","server":true`), signClaims("EdDSA", `"sub":"ann","streams":"a","scopes":"read"`)
-		if admits(t.Context(), a, backend) != "admitted" || admits(t.Context(), a, user) != "admitted" {
-			t.Fatal("a token is refused")
-		}
-		rewrite(t, a.JWTs.cfg.JWKSPath, `{"keys":[]}`)()
-		time.Sleep(time.Minute)
-		for token, want := range map[string]string{backend: "app", user: "", signClaims("EdDSA", `"sub":"new","server":true`): ""} {
-			if got := refusedBackend(t, a, token); got != want {
-				t.Errorf("got %q, want %q", got, want)
-			}
-		}
-		time.Sleep(formerTime)
-		if got := refusedBackend(t, a, backend); got != "" {
-			t.Errorf("got %q after an hour", got)
-		}
-	})
 }
 
 func TestATokenOfASharedIssuerForOthersNamesNoBackend(t *testing.T) {

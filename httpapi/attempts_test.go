@@ -188,6 +188,9 @@ func TestOnlyLastingFailuresOfOwnClientsAreAProblem(t *testing.T) {
 			step: repeat(map[string]any{"sub": "a", "idtyp": "app", "streams": "**", "exp": later})},
 		"an expired token of a page":      {step: repeat(map[string]any{"stream": "a", "permissions": "read write", "exp": 1})},
 		"an expired login of an operator": {step: repeat(map[string]any{"sub": "ann", "server": true, "auth_time": 1, "exp": 1})},
+		"a login with wide rights that may only read": {want: "warning lacks the scope", step: func(s send, i int) {
+			turn(s, "users/", i, token(map[string]any{"sub": "app", "streams": "**", "scopes": "read", "auth_time": 1, "exp": later}))
+		}},
 		"expired tokens of many users": {step: func(s send, i int) {
 			s(own, "GET", stream, "", token(map[string]any{"sub": fmt.Sprint("ann", i), "exp": 1}))
 		}},

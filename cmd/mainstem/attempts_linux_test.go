@@ -145,13 +145,6 @@ func mistakesWithTLS(t *testing.T) []mistake {
 	ca := newAuthority(t)
 	n := launchNode(t, newTLSDir(t, ca).args("mtls")...)
 	url, own, foreign := "https://"+n.client+"/v1/stream/s", ca.pair(), newAuthority(t).pair()
-	expiredBy := func(a *authority) tls.Certificate {
-		pair, err := tls.X509KeyPair(a.Issue(func(c *x509.Certificate) { c.NotAfter = c.NotBefore.Add(time.Second) }))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return pair
-	}
 	with := func(pair tls.Certificate) func(*tls.Config) {
 		return func(c *tls.Config) {
 			c.RootCAs.AddCert(ca.Cert)
@@ -164,8 +157,6 @@ func mistakesWithTLS(t *testing.T) []mistake {
 		{url: "http://" + n.client + "/v1/stream/s", want: "they use plain HTTP, but the port expects TLS"},
 		{url: url, want: "the clients refuse the certificate of this node"},
 		{url: url, tls: with(tls.Certificate{}), want: "they have no client certificate"},
-		{url: url, tls: with(expiredBy(ca)), want: `with the certificate "test": the client certificate has expired`},
-		{url: url, tls: with(expiredBy(newAuthority(t))), want: "at the client port: the client certificate has expired"},
 		{url: url, tls: with(foreign), want: "this node does not trust it"},
 	})
 }

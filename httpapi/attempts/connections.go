@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"mainstem/cluster/peer/peertls"
 	"mainstem/httpapi/adminapi/wire"
@@ -103,32 +101,9 @@ func (o *Observer) ClosedUnused(c *tls.Conn) {
 	}
 	remote := c.RemoteAddr().String()
 	err := c.Handshake() // It returns the result of the first call.
-	why, isFailure := handshakeReason(err, c.ConnectionState())
-	if own := o.ownCertificate(err); own != nil {
-		o.Monitor.CountFailure(ofBackend("with the certificate "+quote(own.Subject.CommonName), "", why))
-	} else if isFailure {
+	if why, ok := handshakeReason(err, c.ConnectionState()); ok {
 		o.failConnection(TLSPort, remote, why)
 	}
-}
-
-// ownCertificate returns a refused client certificate if it has once been valid, and otherwise nil.
-func (o *Observer) ownCertificate(err error) *x509.Certificate {
-	refusal, ok := errors.AsType[*tls.CertificateVerificationError](err)
-	if !ok {
-		return nil
-	}
-	leaf, chain := refusal.UnverifiedCertificates[0], x509.NewCertPool()
-	for _, c := range refusal.UnverifiedCertificates[1:] {
-		chain.AddCert(c)
-	}
-	// An issuer can date a certificate back to a time before its own, or let it outlast its own.
-	for _, at := range []time.Time{leaf.NotAfter, leaf.NotBefore, time.Now()} {
-		if _, err := leaf.Verify(x509.VerifyOptions{Roots: o.Authorities(), Intermediates: chain, CurrentTime: at,
-			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
-			return leaf
-		}
-	}
-	return nil
 }
 
 func (o *Observer) failConnection(p Port, remote string, why reason) {

@@ -2,7 +2,6 @@ package attempts
 
 import (
 	"context"
-	"crypto/x509"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -36,8 +35,6 @@ type Observer struct {
 	Clients *auth.Authenticator // nil if clients need no credentials, or another program checks them
 	Base    string              // the base path and a slash
 	Quotas  replica.Quotas
-	// Authorities returns those that this node has trusted for client certificates. It is nil without TLS.
-	Authorities func() *x509.CertPool
 }
 
 // reason is why an attempt has failed.

@@ -19,9 +19,6 @@ func (s *server) observeAttempts() {
 	if s.credentials.clients.Required() {
 		o.Clients = s.credentials.clients
 	}
-	if t := s.credentials.clientTLS; t != nil {
-		o.Authorities = t.authorities.Load
-	}
 	s.attempts.Store(o)
 }
 

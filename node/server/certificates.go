@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -28,8 +27,6 @@ type clientTLS struct {
 	metrics certificateMetrics
 	files   *filewatch.Watcher
 	current atomic.Pointer[tls.Config]
-	// authorities are those for client certificates since the start. They only tell former clients from strangers.
-	authorities atomic.Pointer[x509.CertPool]
 }
 
 // openClientTLS loads the certificate files. It returns nil if clients connect without TLS.
@@ -71,9 +68,6 @@ func (c *clientTLS) load(content [][]byte) error {
 			err := fmt.Errorf("transport.tls.client_ca_path %s: the file has no certificate", c.cfg.ClientCAPath)
 			return textfile.ExplainPEM(err, content[2])
 		}
-		all := cmp.Or(c.authorities.Load(), t.ClientCAs).Clone()
-		all.AppendCertsFromPEM(content[2])
-		c.authorities.Store(all)
 	}
 	c.metrics.setExpiry(pair.Leaf.NotAfter)
 	c.current.Store(t)
