@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"mainstem/internal/conditions"
 )
 
 // A voter that responds does not always store new entries: it can be far behind, receive a snapshot, or wait for its disk.
@@ -78,8 +80,44 @@ func (n *Node) commitProblem() error {
 	switch {
 	case able < reachable && able <= voters/2: // Without enough reachable voters, Raft ends the leadership.
 		return fmt.Errorf("only %d of %d voters store new entries", able, voters)
-	case n.group.Status().CommitsNothing:
+	case n.group.Status().WritesFail:
 		return errors.New("the entries of the leader are not committed")
+	}
+	return nil
+}
+
+// writeFault returns why writes fail on this node, or the zero value. It judges by results: the readiness
+// of the leader, which includes the results of its writes, and the results of the writes that this node forwards.
+func (n *Node) writeFault() conditions.Fault {
+	leader := n.group.Leader()
+	r, isReported := n.reports.recent(leader.ID)
+	// A new leader can still be known by a report from before its election.
+	isSettled := n.cfg.Now().Sub(leader.Since) > n.cfg.OutageLimit()
+	notReady := ""
+	if leader.ID == n.cfg.NodeID {
+		if err := n.Ready(); err != nil {
+			notReady = err.Error()
+		}
+	} else if isReported && isSettled {
+		notReady = r.NotReady
+	}
+	const prefix = "The cluster accepts no writes, because "
+	switch noCommit := n.commitProblem(); {
+	case leader.ID == "" && isSettled: // This has its own text and its own alert.
+	case noCommit != nil:
+		return conditions.Fault{IsOfCluster: true, Cause: prefix + noCommit.Error()}
+	case notReady != "":
+		return conditions.Fault{IsOfCluster: true, Cause: fmt.Sprintf("%sits leader %s is not ready: %s", prefix, leader.ID, notReady)}
+	case n.group.Status().WritesFail:
+		return conditions.Fault{Cause: fmt.Sprintf("Node %s accepts no writes, because none has succeeded through it for %v",
+			n.cfg.NodeID, n.cfg.OutageLimit())}
+	}
+	return conditions.Fault{}
+}
+
+func (n *Node) writeFaults() []conditions.Fault {
+	if f := n.writeFault(); f.Cause != "" {
+		return []conditions.Fault{f}
 	}
 	return nil
 }

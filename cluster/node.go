@@ -136,6 +136,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.levels.watchHold(cfg.Conditions, n.lastStatus)
 	n.reports.strain.watch(cfg.Conditions)
 	cfg.Conditions.Watch(conditions.VotersDisconnected, func() []conditions.Fault { return cutLinks(n.lastStatus(), n.reports.allRecent()) })
+	cfg.Conditions.Watch(conditions.WritesFail, n.writeFaults)
 	return n.start(hasState)
 }
 
@@ -191,6 +192,7 @@ func (n *Node) runMember() {
 	n.access.watch(n.cfg.Conditions, n.reports)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
+	n.loops.Go(func() { n.drainer.transfer.stepDownWhenWritesFail(n.ctx) })
 }
 
 // publishMembership publishes the ID of the cluster after this node has become a member.

@@ -141,7 +141,7 @@ func (n *Node) Status(context.Context) Status {
 	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
 	st.Conditions = conditionsOf(st, n.reportedConditions(st.Members), n.cfg.Now())
 	st.FailureTolerance = toleranceWithCuts(st)
-	st.Summary = n.summary.summarize(st, n.commitProblem(), n.cfg.Now())
+	st.Summary = n.summary.summarize(st, n.writeFault().Cause, n.cfg.Now())
 	return st
 }
 

@@ -51,9 +51,9 @@ type summarizer struct {
 	since     time.Time
 }
 
-// summarize returns the summary of a status. noCommit is the result of Node.commitProblem.
-func (s *summarizer) summarize(st Status, noCommit error, now time.Time) Summary {
-	text, accepts := describeWrites(st, noCommit)
+// summarize returns the summary of a status. failure is the cause of Node.writeFault.
+func (s *summarizer) summarize(st Status, failure string, now time.Time) Summary {
+	text, accepts := describeWrites(st, failure)
 	since := s.observe(accepts, st.FailureTolerance, now)
 	summary := Summary{
 		Level: SeverityOK, AcceptsWrites: accepts, Since: since.UTC(), Problems: problemsOf(st),
@@ -84,7 +84,7 @@ func (s *summarizer) observe(accepts bool, tolerance int, now time.Time) time.Ti
 
 // describeWrites says whether writes are accepted. Without a leader, the text is only about this node,
 // because the nodes that it cannot reach may have a quorum.
-func describeWrites(st Status, noCommit error) (text string, accepted bool) {
+func describeWrites(st Status, failure string) (text string, accepted bool) {
 	voters, reachable := countVoters(st.Members)
 	node := "node"
 	if slices.ContainsFunc(st.Members, func(m Member) bool { return m.ReadReplica }) {
@@ -99,12 +99,10 @@ func describeWrites(st Status, noCommit error) (text string, accepted bool) {
 			st.NodeID, reachable, voters, voters/2+1), false
 	case st.Leader == "":
 		return fmt.Sprintf("Node %s accepts no writes, because it has no leader", st.NodeID), false
-	case slices.ContainsFunc(st.Members, func(m Member) bool { return m.Leader && m.Damage != "" }):
-		return "The cluster accepts no writes, because the database of the leader is damaged", false
 	case cannotForward(st):
 		return fmt.Sprintf("Node %s accepts no writes, because it cannot connect to the leader %s", st.NodeID, st.Leader), false
-	case noCommit != nil:
-		return "The cluster accepts no writes, because " + noCommit.Error(), false
+	case failure != "":
+		return failure, false
 	case len(st.OutOfSpace) > 0:
 		return fmt.Sprintf("The cluster accepts no new data, because the disk of %s is full",
 			strings.Join(st.OutOfSpace, ", ")), false

@@ -154,3 +154,47 @@ func (t *leadershipTransfer) stepDownWhenDamaged(ctx context.Context) {
 		}
 	}
 }
+
+// stepDownWhenWritesFail transfers the leadership if the writes of this leader fail, whatever the cause, and another voter
+// can do better. It gives each leadership, and each attempt, the time of an outage.
+func (t *leadershipTransfer) stepDownWhenWritesFail(ctx context.Context) {
+	var term uint64
+	var since time.Time
+	for {
+		select {
+		case <-tasks.NextTick(t.cfg.StatusInterval):
+		case <-ctx.Done():
+			return
+		}
+		st := t.group.Status()
+		if !st.Leading || st.Term != term {
+			term, since = st.Term, time.Now()
+		}
+		if !st.WritesFail || time.Since(since) < max(t.cfg.OutageLimit(), transferElections*t.group.ElectionTimeout()) {
+			continue
+		}
+		if targets := t.successors(st); len(targets) > 0 {
+			t.log.Warn("the writes of the leader fail, so it transfers the leadership")
+			if err := t.group.Transfer(ctx, targets); err != nil {
+				t.log.Warn("leadership not transferred", "err", err)
+			}
+			since = time.Now()
+		}
+	}
+}
+
+// successors returns the voters that have applied all entries for which this leader waits. There is none while the quorum
+// or all machines are slow. Another leader would then wait for the same entries.
+func (t *leadershipTransfer) successors(st consensus.Status) []consensus.Member {
+	awaited := t.reporter.machine.AppliedIndex()
+	if st.HasPending {
+		awaited = st.LastIndex
+	}
+	reports := map[string]report{}
+	for _, r := range t.reporter.reports.allRecent() {
+		reports[r.NodeID] = r.report
+	}
+	return slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool {
+		return !m.Voter || t.obstacle(m, reports) != "" || reports[m.ID].leaving() || reports[m.ID].Applied < awaited
+	})
+}

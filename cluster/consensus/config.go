@@ -120,8 +120,8 @@ type Config struct {
 	CountLimits      stream.CountLimits // no limits; for streams, forks and producers, applied in the same way
 
 	HeartbeatTimeout   time.Duration // 500 ms
-	ElectionTimeout    time.Duration // 500 ms
-	LeaderLeaseTimeout time.Duration // 400 ms
+	ElectionTimeout    time.Duration // 500 ms, or HeartbeatTimeout if that is longer
+	LeaderLeaseTimeout time.Duration // 400 ms, but from four fifths of HeartbeatTimeout to all of it
 	CommitTimeout      time.Duration // 50 ms
 
 	SnapshotThreshold uint64        // 8192 entries
@@ -172,7 +172,7 @@ func (c Config) WithDefaults() Config {
 	c.ForwardedBytes = cmp.Or(c.ForwardedBytes, 128<<20)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(500*time.Millisecond, c.HeartbeatTimeout))
-	c.LeaderLeaseTimeout = cmp.Or(c.LeaderLeaseTimeout, min(400*time.Millisecond, c.HeartbeatTimeout))
+	c.LeaderLeaseTimeout = cmp.Or(c.LeaderLeaseTimeout, min(max(400*time.Millisecond, c.HeartbeatTimeout/5*4), c.HeartbeatTimeout))
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 50*time.Millisecond)
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 2*time.Minute)

@@ -47,6 +47,7 @@ type entryWriter struct {
 	forwarded  byteLimit  // batches of other nodes
 	batches    *batcher   // of envelopes; each batch becomes one entry
 	pending    pendingEntries
+	outage     outage
 }
 
 // write writes an envelope to the log and returns its results. It adds the envelope to a batch,
@@ -207,7 +208,9 @@ func (w *entryWriter) serve(envelope []byte) ([]byte, error) {
 		w.log.Debug("forwarded batch refused", "bytes", len(envelope), "err", err)
 		return nil, peer.Refuse("the leader cannot decode the batch: %v", err)
 	}
+	w.outage.begin()
 	results, err := w.write(envelope, time.Now().Add(w.cfg.SubmitTimeout), release)
+	w.outage.end(err)
 	if err != nil {
 		return nil, err
 	}

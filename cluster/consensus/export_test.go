@@ -2,6 +2,8 @@ package consensus
 
 import (
 	"context"
+	"net"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -57,3 +59,33 @@ func (g *Group) Forward(ctx context.Context, envelope []byte) error {
 
 // Measured is measured.
 func Measured(log LogStore) MeasuredLog { return measured(log) }
+
+// RefuseEntries makes this leader refuse each write until the result is called.
+func (g *Group) RefuseEntries() (repair func()) {
+	g.entries.inProgress.Close()
+	return g.entries.inProgress.Open
+}
+
+// ForgetReadiness makes this leader one that is not ready.
+func (g *Group) ForgetReadiness() { g.node.readyTerm.Store(0) }
+
+// lossyPeers fails each call while isLossy is true.
+type lossyPeers struct {
+	Peers
+	isLossy atomic.Bool
+}
+
+func (p *lossyPeers) Call(ctx context.Context, id string, lane peer.Lane, method byte, body []byte) ([]byte, error) {
+	if p.isLossy.Load() {
+		return nil, peer.NoEffect(net.ErrClosed)
+	}
+	return p.Peers.Call(ctx, id, lane, method, body)
+}
+
+// LoseForwardedBatches keeps the batches of this node from the leader until the result is called. Call it before the first write.
+func (g *Group) LoseForwardedBatches() (repair func()) {
+	p := &lossyPeers{Peers: g.peers}
+	p.isLossy.Store(true)
+	g.proposer.peers = p
+	return func() { p.isLossy.Store(false) }
+}

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
@@ -15,8 +14,6 @@ import (
 
 // errNotCommitted means that the leader has not applied an entry in time. Raft can still commit the entry.
 var errNotCommitted = fmt.Errorf("%w (the leader has not committed the entry in time)", peer.ErrOutcomeUnknown)
-
-var errTransferUnanswered = errors.New("raft has not answered in time")
 
 // await sends a request to Raft and returns the error of its future, or the cause of ctx if that ends first. The
 // request then continues on its own goroutine. Nothing waits for this goroutine, because a future can remain

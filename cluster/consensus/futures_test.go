@@ -178,7 +178,7 @@ func TestANewLeaderThatCannotCommitStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
-		if st := next.Group().Status(); !st.Leading || st.LeaderReady || !st.CommitsNothing {
+		if st := next.Group().Status(); !st.Leading || st.LeaderReady || !st.WritesFail {
 			t.Fatalf("the status of the next leader is %+v", st)
 		}
 		start := time.Now()

@@ -80,6 +80,7 @@ type Group struct {
 	changing  tasks.Gate  // a change of the members that Raft has not accepted yet
 	// hasOpenChange is true until its commit. Raft does not tell whether its latest configuration is committed.
 	hasOpenChange atomic.Bool
+	transferring  atomic.Bool // during Transfer
 }
 
 // New returns a Group. It does not take part in Raft before Start.
@@ -101,6 +102,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
 	g.entries.pending.awaited = map[*byte]chan any{}
+	g.entries.outage.failed = tasks.NewTrigger()
 	g.entries.forwarded.max = cfg.ForwardedBytes
 	g.entries.batches = newBatcher(batchLimits{bytes: cfg.MaxBatchBytes, commands: math.MaxInt,
 		envelopes: entryEnvelopesMax}, g.entries, new(tasks.Group)) // Close waits for these goroutines with a limit.
@@ -163,6 +165,7 @@ func (g *Group) Start() error {
 	g.raftUsers.Go(func() { g.runLeaderTasks(g.ctx, r) })
 	g.raftUsers.Go(func() { g.candidacy.run(g.ctx) })
 	g.raftUsers.Go(func() { g.truncater.run(g.ctx) })
+	g.loops.Go(func() { g.proposer.runTrials(g.ctx) })
 	if disk, ok := g.stores.Stable.(DiskProber); ok {
 		g.loops.Go(func() { g.node.timeouts.own.probe(g.ctx, disk) })
 	}
@@ -329,18 +332,20 @@ type Status struct {
 	Stalled string
 	// Awaited is the lowest index of a snapshot that this node needs instead of entries, or 0.
 	Awaited uint64
-	// CommitsNothing is true for a leader whose entries have waited for half of SubmitTimeout.
-	CommitsNothing bool
+	// WritesFail is true if this node has tried to write for half of SubmitTimeout without a success.
+	WritesFail bool
+	// HasPending is true while this node waits for the commit or the result of an entry that it has given to Raft.
+	HasPending bool
 }
 
 // Status returns the current status.
 func (g *Group) Status() Status {
 	_, ready := g.node.readyLeaderTerm()
-	leading := g.node.isLeader()
+	outage, _ := g.entries.outage.state()
 	return Status{
 		Stalled: g.node.stalled(g.truncater.diskLevel()), Awaited: g.node.awaited(),
-		CommitsNothing: leading && g.entries.pending.stalledFor() > g.cfg.SubmitTimeout/2,
-		Started:        g.node.started(), Leading: leading, LeaderReady: ready, OnlyVoter: g.node.isOnlyVoter(),
+		WritesFail: outage > g.cfg.OutageLimit(), HasPending: g.entries.pending.count.Load() > 0,
+		Started: g.node.started(), Leading: g.node.isLeader(), LeaderReady: ready, OnlyVoter: g.node.isOnlyVoter(),
 		Term: g.node.term(), CommitIndex: g.node.commitIndex(), LastIndex: g.node.lastIndex(),
 	}
 }

@@ -3,8 +3,6 @@ package consensus
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -29,9 +27,6 @@ const (
 	// noLeaderWarnElections is the time without a leader after which a warning is logged, in
 	// election timeouts. A planned change of the leader takes less time.
 	noLeaderWarnElections = 6
-	// transferAnswerElections limits one attempt to transfer the leadership, in election timeouts. Raft answers within
-	// two of them, unless its main goroutine is blocked.
-	transferAnswerElections = 3
 )
 
 // readyPause is the time between two attempts to apply the entries of earlier leaders.
@@ -129,58 +124,6 @@ func (g *Group) LeaderContact() time.Time {
 		return time.Time{}
 	}
 	return g.cfg.Now().Add(-time.Since(contact))
-}
-
-// Transfer transfers the leadership to one of the targets, in this order. It returns nil if this
-// node is not the leader any more, or was not before.
-//
-// Proposals wait during a transfer, and it starts after all entries in progress are committed.
-// Otherwise their outcome would be unknown.
-func (g *Group) Transfer(ctx context.Context, targets []Member) error {
-	r := g.node.current.Load()
-	if r == nil || r.State() != raft.Leader {
-		return nil
-	}
-	idle := g.entries.inProgress.Close()
-	defer g.entries.inProgress.Open()
-	select {
-	case <-idle:
-	case <-ctx.Done():
-		return fmt.Errorf("transfer leadership: wait for entries in progress: %w", context.Cause(ctx))
-	}
-	return transferToAny(ctx, targets, func(target Member) (delivered bool, _ error) {
-		before := r.transport.delivered.Load()
-		attempt, cancel := context.WithTimeoutCause(g.ctx, transferAnswerElections*g.ElectionTimeout(), errTransferUnanswered)
-		defer cancel()
-		err := await(attempt, func() raft.Future {
-			return r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
-		})
-		if r.State() != raft.Leader {
-			return true, nil
-		}
-		return r.transport.delivered.Load() > before, fmt.Errorf("to node %q: %w", target.ID, err)
-	})
-}
-
-// transferToAny tries the targets until a transfer succeeds. A target that has received the request without an
-// effect gets a second one after the others: in Raft, a concurrent heartbeat can make the candidate a follower again.
-func transferToAny(ctx context.Context, targets []Member, transfer func(Member) (delivered bool, _ error)) error {
-	var errs []error
-	for queue := slices.Clone(targets); len(queue) > 0; queue = queue[1:] {
-		delivered, err := transfer(queue[0])
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
-		if delivered && len(errs) <= len(targets) {
-			queue = append(queue, queue[0])
-			time.Sleep(readyPause) // Raft reports the failure before it accepts the next transfer.
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return fmt.Errorf("transfer leadership: %w", errors.Join(errs...))
 }
 
 // watchKnownLeader updates the leader until ctx ends.
@@ -302,7 +245,9 @@ func (g *Group) becomeReady(ctx context.Context) bool {
 		if !leads {
 			return false
 		}
+		g.entries.outage.begin()
 		err := g.entries.writeEmpty(ctx)
+		g.entries.outage.end(err)
 		if now, still := g.node.leaderTerm(); err == nil && still && now == term {
 			g.node.readyTerm.Store(term)
 			g.log.Info("this node is the leader", "term", term)

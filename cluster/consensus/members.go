@@ -105,6 +105,9 @@ func (g *Group) changeMembers(change func(*instance) raft.Future) error {
 	if r == nil {
 		return peer.NoEffect(errNotStarted)
 	}
+	if g.transferring.Load() { // The successor would lack the entry.
+		return peer.NoEffect(errTransferring)
+	}
 	if !g.changing.Enter() {
 		return peer.NoEffect(ErrClosing)
 	}

@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,12 +14,11 @@ import (
 // watchdogInterval limits the wait of applySoon. An entry that Raft refuses is noticed at most so much later.
 const watchdogInterval = 20 * time.Millisecond
 
-// pendingEntries writes the entries of a leader, and measures for how long they have made no progress.
+// pendingEntries writes the entries of a leader, and counts those that Raft has not answered.
 type pendingEntries struct {
-	mu       sync.Mutex // guards the fields below
-	count    int
-	progress time.Time // when the last entry ended, or when the first of the pending ones began
+	count atomic.Int64
 
+	mu sync.Mutex // guards the fields below
 	// awaited has a channel for the result of each entry for which applySoon waits. Raft passes the memory of an entry on
 	// to the machine, so the address of its first byte identifies it.
 	awaited  map[*byte]chan any
@@ -27,8 +27,8 @@ type pendingEntries struct {
 
 // apply writes an entry, and returns its complete future. It has no time limit.
 func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
-	p.add(1)
-	defer p.add(-1)
+	p.count.Add(1)
+	defer p.count.Add(-1)
 	future := r.Apply(entry, 0)
 	_ = future.Error() // The future keeps the error for the caller.
 	return future
@@ -41,12 +41,12 @@ func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
 // to an append. So applySoon gets the result directly from the machine, and all entries share the watchdog. The timer
 // in Apply starts only if Raft is busy.
 func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result any, err error)) {
-	p.add(1)
+	p.count.Add(1)
 	applied, watchdog := p.watch(entry)
 	future := r.Apply(entry, watchdogInterval)
 	select {
 	case result := <-applied:
-		p.add(-1)
+		p.count.Add(-1)
 		finish(result, nil)
 	case <-watchdog:
 		p.forget(entry)
@@ -55,7 +55,7 @@ func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result
 				future = r.Apply(entry, 0)
 			}
 			err := future.Error()
-			p.add(-1)
+			p.count.Add(-1)
 			finish(future.Response(), err)
 		}(future)
 	}
@@ -94,25 +94,6 @@ func (p *pendingEntries) applied(entries []*raft.Log, results []any) {
 			waiter <- results[i]
 		}
 	}
-}
-
-func (p *pendingEntries) add(n int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count == 0 || n < 0 {
-		p.progress = time.Now()
-	}
-	p.count += n
-}
-
-// stalledFor returns 0 if no entry is pending.
-func (p *pendingEntries) stalledFor() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count == 0 {
-		return 0
-	}
-	return time.Since(p.progress)
 }
 
 // pendingMachine reports the results of a machine to pendingEntries. Raft applies only committed entries.

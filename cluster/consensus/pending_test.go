@@ -73,7 +73,7 @@ func writeOnSlowDisks(t *testing.T, nodes int, took time.Duration) {
 		t.Errorf("got %q, want %q in any order", got, want)
 	}
 	time.Sleep(answerTime)
-	if leader.Group().Status().CommitsNothing {
+	if leader.Group().Status().HasPending {
 		t.Error("a finished entry still counts as pending")
 	}
 }

@@ -51,6 +51,11 @@ func newProposal(b *batch) *proposal {
 	return p
 }
 
+// newOpening returns the proposal that opens a session.
+func newOpening() *proposal {
+	return &proposal{envelope: stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.OpenSession{}), commands: 1}
+}
+
 // result implements batchResults.
 func (p *proposal) result(i int) ([]stream.Result, error) {
 	if p.positions != nil {

@@ -198,8 +198,7 @@ func (p *proposer) ensureSequence(leader Leader, deadline time.Time, b *proposal
 	if p.session.assignSequence(b) {
 		return nil
 	}
-	opening := &proposal{envelope: stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.OpenSession{}), commands: 1}
-	results, err := p.propose(leader, deadline, opening)
+	results, err := p.propose(leader, deadline, newOpening())
 	if err != nil {
 		return peer.NoEffect(fmt.Errorf("open a session: %w", err))
 	}
@@ -213,7 +212,9 @@ func (p *proposer) ensureSequence(leader Leader, deadline time.Time, b *proposal
 }
 
 // propose proposes b once: with write if this node is the leader, and otherwise with forward.
-func (p *proposer) propose(leader Leader, deadline time.Time, b *proposal) ([]stream.Result, error) {
+func (p *proposer) propose(leader Leader, deadline time.Time, b *proposal) (results []stream.Result, err error) {
+	p.entries.outage.begin()
+	defer func() { p.entries.outage.end(err) }()
 	start := time.Now()
 	switch {
 	case !p.node.started():
@@ -221,12 +222,12 @@ func (p *proposer) propose(leader Leader, deadline time.Time, b *proposal) ([]st
 	case leader.ID == "":
 		return nil, peer.NoEffect(ErrNoLeader)
 	case leader.ID == p.cfg.NodeID:
-		results, err := p.write(b, deadline)
+		results, err = p.write(b, deadline)
 		b.timing.route, b.timing.raft, b.timing.apply = "raft", time.Since(start), p.metrics.lastApply()
 		p.metrics.stageRaft.Observe(b.timing.raft.Seconds())
 		return results, err
 	}
-	results, err := p.forward(leader, deadline, b)
+	results, err = p.forward(leader, deadline, b)
 	b.timing.route, b.timing.forward = "forward", time.Since(start)
 	p.metrics.stageForward.Observe(b.timing.forward.Seconds())
 	p.metrics.forwards.WithLabelValues(forwardResult(err)).Inc()

@@ -201,11 +201,15 @@ func (n *raftNode) readyLeaderTerm() (term uint64, ready bool) {
 	return term, leads && n.readyTerm.Load() == term
 }
 
+// leadsIn reports whether this node is the leader of a term.
+func (n *raftNode) leadsIn(term uint64) bool {
+	current, leads := n.leaderTerm()
+	return leads && current == term
+}
+
 // leadsMember reports whether this node is the leader of a term, and id is a member.
 func (n *raftNode) leadsMember(id raft.ServerID, term uint64) bool {
-	current, leads := n.leaderTerm()
-	servers := n.servers()
-	return leads && current == term && containsServer(servers, id)
+	return n.leadsIn(term) && containsServer(n.servers(), id)
 }
 
 // servers returns the latest configuration, which may be uncommitted.

@@ -5,7 +5,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -40,7 +39,6 @@ type transport struct {
 	heartbeats *heartbeatGuard
 	moves      *moveGuard
 	takeOvers  sync.WaitGroup // requests of TimeoutNow that are still running
-	delivered  atomic.Uint64  // and those that have succeeded
 	accepted   sync.Map       // by raft.ServerID, the time.Time of the last accepted heartbeat
 	failed     sync.Map       // and of the last request that has failed
 }
@@ -158,17 +156,14 @@ func retryBroken(request func() error) error {
 	}
 }
 
-// TimeoutNow implements raft.Transport. It requests a member to take over the leadership. Raft rejects
-// all proposals until it returns, so the timeout is shorter than that of other requests.
+// TimeoutNow implements raft.Transport. It requests a member to take over the leadership. All
+// proposals wait until it returns, so the timeout is shorter than that of other requests.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest,
 	_ *raft.TimeoutNowResponse) error {
 	result := make(chan error, 1)
 	t.takeOvers.Go(func() { result <- t.NetworkTransport.TimeoutNow(id, target, q, new(raft.TimeoutNowResponse)) })
 	select {
 	case err := <-result:
-		if err == nil {
-			t.delivered.Add(1)
-		}
 		return err
 	case <-time.After(t.node.electionTimeout()):
 		return errTakeOverTimeout

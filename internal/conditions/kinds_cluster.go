@@ -46,6 +46,12 @@ var (
 		Ends: "with the next backup", HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true})
 )
 
+// WritesFail reports a result, so a new cause needs no new kind.
+var WritesFail = declare(Kind{Name: "writes_fail", Check: "writes", Severity: Critical,
+	Summary: "no write succeeds, or the leader is not ready", Risk: "writes get status 503",
+	Fix:     "see the other problems, and read the log of the leader; if this lasts without a cause, restart the leader",
+	Runbook: "WritesFail", Ends: "when a write succeeds and the leader is ready", After: 2 * time.Second, CauseIsMessage: true})
+
 // ClientsRefused is the condition of a node that lacks the access control of the others.
 var ClientsRefused = declare(Kind{Name: "clients_refused", Check: "access settings", Severity: Critical,
 	Summary: "all clients are refused", Risk: "the node is not ready, and its clients get status 503",
