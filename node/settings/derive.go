@@ -42,7 +42,8 @@ func (l *Loaded) derive(command string) {
 		// of the cache, so both together still fit into three fifths.
 		blockCacheBytes = budget / 5 * 2
 	}
-	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blockCacheBytes)
+	// Memtables of a chosen size get the same room in the cache as those of the default size.
+	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, max(blockCacheBytes, 2*c.Database.MemTableBytes))
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
 	c.Cluster.CatchUpBytes = budget / 5 // It is used only while a member is behind.

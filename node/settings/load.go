@@ -96,6 +96,7 @@ func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []er
 		problems = append(problems, l.apply(rows, from, environ)...)
 	}
 	problems = append(problems, l.apply(rows, l.containerLayer(resources.ContainerBytes()), environ)...)
+	problems = append(problems, l.apply(rows, l.dependentLayer(), environ)...)
 	return l, append(problems, l.apply(rows, l.impliedLayer(olderTLS), environ)...)
 }
 

@@ -25,7 +25,8 @@ func serverSettings(c *Config) []setting {
 		{key: "server.drain_spread", flag: "drain-spread", def: "1s",
 			value: duration(&c.Server.DrainSpread),
 			usage: "Time over which a stopping node ends its live reads, so that the clients connect to other nodes. " +
-				"Increase it if the other nodes cannot accept all of these clients at once."},
+				"Increase it if the other nodes cannot accept all of these clients at once, and keep it below four fifths of " +
+				"server.shutdown_timeout. The default is at most a fifth of that timeout."},
 		{key: "server.read_header_timeout", flag: "read-header-timeout", def: "10s",
 			value: duration(&c.Server.ReadHeaderTimeout),
 			usage: "Maximum time for a client to send the headers of a request. Then the node closes the " +
@@ -37,7 +38,7 @@ func serverSettings(c *Config) []setting {
 		{key: "server.idle_timeout", flag: "idle-timeout", def: "2m",
 			value: duration(&c.Server.IdleTimeout),
 			usage: "Time after which the node closes a connection that has no request, or whose client does not " +
-				"receive the response."},
+				"receive the response. The default is at least transport.connection.slow_reader_timeout."},
 	}
 }
 
@@ -61,7 +62,8 @@ func storageSettings(c *Config) []setting {
 		{key: "storage.cache_bytes", flag: "cache-bytes", example: "256MiB",
 			value: size(&c.Database.CacheBytes, 1<<20, 1<<40),
 			usage: "Memory for blocks that the node has read from disk. Default: one fifth of " +
-				"storage.memory_bytes, three tenths up to 64MiB, or two fifths with tier.url. New writes also count for this limit."},
+				"storage.memory_bytes, three tenths up to 64MiB, or two fifths with tier.url, and at least twice " +
+				"storage.mem_table_bytes. New writes also count for this limit."},
 		{key: "storage.mem_table_bytes", flag: "mem-table-bytes", example: "64MiB",
 			value: size(&c.Database.MemTableBytes, 1<<20, memTableBytesMax),
 			usage: "Size of a table in memory that collects new writes before the node stores them in a table on disk. " +
@@ -192,15 +194,16 @@ func raftSettings(c *Config) []setting {
 		{key: "raft.heartbeat_timeout", flag: "raft-heartbeat-timeout", def: "500ms",
 			value: duration(&c.Cluster.HeartbeatTimeout),
 			usage: "Time without a message from the leader after which a follower starts an election. Increase it if " +
-				"the leader changes although no node has failed."},
+				"the leader changes although no node has failed, and use the same value on all nodes. The defaults of " +
+				"raft.election_timeout and raft.leader_lease_timeout follow it."},
 		{key: "raft.election_timeout", flag: "raft-election-timeout", def: "500ms",
 			value: duration(&c.Cluster.ElectionTimeout),
 			usage: "Time for which a candidate waits for votes before it starts another election. It must not be below " +
-				"raft.heartbeat_timeout. On slow disks, a node waits longer by itself."},
-		{key: "raft.leader_lease_timeout", flag: "raft-leader-lease-timeout", def: "400ms",
+				"raft.heartbeat_timeout, and the default rises with that timeout. On slow disks, a node waits longer by itself."},
+		{key: leaseKey, flag: "raft-leader-lease-timeout", def: "400ms",
 			value: duration(&c.Cluster.LeaderLeaseTimeout),
 			usage: "Time without contact to a quorum after which a leader steps down. It must not exceed " +
-				"raft.heartbeat_timeout."},
+				"raft.heartbeat_timeout. If you increase that timeout, the default is four fifths of it."},
 		{key: "raft.commit_timeout", flag: "raft-commit-timeout", def: "50ms",
 			value: duration(&c.Cluster.CommitTimeout),
 			usage: "Time after which a leader without new entries sends the commit index again."},

@@ -79,6 +79,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 	}
 	byKey := map[string][2]string{
 		"http.stream_base_path":      {"/a", "/b/c"},
+		"server.shutdown_timeout":    {"10s", "1m"},
 		"raft.heartbeat_timeout":     {"450ms", "490ms"},
 		"raft.election_timeout":      {"900ms", "2s"},
 		"raft.leader_lease_timeout":  {"100ms", "150ms"},

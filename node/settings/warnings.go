@@ -14,7 +14,7 @@ import (
 func (l *Loaded) warnings(environ []string) []string {
 	rows := ownSettings(new(Config))
 	return slices.Concat(l.emptyNotes(rows, environ), l.unusedNotes(rows), l.limitNotes(rows), l.Peers.notes(l.Cluster.Join),
-		l.ruleNotes(), l.quotaNotes(), l.Auth.grantNotes(), l.accessNotes())
+		l.leaseNotes(), l.ruleNotes(), l.quotaNotes(), l.Auth.grantNotes(), l.accessNotes())
 }
 
 // restricts reports whether a node is less protected without a value for this key.
@@ -106,8 +106,10 @@ func (l *Loaded) limitNotes(rows []setting) (notes []string) {
 			"receives no data, because the store is full at limits.max_total_bytes before it reaches tier.local_bytes"},
 		{h.SSEKeepAlive >= h.SSEReconnectInterval, "transport.connection.sse_keep_alive",
 			"is not below " + sseReconnectKey + ", so each connection ends before its first comment"},
-		{l.Server.DrainSpread >= l.Server.ShutdownTimeout, "server.drain_spread",
-			"is not below server.shutdown_timeout, which ends the stop first"},
+		{l.Server.DrainSpread >= l.Server.ShutdownTimeout/5*4, "server.drain_spread",
+			"is not below four fifths of server.shutdown_timeout, after which the stop interrupts all requests"},
+		{h.SlowReaderTimeout > l.Server.IdleTimeout, "transport.connection.slow_reader_timeout",
+			"is above server.idle_timeout, which closes the connection first"},
 	} {
 		if limit.isDefeated && slices.ContainsFunc(rows, func(s setting) bool { return s.key == limit.key && l.isChosen(s) }) {
 			notes = append(notes, fmt.Sprintf("%s (%s): the value %s; change one of the two", limit.key, l.sources[limit.key], limit.cause))
