@@ -113,6 +113,9 @@ func startClients(t *testing.T, p plan, round int, nodes []*harness.Node) *clien
 			c.writeProduced(fmt.Sprintf("producer-%02d", i), c.streams[i%dataStreams], c.random(uint64(100+i)))
 		})
 	}
+	for i, n := range nodes {
+		c.running.Go(func() { c.watchStatus(n, c.nodes[i].client) })
+	}
 	for i := range catchUpReaders {
 		c.running.Go(func() { c.catchUp(fmt.Sprintf("reader-%d", i), c.random(uint64(200+i))) })
 	}
