@@ -147,6 +147,9 @@ func (r *powerRig) hangUntilReported(kind string, nodes []*harness.Node) {
 			return err
 		})
 	}
+	if s.plan.all {
+		time.Sleep(2 * outageMax) // for watchStatus and its write
+	}
 }
 
 func (r *powerRig) freezeDisks(nodes []*harness.Node) (thaw func()) {
