@@ -94,25 +94,20 @@ func (c faultyCluster) wantAccepts(want bool, text string, ids ...string) {
 	}
 }
 
-// hangFollower returns the leader, and a follower that lacks entries because its disk hangs.
-func (c faultyCluster) hangFollower() (leader, hung *clustertest.Member) {
-	leader, hung = c.WaitLeader(), c.Follower()
-	c.disks[hung.ID].close()
-	for range 5 {
-		submit(c.t, leader, "before")
-	}
-	return leader, hung
-}
-
-func TestRepeatedTransfersToAHungFollowerLeaveTheLeaderIntact(t *testing.T) {
+// The replication to a stopped follower blocks until it returns. The second transfer of Raft would wait for it.
+func TestRepeatedTransfersToABlockedFollowerLeaveTheLeaderIntact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFaultyCluster(t, 3, nil)
-		leader, hung := c.hangFollower()
+		leader, stopped := c.WaitLeader(), c.Follower()
+		c.Stop(stopped.ID)
+		submit(t, leader, "before")
+		time.Sleep(2 * time.Second)
 		term := leader.Group().Term()
 		for range 4 {
-			if leader.Group().Transfer(t.Context(), []consensus.Member{{ID: hung.ID, Address: clustertest.Addr(hung.ID)}}) == nil {
+			if leader.Group().Transfer(t.Context(), []consensus.Member{{ID: stopped.ID, Address: clustertest.Addr(stopped.ID)}}) == nil {
 				t.Fatal("the transfer has succeeded")
 			}
+			time.Sleep(100 * time.Millisecond)
 		}
 		start := time.Now()
 		submit(t, leader, "after")
