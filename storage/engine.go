@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -99,12 +100,21 @@ func open(cfg Config) (*Engine, error) {
 }
 
 // repeatLastWrites makes the directory of an instance durable as an earlier process has left it. Only pendingFile and the
-// MANIFEST grow in place, and pebble.Open writes a new MANIFEST before it deletes a table.
+// MANIFEST grow in place. The MANIFEST must only be readable, because pebble.Open writes a new one before it deletes a table.
 func repeatLastWrites(fs vfs.FS, dir string) error {
-	if found, err := durable.Exists(fs, dir); err != nil || !found { // openInstance reports the loss.
-		return err
+	names, err := fs.List(dir)
+	if oserror.IsNotExist(err) { // openInstance reports the loss.
+		return nil
 	}
-	if err := durable.Rewrite(fs, fs.PathJoin(dir, pendingFile), 0, durable.End); err != nil && !oserror.IsNotExist(err) {
+	for i := 0; err == nil && i < len(names); i++ {
+		switch path := fs.PathJoin(dir, names[i]); {
+		case names[i] == pendingFile:
+			err = durable.Rewrite(fs, path, 0, durable.End)
+		case strings.HasPrefix(names[i], manifestPrefix):
+			err = durable.Rewrite(fs, path, 0, 0)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	return durable.SyncDir(fs, dir)

@@ -2,8 +2,6 @@
 
 package durable
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+func awaitWriteback(uintptr) {}
 
-func awaitWriteback(vfs.File) {}
-
-func dropCache(vfs.File, int64, int64) {}
+func unplacedBlocks(uintptr) []span { return nil }

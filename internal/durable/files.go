@@ -95,7 +95,7 @@ func ReadFile(fs vfs.FS, path string, max int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(io.LimitReader(f, max+1))
+	data, err := io.ReadAll(io.NewSectionReader(Salvage(f), 0, max+1))
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
 	}

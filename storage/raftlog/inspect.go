@@ -102,7 +102,7 @@ func (i *inspector) readSegment(info types.SegmentInfo) (last uint64, err error)
 		last = info.MaxIndex
 		err = checkIndex(f, path, info, scan)
 	default:
-		err = checkAfterTail(f, path, scan.end, size, i.id, last)
+		err = checkAfterTail(durable.Salvage(f), path, scan.end, size, i.id, last)
 	}
 	if err != nil {
 		return 0, err

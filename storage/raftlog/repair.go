@@ -62,9 +62,9 @@ func repairSegments(cfg Config, m *metaFile, files *segmentFiles) error {
 	return m.CommitState(state)
 }
 
-// repeatLastWrite makes the valid part of a segment durable. Each write was synced before the next one began, and the
-// entries up to the index synced are known to be durable. The caller must read the segment only afterwards, because the
-// kernel can drop the pages of a failed write at any time.
+// repeatLastWrite makes the last write to a segment durable, and the zeros behind it. Each write was synced before the next
+// one began, and the entries up to the index synced are known to be durable. The caller must read the segment only
+// afterwards, because the kernel can drop the pages of a failed write at any time.
 func repeatLastWrite(cfg Config, info types.SegmentInfo, synced uint64) error {
 	name := segment.FileName(info)
 	path := filepath.Join(cfg.Dir, name)
@@ -75,11 +75,11 @@ func repeatLastWrite(cfg Config, info types.SegmentInfo, synced uint64) error {
 	if err != nil {
 		return err
 	}
-	unsynced := scan.lastWrite
+	from, to := scan.lastWrite, scan.end+zeroBytes
 	if last := info.BaseIndex + uint64(len(scan.offsets)) - 1; last <= synced && scan.indexStart == 0 {
-		unsynced = scan.end
+		from, to = 0, 0
 	}
-	return durable.RewriteWith(vfs.Default, path, unsynced, scan.end, func() (durable.Overwriter, error) {
+	return durable.RewriteWith(vfs.Default, path, from, to, func() (durable.Overwriter, error) {
 		return cfg.FS.OpenWriter(cfg.Dir, name)
 	})
 }

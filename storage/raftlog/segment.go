@@ -55,7 +55,7 @@ func scanFile(f *os.File) (s segmentScan, size int64, err error) {
 	if err != nil {
 		return s, 0, err
 	}
-	s, err = scanSegment(f, stat.Size())
+	s, err = scanSegment(durable.Salvage(f), stat.Size())
 	return s, stat.Size(), err
 }
 

@@ -31,6 +31,8 @@ func encodeSequence(number uint64) []byte {
 	return binary.BigEndian.AppendUint32(b, durable.CRC32C(0, b))
 }
 
+func sequenceOffset(number uint64) int64 { return int64(number%2) * sequenceBlockLen }
+
 // createSequence creates the file with the number 0.
 func createSequence(path string) error {
 	content := make([]byte, 2*sequenceBlockLen)
@@ -77,7 +79,7 @@ func (s *sequenceFile) read(path string) error {
 
 // write stores a number durably.
 func (s *sequenceFile) write(number uint64) error {
-	if _, err := s.f.WriteAt(encodeSequence(number), int64(number%2)*sequenceBlockLen); err != nil {
+	if _, err := s.f.WriteAt(encodeSequence(number), sequenceOffset(number)); err != nil {
 		return err
 	}
 	if err := SyncData(s.f); err != nil {

@@ -195,21 +195,22 @@ func fillStable(dir string) error {
 
 // repeatLastWrite makes the store durable as it can be read now. The number in the sequence file proves that a write of
 // raft-boltdb was synced. Without it, one of the first two pages can be unsynced: bbolt writes it after it has synced the
-// others. The files must be closed meanwhile, because the kernel drops no page that bbolt has mapped.
+// others.
 func (s *Stable) repeatLastWrite() error {
 	before := &Stable{cfg: s.cfg}
 	if err := errors.Join(before.open(readOnly), before.closeFiles()); err != nil {
 		return err
 	}
-	for _, name := range [...]string{boltFileName, sequenceFileName} {
-		if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, name), durable.End, durable.End); err != nil {
-			return err
-		}
-	}
+	var unsynced int64
 	if before.state.Sequence > before.sequence.number {
-		if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, boltFileName), 0, 2*int64(os.Getpagesize())); err != nil {
-			return err
-		}
+		unsynced = 2 * int64(os.Getpagesize())
+	}
+	if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, boltFileName), 0, unsynced); err != nil {
+		return err
+	}
+	at := sequenceOffset(before.sequence.number)
+	if err := durable.Rewrite(s.cfg.fs, filepath.Join(s.cfg.Dir, sequenceFileName), at, at+sequenceRecordLen); err != nil {
+		return err
 	}
 	return durable.SyncDir(s.cfg.fs, s.cfg.Dir)
 }

@@ -108,9 +108,9 @@ func TestStoresCanBeMountPoints(t *testing.T) {
 	}
 }
 
-// TestRewriteFindsAnEarlierFailedWrite has holes before the last write, as release 0.3.0 can leave them in the log. One
-// write fails in its fsync. The other one fails in the background, so the kernel still has to report the error.
-func TestRewriteFindsAnEarlierFailedWrite(t *testing.T) {
+// TestRewriteRepeatsAFailedWrite has one write that fails in its fsync. The other one fails in the background, so the
+// kernel still has to report the error.
+func TestRewriteRepeatsAFailedWrite(t *testing.T) {
 	require(t)
 	pool := harness.NewDisk(t, harness.Dir(t), "pool", 64)
 	disk := harness.NewThinDisk(t, pool, "volume", 120)
@@ -128,7 +128,7 @@ func TestRewriteFindsAnEarlierFailedWrite(t *testing.T) {
 	_ = exec.Command("sync", "--file-system", disk.Mount).Run() // It fails too, but does not take the error of the file.
 	pool.Free()
 	for _, path := range paths {
-		if err := durable.Rewrite(vfs.Default, path, durable.End, durable.End); err != nil {
+		if err := durable.Rewrite(vfs.Default, path, 0, durable.End); err != nil {
 			t.Fatal(err)
 		}
 	}
