@@ -71,7 +71,7 @@ func (x *exporter) run(ctx context.Context) error {
 	if err := x.pairs(ctx, keyRange{[]byte{0}, []byte{prefixData}}); err != nil {
 		return err
 	}
-	if err := x.newRecords(ctx, plannedRangesMax); err != nil {
+	if err := x.newRecords(ctx, plannedMax); err != nil {
 		return err
 	}
 	return x.pairs(ctx, keyRange{from: RecordsEnd()})
@@ -165,7 +165,7 @@ func (x *exporter) withTail(it *pebble.Iterator, value []byte, tails *tailReader
 	if err != nil {
 		return nil, err
 	}
-	if s.WrittenAt == 0 || x.view.reached.notesTails() { // The next exportPlan needs a note for each stream.
+	if s.WrittenAt == 0 || x.view.reached.notesTails() { // The next planExport needs a note for each stream.
 		t, err := tails.find(stream.Name(name), s)
 		if err != nil {
 			return nil, err

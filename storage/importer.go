@@ -2,9 +2,11 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -17,7 +19,10 @@ import (
 
 const (
 	importDir        = "import"
+	pairsTable       = "table"
+	bodiesTable      = "bodies"
 	importTableBytes = 64 << 20
+	importBatchBytes = 1 << 20
 )
 
 // Importer creates a database from exported pairs. It writes them directly to tables, which needs
@@ -26,9 +31,12 @@ type Importer struct {
 	engine *Engine
 	last   []byte // the last key in the database and in table
 
-	path  string // of table
-	table *sstable.Writer
-	size  int // bytes in table
+	dir     string // for the tables that are not ingested
+	table   *sstable.Writer
+	segment *importedSegment // with the large appends of table, or nil
+	size    int              // bytes in table and segment
+
+	copiesBodies bool // The file system cannot have kept segments.
 }
 
 // OpenImporter opens the database in cfg.Dir, or creates it.
@@ -46,14 +54,13 @@ func OpenImporter(cfg Config) (*Importer, error) {
 
 func (i *Importer) start() error {
 	cfg := i.engine.cfg
-	dir := cfg.FS.PathJoin(cfg.Dir, importDir)
-	if err := cfg.FS.RemoveAll(dir); err != nil { // of an interrupted import
+	i.dir = cfg.FS.PathJoin(cfg.Dir, importDir)
+	if err := cfg.FS.RemoveAll(i.dir); err != nil { // of an interrupted import
 		return err
 	}
-	if err := durable.MakeDir(cfg.FS, dir); err != nil {
+	if err := durable.MakeDir(cfg.FS, i.dir); err != nil {
 		return err
 	}
-	i.path = cfg.FS.PathJoin(dir, "table"+tableSuffix)
 	return iterate(i.engine.current.Load().db, nil, nil, func(it *pebble.Iterator) error {
 		if it.Last() {
 			i.last = bytes.Clone(it.Key())
@@ -76,45 +83,91 @@ func (i *Importer) Add(key, value []byte) error {
 			return fmt.Errorf("import database: %w", err)
 		}
 	}
-	if i.table == nil {
-		if err := i.createTable(); err != nil {
-			return fmt.Errorf("import database: %w", err)
-		}
-	}
-	if err := i.table.Set(key, value); err != nil {
+	if err := i.add(key, value); err != nil {
 		return fmt.Errorf("import database: %w", err)
 	}
 	i.last = append(i.last[:0], key...)
-	if i.size += len(key) + len(value); i.size >= importTableBytes {
-		return i.ingest()
-	}
 	return nil
 }
 
-func (i *Importer) createTable() error {
-	file, err := i.engine.cfg.FS.Create(i.path, vfs.WriteCategoryUnspecified)
+func (i *Importer) add(key, value []byte) (err error) {
+	// A table must not span the local keys of its segment, because both are ingested together.
+	if len(i.last) > 0 && i.last[0] < prefixSegments && key[0] > prefixSegments {
+		err = i.ingest()
+	}
+	if err == nil && i.table == nil {
+		i.table, err = i.createTable(pairsTable)
+	}
 	if err != nil {
 		return err
+	}
+	i.size += len(key) + len(value)
+	if value, err = i.localForm(key, value); err == nil {
+		err = i.table.Set(key, value)
+	}
+	if err == nil && i.size >= importTableBytes {
+		err = i.ingest()
+	}
+	return err
+}
+
+// localForm moves the large appends of a record to the segment, and returns other values unchanged.
+func (i *Importer) localForm(key, value []byte) (_ []byte, err error) {
+	at, r, isLarge := withLargeAppend(key, value)
+	if isLarge && i.segment == nil && !i.copiesBodies {
+		i.segment, err = createSegment(i.engine.cfg.FS, i.engine.current.Load().dir)
+		i.copiesBodies = i.segment == nil
+	}
+	if !isLarge || i.segment == nil {
+		return value, err
+	}
+	return i.segment.add(at, &r, value[:len(value)-len(r.Data)])
+}
+
+func (i *Importer) path(table string) string {
+	return i.engine.cfg.FS.PathJoin(i.dir, table+tableSuffix)
+}
+
+func (i *Importer) createTable(name string) (*sstable.Writer, error) {
+	file, err := i.engine.cfg.FS.Create(i.path(name), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return nil, err
 	}
 	o := i.engine.options()
 	o.EnsureDefaults()
 	options := o.MakeWriterOptions(len(o.Levels)-1, i.engine.current.Load().db.TableFormat())
-	i.table, i.size = sstable.NewWriter(objstorageprovider.NewFileWritable(file), options), 0
-	return nil
+	return sstable.NewWriter(objstorageprovider.NewFileWritable(file), options), nil
 }
 
-// ingest moves the table into the database. It is durable afterwards.
+// ingest moves the table and the segment into the database in one step. They are durable afterwards.
 func (i *Importer) ingest() error {
 	if i.table == nil {
 		return nil
 	}
-	table := i.table
-	i.table = nil
-	if err := table.Close(); err != nil { // also syncs
-		return fmt.Errorf("import database: finish a table: %w", err)
+	in, paths := i.engine.current.Load(), []string{i.path(pairsTable)}
+	err := i.table.Close() // also syncs
+	if i.segment != nil {
+		err, paths = errors.Join(err, i.finishSegment(in)), append(paths, i.path(bodiesTable))
 	}
-	in := i.engine.current.Load()
-	return wrapError("ingest a table", in.dir, in.db.Ingest(context.Background(), []string{i.path}))
+	i.table, i.segment, i.size = nil, nil, 0
+	if err != nil {
+		return fmt.Errorf("finish a table in %s: %w", i.dir, err)
+	}
+	return wrapError("ingest a table", in.dir, in.db.Ingest(context.Background(), paths))
+}
+
+// finishSegment makes the segment durable, and writes the table with its local keys.
+func (i *Importer) finishSegment(in *instance) error {
+	file := i.segment.file
+	if err := errors.Join(file.Sync(), file.Close(), durable.SyncDir(i.engine.cfg.FS, in.dir)); err != nil {
+		return err
+	}
+	in.segments.exist.Store(true)
+	table, err := i.createTable(bodiesTable)
+	if err != nil {
+		return err
+	}
+	return errors.Join(i.segment.list(table), table.Close())
 }
 
 // Finish completes the import and returns the globals of the database. Close must still be called.
@@ -130,38 +183,78 @@ func (i *Importer) Finish() (Globals, error) {
 	if g.Applied == 0 {
 		return Globals{}, fmt.Errorf("import into %s: the imported pairs have no index of a log entry", in.dir)
 	}
-	in.globals.Store(&g) // The following walk then writes the notes of the tails.
-	return g, wrapError("remove data again", in.dir, i.removeAgain())
+	in.globals.Store(&g)
+	gaps, err := noteTails(in, g.notesTails())
+	if err != nil {
+		return Globals{}, wrapError("search the tails", in.dir, err)
+	}
+	return g, wrapError("remove data again", in.dir, i.removeAgain(gaps, g.Applied))
+}
+
+// unreadable is own data of a stream that nobody can read. No record begins in it before freedTo.
+type unreadable struct {
+	stream.Range
+	incarnation, freedTo uint64
+}
+
+// noteTails writes the notes of all streams if they are wanted, and returns the unreadable data in the order of the records.
+func noteTails(in *instance, isWanted bool) (gaps []unreadable, err error) {
+	notes := in.db.NewBatch()
+	defer func() { err = errors.Join(err, notes.Close()) }()
+	err = searchAllTails(in.db, plannedMax, func(name stream.Name, s *stream.State, t Tail) error {
+		t.moveState(s)
+		for _, gap := range s.SkipErased(in.erased.end).Unreadable(stream.Range{To: s.End}) {
+			gaps = append(gaps, unreadable{gap, s.Incarnation, s.FreedTo})
+		}
+		if isWanted {
+			putNote(notes, name, t)
+		}
+		if notes.Len() < importBatchBytes {
+			return nil
+		}
+		defer notes.Reset()
+		return notes.Commit(pebble.NoSync)
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(gaps, func(a, b unreadable) int { return cmp.Compare(a.incarnation, b.incarnation) })
+	return gaps, notes.Commit(pebble.NoSync)
 }
 
 // removeAgain repeats the removals that an incremental backup does not show, because it takes the records from a base
 // that can be older: erased copies, trimmed records after data that a fork inherits, and trimmed parts of records.
-func (i *Importer) removeAgain() error {
+func (i *Importer) removeAgain(gaps []unreadable, applied uint64) error {
 	e, b := i.engine, i.engine.NewBatch()
 	var erased erasures
 	var failure error
 	commit := func(err error) {
 		if failure = errors.Join(failure, err); failure == nil && !b.Empty() {
+			b.finishReferences(applied)
 			failure = b.inner.Commit(pebble.NoSync)
 		}
 		b.Reset()
 	}
-	commit(loadErasures(e.current.Load().db, &erased))
+	in := e.current.Load()
+	commit(loadErasures(in.db, &erased))
 	erased.each(func(incarnation uint64) {
 		if end := erased.end(incarnation); end != stream.AllErased {
 			commit(b.clearSpan(incarnation, stream.Range{To: end}))
 		}
 	})
-	err := e.EachStream("", "", func(_ stream.Name, s *stream.State) bool {
-		for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
-			if gap.From < s.FreedTo {
-				commit(b.FreeRecords(s.Incarnation, gap.From, min(gap.To, s.FreedTo)))
-			}
-			commit(b.clearSpan(s.Incarnation, gap))
+	for _, gap := range gaps {
+		if gap.From < gap.freedTo {
+			commit(b.FreeRecords(gap.incarnation, gap.From, min(gap.To, gap.freedTo)))
 		}
-		return failure == nil
-	})
-	return errors.Join(failure, err, e.Flush())
+		if commit(b.clearSpan(gap.incarnation, gap.Range)); failure != nil {
+			break
+		}
+	}
+	if err := errors.Join(failure, e.Flush()); err != nil {
+		return err
+	}
+	_, err := in.segments.sweep(context.Background(), applied)
+	return errors.Join(err, e.Flush())
 }
 
 // clearSpan writes zeros to the parts of the stored records that are in r.
@@ -182,6 +275,9 @@ func (i *Importer) Close() (err error) {
 		err = i.table.Close()
 		i.table = nil
 	}
-	fs := i.engine.cfg.FS
-	return errors.Join(err, i.engine.Close(), fs.RemoveAll(fs.PathJoin(i.engine.cfg.Dir, importDir)))
+	if i.segment != nil { // The sweep of the next import removes its file.
+		err = errors.Join(err, i.segment.file.Close())
+		i.segment = nil
+	}
+	return errors.Join(err, i.engine.Close(), i.engine.cfg.FS.RemoveAll(i.dir))
 }

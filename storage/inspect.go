@@ -132,21 +132,13 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 // determines the tail; see streams.go.
 func checkStreams(db *pebble.DB, dir string, g Globals) error {
 	total := uint64(0)
-	err := iterate(db, []byte{prefixStream}, []byte{prefixStream + 1}, func(it *pebble.Iterator) (err error) {
-		tails := tailReader{of: it}
-		defer func() { err = errors.Join(err, tails.close()) }()
-		return eachStoredState(it, func(name stream.Name, s *stream.State) (bool, error) {
-			t, err := tails.search(s)
-			if err != nil {
-				return false, err
-			}
-			if t.End < s.End && max(s.OwnStart, s.Earliest) < s.End {
-				return false, durable.Corruptf(dir, "the last records of stream %q, which ends at %d, are missing", name, s.End)
-			}
-			t.moveState(s)
-			total += s.StoredBytes()
-			return true, nil
-		})
+	err := searchAllTails(db, plannedMax, func(name stream.Name, s *stream.State, t Tail) error {
+		if t.End < s.End && max(s.OwnStart, s.Earliest) < s.End {
+			return durable.Corruptf(dir, "the last records of stream %q, which ends at %d, are missing", name, s.End)
+		}
+		t.moveState(s)
+		total += s.StoredBytes()
+		return nil
 	})
 	if err != nil {
 		return err

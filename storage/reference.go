@@ -33,6 +33,17 @@ type body struct{ offset, length, crc uint32 }
 
 func (b body) end() int64 { return int64(b.offset) + int64(b.length) }
 
+func (b body) appendTo(value []byte) []byte {
+	value = binary.AppendUvarint(binary.AppendUvarint(value, uint64(b.offset)), uint64(b.length))
+	return binary.BigEndian.AppendUint32(value, b.crc)
+}
+
+// beginReferences appends the part of the local form that precedes the appends.
+func beginReferences(value []byte, segment raftlog.SegmentID, header []byte) []byte {
+	value = append(append(value, referenceVersion), segment[:]...)
+	return append(binary.AppendUvarint(value, uint64(len(header))), header...)
+}
+
 // references is a parsed record in the local form.
 type references struct {
 	segment raftlog.SegmentID

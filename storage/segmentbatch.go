@@ -33,19 +33,18 @@ func (b *Batch) PutReferences(entry *raft.Log, incarnation, pos uint64, header [
 	if !slices.ContainsFunc(appends, isPacked) || slices.ContainsFunc(r.removed, isRemoved) || !b.keepEntry(entry) {
 		return false
 	}
-	value := append(append(b.value[:0], referenceVersion), r.place.Segment[:]...)
-	value = append(binary.AppendUvarint(value, uint64(len(header))), header...)
+	value := beginReferences(b.value[:0], r.place.Segment, header)
 	for _, a := range appends {
 		at, ok := offsetIn(entry.Data, a.Packed)
 		if !ok {
 			value = a.AppendData(binary.AppendUvarint(append(value, 0), a.Len()))
 			continue
 		}
-		kept := body{r.place.Offset + at, uint32(len(a.Packed)), durable.CRC32C(0, a.Packed)}
-		value = binary.AppendUvarint(binary.AppendUvarint(value, uint64(kept.offset)), uint64(kept.length))
-		value = binary.BigEndian.AppendUint32(value, kept.crc)
-		b.put(segmentKey(tableBodies, r.place.Segment, kept.offset), keptBody{body: kept, record: recordKey{incarnation, pos}}.encode())
-		b.put(numbersKey(tableRecords, incarnation, pos, uint64(kept.offset)), r.place.Segment[:])
+		kept := keptBody{record: recordKey{incarnation, pos}}
+		kept.body = body{r.place.Offset + at, uint32(len(a.Packed)), durable.CRC32C(0, a.Packed)}
+		value = kept.appendTo(value)
+		b.put(segmentKey(tableBodies, r.place.Segment, kept.offset), kept.encode())
+		b.put(kept.keyByRecord(), r.place.Segment[:])
 		r.bytes += int(a.Len())
 	}
 	b.PutRecord(incarnation, pos, value)

@@ -25,6 +25,7 @@ import (
 // or a checkpoint has a hard link to it. docs/design/storage.md explains the order of the steps:
 //
 //	segmentbatch.go   links a segment and writes references; queues the spans of deleted records
+//	importbodies.go   writes a segment during a restore
 //	reference.go      reads the bodies
 //	segmentsweep.go   clears everything in a segment that nothing needs any more
 //	segmentsend.go    sends the bodies of a snapshot to another node
@@ -69,6 +70,10 @@ func (b keptBody) encode() []byte {
 		v = binary.BigEndian.AppendUint32(v, n)
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, b.record.incarnation), b.record.pos)
+}
+
+func (b keptBody) keyByRecord() []byte {
+	return numbersKey(tableRecords, b.record.incarnation, b.record.pos, uint64(b.offset))
 }
 
 // keptSegments links, reads and clears the segments of an instance.

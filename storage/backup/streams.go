@@ -1,9 +1,12 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"mainstem/storage"
 	"mainstem/stream"
@@ -13,42 +16,66 @@ import (
 type Stream struct {
 	Name  stream.Name
 	State stream.State
+
+	from *streamCursors
 }
 
-// Streams calls use for each stream whose name matches, sorted by name. It skips soft-deleted
-// streams.
+// streamCursors stay open from one stream to the next, because each new cursor reads an object from its start.
+type streamCursors struct {
+	own, inherited cursors // over records
+	rows, extents  *cursor
+}
+
+// listed is a stream in little memory.
+type listed struct {
+	incarnation uint64
+	name        stream.Name
+	state       []byte
+}
+
+// Streams calls use for each stream whose name matches. It skips soft-deleted streams. The streams come in the order of
+// their creation, which is that of their records.
 func (c *Chain) Streams(ctx context.Context, match func(stream.Name) bool, use func(Stream) error) (err error) {
+	all, err := c.listStreams(ctx, match)
+	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(a.incarnation, b.incarnation) })
+	from := &streamCursors{c.newRecordCursors(), c.newRecordCursors(),
+		newCursor(c.store, c.Manifest(), State), newCursor(c.store, c.Manifest(), State)}
+	for i := 0; err == nil && i < len(all); i++ {
+		state, _ := stream.DecodeState(all[i].state) // listStreams has checked it.
+		err = use(Stream{all[i].name, state, from})
+	}
+	return errors.Join(err, from.own.close(), from.inherited.close(), from.rows.close(), from.extents.close())
+}
+
+func (c *Chain) listStreams(ctx context.Context, match func(stream.Name) bool) (all []listed, err error) {
 	before, end := storage.StreamKeys()
 	states, err := openCursor(ctx, c.store, c.Manifest(), State, before, end)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, states.close()) }()
 	for ; states.key != nil && err == nil; err = states.next(ctx) {
 		name, ok := storage.ParseStreamKey(states.key)
 		if !ok {
-			return damaged(c.Manifest().ID, "%x is not the key of a stream", states.key)
+			return nil, damaged(c.Manifest().ID, "%x is not the key of a stream", states.key)
 		}
 		if !match(stream.Name(name)) {
 			continue
 		}
 		state, err := stream.DecodeState(states.value)
 		if err != nil {
-			return damaged(c.Manifest().ID, "state of stream %s: %v", name, err)
+			return nil, damaged(c.Manifest().ID, "state of stream %s: %v", name, err)
 		}
-		if state.SoftDeleted {
-			continue
-		}
-		if err := use(Stream{stream.Name(name), state}); err != nil {
-			return err
+		if !state.SoftDeleted {
+			all = append(all, listed{state.Incarnation, stream.Name(name), bytes.Clone(states.value)})
 		}
 	}
-	return err
+	return all, err
 }
 
 // ReadStream calls use with the data of a stream in batches of whole appends. A batch has up to
 // batchBytes, or a single larger append. The data of a fork includes what it inherited. data is
-// valid during the call.
+// valid during the call. ReadStream must be called while Streams passes s.
 func (c *Chain) ReadStream(ctx context.Context, s Stream, batchBytes int, use func(data []byte) error) error {
 	var batch []byte
 	add := func(data []byte) error {
@@ -61,12 +88,16 @@ func (c *Chain) ReadStream(ctx context.Context, s Stream, batchBytes int, use fu
 		batch = append(batch, data...)
 		return nil
 	}
-	if err := c.readRows(ctx, s.State.Compaction, add); err != nil {
+	if err := c.readRows(ctx, s.from.rows, s.State.Compaction, add); err != nil {
 		return fmt.Errorf("stream %s: %w", s.Name, err)
 	}
 	for position := s.State.Earliest; position < s.State.End; {
 		owner, end := s.State.IncarnationAt(position)
-		reached, err := c.readAppends(ctx, owner, position, end, add)
+		records := s.from.own
+		if owner != s.State.Incarnation {
+			records = s.from.inherited
+		}
+		reached, err := c.readAppends(ctx, records, s.from.extents, stream.Span{Incarnation: owner, From: position, To: end}, add)
 		if err == nil && reached != end {
 			err = damaged(c.Manifest().ID, "the records of incarnation %d are missing from position %d to %d",
 				owner, reached, end)
@@ -83,16 +114,12 @@ func (c *Chain) ReadStream(ctx context.Context, s Stream, batchBytes int, use fu
 }
 
 // readRows calls use for each row that a new reader receives. compaction can be nil.
-func (c *Chain) readRows(ctx context.Context, compaction *stream.Compaction, use func([]byte) error) (err error) {
+func (c *Chain) readRows(ctx context.Context, rows *cursor, compaction *stream.Compaction, use func([]byte) error) error {
 	if compaction == nil {
 		return nil
 	}
 	before, end := storage.RowKeys(compaction.Owner)
-	rows, err := openCursor(ctx, c.store, c.Manifest(), State, before, end)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, rows.close()) }()
+	err := rows.seek(ctx, before, end)
 	var parser storage.RowParser
 	for ; rows.key != nil && err == nil; err = rows.next(ctx) {
 		row, isRow, err := parser.Parse(rows.key, rows.value)
@@ -108,18 +135,15 @@ func (c *Chain) readRows(ctx context.Context, compaction *stream.Compaction, use
 	return err
 }
 
-// readAppends calls use for each append of an incarnation between two positions. It returns the
-// position that it reached.
-func (c *Chain) readAppends(ctx context.Context, incarnation, from, to uint64,
+// readAppends calls use for each append in a span. It returns the position that it reached.
+func (c *Chain) readAppends(ctx context.Context, records cursors, extents *cursor, s stream.Span,
 	use func([]byte) error) (reached uint64, err error) {
+	incarnation, from, to := s.Incarnation, s.From, s.To
 	before, end := storage.RecordKeys(incarnation)
-	records, err := c.openRecords(ctx, before, end)
-	if err != nil {
+	if err := records.seek(ctx, before, end); err != nil {
 		return from, err
 	}
-	defer func() { err = errors.Join(err, records.close()) }()
-	archived := archivedData{chain: c}
-	defer func() { err = errors.Join(err, archived.close()) }()
+	archived := archivedData{chain: c, extents: extents}
 	for reached = from; reached < to; {
 		next := records.first()
 		if next == nil {

@@ -45,8 +45,8 @@ func (h Header) ExplainHold(err error) error {
 
 // verifyExtents reads all extents, and returns the number of bytes that streams use.
 func (c *Chain) verifyExtents(ctx context.Context) (bytes uint64, err error) {
-	a := archivedData{chain: c}
-	defer func() { err = errors.Join(err, a.close()) }()
+	a := archivedData{chain: c, extents: newCursor(c.store, c.Manifest(), State)}
+	defer func() { err = errors.Join(err, a.extents.close()) }()
 	var problems error
 	for failed := map[stream.ObjectID]bool{}; len(failed) < tierProblemsMax; {
 		if ok, err := a.next(ctx, stream.Span{}); err != nil || !ok {
@@ -65,10 +65,11 @@ func (c *Chain) verifyExtents(ctx context.Context) (bytes uint64, err error) {
 // archivedData reads extents in ascending order. It uses the tables of the newest backup, because an
 // extent can have moved since the backup that has its records.
 type archivedData struct {
-	chain   *Chain
-	extents *cursor // nil before the first call of next
-	extent  stream.Extent
-	data    []byte // of extent; nil if it was not read
+	chain    *Chain
+	extents  *cursor
+	hasBegun bool
+	extent   stream.Extent
+	data     []byte // of extent; nil if it was not read
 }
 
 // load returns the data of a record. All calls must use the same incarnation.
@@ -98,9 +99,9 @@ func (a *archivedData) load(ctx context.Context, s stream.Span) (_ []byte, err e
 // next moves to the next extent. The first call skips the extents before a span.
 func (a *archivedData) next(ctx context.Context, first stream.Span) (ok bool, err error) {
 	m := a.chain.Manifest()
-	if a.extents == nil {
+	if !a.hasBegun {
 		before, end := storage.ExtentKeys(first.Incarnation, first.From)
-		a.extents, err = openCursor(ctx, a.chain.store, m, State, before, end)
+		a.hasBegun, err = true, a.extents.seek(ctx, before, end)
 	} else {
 		err = errors.Join(ctx.Err(), a.extents.next(ctx))
 	}
@@ -112,11 +113,4 @@ func (a *archivedData) next(ctx context.Context, first stream.Span) (ok bool, er
 		return false, damaged(m.ID, "extent of the tier: %v", err)
 	}
 	return true, nil
-}
-
-func (a *archivedData) close() error {
-	if a.extents == nil {
-		return nil
-	}
-	return a.extents.close()
 }

@@ -12,16 +12,11 @@ import (
 // The pairs can include a few records that were trimmed since the base backup. No state refers to
 // them, and the database removes them with their stream.
 func (c *Chain) Walk(ctx context.Context, after []byte, use func(key, value []byte) error) (err error) {
-	all, err := c.openRecords(ctx, after, nil)
-	if err != nil {
-		return err
-	}
+	all := append(c.newRecordCursors(), newCursor(c.store, c.Manifest(), State))
 	defer func() { err = errors.Join(err, all.close()) }()
-	state, err := openCursor(ctx, c.store, c.Manifest(), State, after, nil)
-	if err != nil {
+	if err := all.seek(ctx, after, nil); err != nil {
 		return err
 	}
-	all = append(all, state)
 	check, err := c.newRecordCheck(ctx, after)
 	if err != nil {
 		return err

@@ -187,6 +187,8 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 	if err != nil {
 		return err
 	}
+	slices.Sort(result.Restored)
+	slices.Sort(result.Skipped)
 	if len(result.Restored)+len(result.Skipped) == 0 {
 		return fmt.Errorf("no stream of backup %s matches %q", c.Manifest().ID, r.streams)
 	}
