@@ -106,5 +106,5 @@ func TestAnEraseCompletesJustAboveTheHardWatermark(t *testing.T) {
 // idleUser is a datadir.SpaceUser without pending writes.
 type idleUser struct{}
 
-func (idleUser) PendingBytes() int64              { return 0 }
+func (idleUser) PendingBytes() (_, _ int64)       { return 0, 0 }
 func (idleUser) LevelChanged(datadir.SpaceStatus) {}

@@ -36,11 +36,11 @@ func (s spaceUser) LevelChanged(datadir.SpaceStatus) {
 
 // PendingBytes returns the disk space that the stores need for data that they have already accepted: the
 // tables in memory and the next file of the Raft log.
-func (s spaceUser) PendingBytes() int64 {
+func (s spaceUser) PendingBytes() (database, log int64) {
 	if s.Engine == nil || s.raftLog == nil {
-		return 0 // openSpace calls it before they are open
+		return 0, 0 // openSpace calls it before they are open
 	}
-	return s.Engine.UnflushedBytes() + s.raftLog.SegmentBytes()
+	return s.Engine.UnflushedBytes(), s.raftLog.SegmentBytes()
 }
 
 // monitorSpace checks the free disk space periodically until the Storage is closed.

@@ -18,11 +18,17 @@ func (d Dir) CheckWritable() error {
 	return nil
 }
 
-// Inodes returns the number of free inodes and of all inodes on the disk. Both are 0 if the file system has no such limit.
+// Inodes returns the number of free inodes and of all inodes on the one of Disks with the smallest share of free ones. Both
+// are 0 if no file system has such a limit.
 func (d Dir) Inodes() (free, total uint64, err error) {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(string(d), &disk); err != nil {
-		return 0, 0, fmt.Errorf("measure the disk of %s: %w", d, err)
+	for _, disk := range d.Disks() {
+		var s unix.Statfs_t
+		if err := unix.Statfs(disk.Path, &s); err != nil {
+			return 0, 0, fmt.Errorf("measure the disk of %s: %w", disk.Path, err)
+		}
+		if total == 0 || s.Files > 0 && float64(s.Ffree)/float64(s.Files) < float64(free)/float64(total) {
+			free, total = s.Ffree, s.Files
+		}
 	}
-	return disk.Ffree, disk.Files, nil
+	return free, total, nil
 }

@@ -17,8 +17,9 @@ func (s *Space) RegisterMetrics(r prometheus.Registerer) {
 	gauge := func(name, help string, value func() int64) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
-	gauge("mainstem_disk_free_bytes", "Free bytes on the disk of the data directory.", func() int64 { return s.Status().Free })
-	gauge("mainstem_disk_total_bytes", "Size of the disk of the data directory.", func() int64 { return s.Status().Total })
+	gauge("mainstem_disk_free_bytes", "Free bytes on the disk of the data directory, or on that of a store with a worse watermark.",
+		func() int64 { return s.Status().Free })
+	gauge("mainstem_disk_total_bytes", "Size of the disk that mainstem_disk_free_bytes describes.", func() int64 { return s.Status().Total })
 	gauge("mainstem_replica_disk_bytes", "Disk space of the database, the log and the snapshots together.", (&replicaSize{dir: s.cfg.Dir}).get)
 	gauge("mainstem_disk_watermark",
 		"0 with enough disk space, 1 below the soft watermark, 2 below the hard watermark: appends are rejected.",

@@ -29,13 +29,15 @@ type SpaceConfig struct {
 
 	// Usage measures the disk of a directory. nil: the operating system is asked.
 	Usage func(dir string) (vfs.DiskUsage, error)
+
+	disks []Disk // nil: those of Dir
 }
 
 // SpaceUser is the node that writes to the disk.
 type SpaceUser interface {
-	// PendingBytes returns the number of bytes that the stores still have to write for accepted data.
+	// PendingBytes returns the number of bytes that two stores still have to write for accepted data.
 	// Each measurement calls it.
-	PendingBytes() int64
+	PendingBytes() (database, log int64)
 	// LevelChanged is called by OpenSpace and Run after each change of the level.
 	LevelChanged(status SpaceStatus)
 }
@@ -58,14 +60,18 @@ func (c SpaceConfig) withDefaults() SpaceConfig {
 	if c.Usage == nil {
 		c.Usage = vfs.Default.GetDiskUsage
 	}
+	if c.disks == nil {
+		c.disks = c.Dir.Disks()
+	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	return c
 }
 
-// SpaceStatus is the result of a measurement.
+// SpaceStatus is the result of a measurement. It describes the first of Dir.Disks that has the worst level.
 type SpaceStatus struct {
+	Path    string // see Disk
 	Level   diskspace.Level
 	Free    int64 // bytes that any process can use
 	Total   int64 // size of the disk
@@ -85,21 +91,28 @@ const (
 	compactMarginMax   = 64 << 20               // limits the space above the hard watermark that compactions leave
 )
 
-// Space watches the free disk space of a data directory.
+// Space watches the free space on each disk of a data directory.
 //
 // The available space is the free space without the data that the stores still have to write, and
 // without the missing part of the ballast. Therefore the hard watermark is reached before a write
 // fails, and the removal of the ballast does not increase the available space.
 type Space struct {
 	cfg        SpaceConfig
-	ballast    ballast
+	disks      []*watchedDisk
+	database   *watchedDisk
+	ballast    ballast     // on the first disk
 	isBorrowed atomic.Bool // see Borrow
 
 	status atomic.Pointer[SpaceStatus]
 
-	// Only measure uses the following fields.
-	measureFailed  bool      // the last measurement failed
+	// Only measure uses the following field.
 	ballastRetryAt time.Time // after an error
+}
+
+type watchedDisk struct {
+	Disk
+	status        atomic.Pointer[SpaceStatus]
+	measureFailed bool // the last time; only measure uses it
 }
 
 // OpenSpace measures the disk for the first time. It must be called before the stores are opened:
@@ -111,8 +124,15 @@ func OpenSpace(cfg SpaceConfig) (*Space, error) {
 	cfg = cfg.withDefaults()
 	s := &Space{cfg: cfg, ballast: ballast{path: cfg.Dir.ballast()}}
 	s.status.Store(&SpaceStatus{Level: diskspace.OK})
-	if _, err := cfg.Usage(string(cfg.Dir)); err != nil {
-		return nil, fmt.Errorf("measure the disk of %s: %w", cfg.Dir, err)
+	for _, disk := range cfg.disks {
+		if _, err := cfg.Usage(disk.Path); err != nil {
+			return nil, fmt.Errorf("measure the disk of %s: %w", disk.Path, err)
+		}
+		d := &watchedDisk{Disk: disk}
+		d.status.Store(s.status.Load())
+		if s.disks = append(s.disks, d); d.hasDatabase {
+			s.database = d
+		}
 	}
 	s.measure()
 	return s, nil
@@ -123,26 +143,39 @@ func (s *Space) Status() SpaceStatus { return *s.status.Load() }
 
 // Room returns the number of bytes that compactions may write. They leave a margin above the hard watermark, so that
 // they cause no refused append. With withReserve or on a full disk, they may use most of the space below it. Room measures
-// the disk, because compactions write faster than Run measures.
+// the disk of the database, because compactions write faster than Run measures.
 func (s *Space) Room(withReserve bool) int64 {
-	usage, err := s.cfg.Usage(string(s.cfg.Dir))
+	usage, err := s.cfg.Usage(s.database.Path)
 	if err != nil {
 		return 0
 	}
-	w, available, _ := s.available(usage)
-	if withReserve || s.Status().Level == diskspace.Full {
+	w, available, _ := s.available(s.database, usage)
+	if withReserve || s.database.status.Load().Level == diskspace.Full {
 		return available - w.hard/compactShareOfHard
 	}
 	return available - min(w.toLeave(diskspace.Full), w.hard+compactMarginMax)
 }
 
-// available returns the available space, the watermarks, and the size of the ballast.
-func (s *Space) available(usage vfs.DiskUsage) (w watermarks, available, ballast int64) {
-	w, ballast = s.cfg.watermarks(int64(usage.TotalBytes)), s.ballast.size()
-	if s.isBorrowed.Load() {
+// available returns the watermarks of a disk, its available space, and the size of its ballast.
+func (s *Space) available(d *watchedDisk, usage vfs.DiskUsage) (w watermarks, available, ballast int64) {
+	total := int64(usage.TotalBytes)
+	if w = s.cfg.watermarks(total); d == s.disks[0] {
+		ballast = s.ballast.size()
+	} else { // A watermark in bytes is chosen for the disk of the directory, and can exceed a smaller one.
+		w = watermarks{soft: min(w.soft, total/softShareMax), hard: min(w.hard, total/hardShareMax)}
+	}
+	available = int64(usage.AvailBytes) - (w.ballast - ballast)
+	database, log := s.cfg.User.PendingBytes()
+	if d.hasLog {
+		available -= log
+	}
+	if d.hasDatabase {
+		available -= database
+	}
+	if d.hasDatabase && s.isBorrowed.Load() {
 		w.hard /= 2
 	}
-	return w, int64(usage.AvailBytes) - s.cfg.User.PendingBytes() - (w.ballast - ballast), ballast
+	return w, available, ballast
 }
 
 // Run measures the disk periodically until rest returns an error. rest waits for at least its duration.
@@ -151,25 +184,41 @@ func (s *Space) Run(ctx context.Context, rest func(context.Context, time.Duratio
 	}
 }
 
-// Borrow halves the hard watermark until the result is called, unless the disk is full. Compactions then have room
+// Borrow halves the hard watermark of the database until the result is called, unless the disk is full. Compactions then have room
 // on a disk that is just above the watermark, and the space that they use for a moment refuses no append.
 func (s *Space) Borrow() (giveBack func()) {
-	s.isBorrowed.Store(s.Status().Level != diskspace.Full)
+	s.isBorrowed.Store(s.database.status.Load().Level != diskspace.Full)
 	return func() { s.isBorrowed.Store(false) }
 }
 
 // measure updates the status and the ballast, and returns the time until the next measurement.
 func (s *Space) measure() time.Duration {
-	usage, err := s.cfg.Usage(string(s.cfg.Dir))
-	if err != nil {
-		if !s.measureFailed { // The level does not change.
-			s.cfg.Log.Warn("free disk space cannot be measured", "dir", s.cfg.Dir, "err", err)
+	interval := slowInterval
+	var worst SpaceStatus
+	for i, d := range s.disks {
+		interval = min(interval, s.measureDisk(d))
+		if status := *d.status.Load(); i == 0 || watermarkValues[status.Level] > watermarkValues[worst.Level] {
+			worst = status
 		}
-		s.measureFailed = true
+	}
+	worst.Ballast = s.disks[0].status.Load().Ballast
+	if before := s.status.Swap(&worst); before.Level != worst.Level {
+		s.cfg.User.LevelChanged(worst)
+	}
+	return interval
+}
+
+func (s *Space) measureDisk(d *watchedDisk) time.Duration {
+	usage, err := s.cfg.Usage(d.Path)
+	if err != nil {
+		if !d.measureFailed { // The level does not change.
+			s.cfg.Log.Warn("free disk space cannot be measured", "dir", d.Path, "err", err)
+		}
+		d.measureFailed = true
 		return fastInterval
 	}
-	w, available, ballast := s.available(usage)
-	before := s.Status().Level
+	w, available, ballast := s.available(d, usage)
+	before := d.status.Load().Level
 	level := w.level(before, available)
 	switch {
 	case available < w.hard/ballastShareOfHard && ballast > 0:
@@ -177,15 +226,14 @@ func (s *Space) measure() time.Duration {
 	case level == diskspace.OK && ballast < w.ballast && !time.Now().Before(s.ballastRetryAt):
 		ballast = s.createBallast(w.ballast)
 	}
-	status := SpaceStatus{Level: level, Free: int64(usage.AvailBytes), Total: int64(usage.TotalBytes), Ballast: ballast}
+	status := SpaceStatus{Path: d.Path, Level: level, Free: int64(usage.AvailBytes), Total: int64(usage.TotalBytes), Ballast: ballast}
 	if level != diskspace.OK {
 		status.Required = w.toLeave(level) + status.Free - available
 	}
-	s.status.Store(&status)
-	s.measureFailed = false
+	d.status.Store(&status)
+	d.measureFailed = false
 	if level != before {
 		s.logLevel(status, available)
-		s.cfg.User.LevelChanged(status)
 	}
 	if available > muchSpace*w.soft {
 		return slowInterval
@@ -195,7 +243,7 @@ func (s *Space) measure() time.Duration {
 
 func (s *Space) logLevel(status SpaceStatus, available int64) {
 	attrs := []any{
-		"dir", s.cfg.Dir, "available_bytes", available, "free_bytes", status.Free, "total_bytes", status.Total,
+		"dir", status.Path, "available_bytes", available, "free_bytes", status.Free, "total_bytes", status.Total,
 	}
 	switch status.Level {
 	case diskspace.Full:

@@ -51,7 +51,7 @@ func (d *fakeDisk) config() SpaceConfig {
 	return SpaceConfig{Dir: d.dir, Usage: d.usage, User: d}
 }
 
-func (d *fakeDisk) PendingBytes() int64 { d.mu.Lock(); defer d.mu.Unlock(); return d.pend }
+func (d *fakeDisk) PendingBytes() (_, _ int64) { d.mu.Lock(); defer d.mu.Unlock(); return d.pend, 0 }
 
 func (d *fakeDisk) LevelChanged(r SpaceStatus) { d.set(func() { d.seen = append(d.seen, r.Level) }) }
 

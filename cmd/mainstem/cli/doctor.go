@@ -98,6 +98,9 @@ func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
 	x := d.examination(ctx)
 	for _, path := range d.dirs {
 		x.Directories = append(x.Directories, checkDir(ctx, path))
+		for _, disk := range datadir.Dir(path).Disks()[1:] {
+			x.Directories = append(x.Directories, checkSpace(disk.Path))
+		}
 	}
 	o := d.overview(ctx, x.Members)
 	x.Failing, x.Refused = o.Failing, o.Refused
@@ -191,15 +194,17 @@ func joinUnknown(findings []doctor.Finding) (out []doctor.Finding) {
 	return out
 }
 
+func checkSpace(path string) doctor.Directory {
+	usage, err := vfs.Default.GetDiskUsage(path)
+	return doctor.Directory{Path: path, Free: usage.AvailBytes, Total: usage.TotalBytes, Err: err}
+}
+
 // checkDir checks a data directory. The node that uses it can be running.
 func checkDir(ctx context.Context, path string) doctor.Directory {
-	d := doctor.Directory{Path: path}
-	usage, err := vfs.Default.GetDiskUsage(path)
-	if err != nil {
-		d.Err = err
+	d := checkSpace(path)
+	if d.Err != nil {
 		return d
 	}
-	d.Free, d.Total = usage.AvailBytes, usage.TotalBytes
 	d.Damage = datadir.CheckUndamaged(vfs.Default, datadir.Dir(path))
 	d.Quarantines = datadir.Dir(path).Quarantines(vfs.Default)
 	if d.Free < 4*diskTestBytes {
