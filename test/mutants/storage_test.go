@@ -33,7 +33,7 @@ var storageMutants = []mutant{
 	{
 		name:   "failed write of the pending erases trusted after a restart",
 		breaks: "after a disk error, a restart and a later reboot, the list of the pending erases is wrong",
-		edits:  []edit{{"storage/engine.go", "pendingFile), 0, durable.End)", "pendingFile), 0, 0)"}},
+		edits:  []edit{{"storage/engine.go", "path, 0, durable.End)", "path, 0, 0)"}},
 		caught: []catcher{inUnit("storage", "TestOpenRepeatsAWriteWhoseFsyncHasFailed")},
 	},
 	{
