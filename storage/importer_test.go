@@ -76,7 +76,7 @@ func TestWorkOnAllStreamsReadsEachBlockAboutOnce(t *testing.T) {
 	})
 	fs := &readingFS{FS: vfs.NewMem()}
 	cfg := Config{Dir: "restored", FS: fs, CacheBytes: 2 << 20, MemTableBytes: 128 << 10} // Memtables use the cache.
-	cfg.Room = func(bool) int64 { return 0 } // A compaction would count too, and a walk would add missing notes.
+	cfg.Room = func(bool) int64 { return 0 }                                              // A compaction would count too, and a walk would add missing notes.
 	measure := func(name string, passes float64, work func()) {
 		t.Helper()
 		fs.bytes.Store(0)
