@@ -147,7 +147,8 @@ func clusterSettings(c *Config) []setting {
 		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve, example: "/etc/mainstem/join-token",
 			value: text(&c.Peers.JoinTokenFile),
 			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +
-				"one. To replace the secret, write one token per line: nodes use the first and accept all. The node " +
+				"one. The file can have one token per line: nodes use the first and accept all. To replace the secret, append " +
+				"the new token on all nodes, then make it the first on all, and then remove the old one. The node " +
 				"reads the file again when it changes."},
 		{key: maxLevelKey, flag: "max-feature-level", example: "9",
 			value: maxLevel(&c.Cluster.MaxLevel),
@@ -168,8 +169,9 @@ func clusterSettings(c *Config) []setting {
 			exampleFile: peerTLSExample,
 			value:       choice(&c.Peers.TLS.Mode, peertls.Off, peertls.Permissive, peertls.Required),
 			usage: "TLS between nodes. permissive uses TLS if the other node supports it, and logs which connections " +
-				"required would reject. To enable TLS in a running cluster, set permissive on all nodes, and then " +
-				"required. Restart the nodes one after the other each time."},
+				"required would reject. Both need a join token and the three files of cluster.tls. To enable TLS in a running " +
+				"cluster, set these files and permissive on all nodes, and then required. Restart the nodes one after the " +
+				"other each time."},
 		{key: "cluster.tls.cert_path", flag: "peer-tls-cert", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.CertPath),
 			usage: "PEM file with the certificate of this node for connections between nodes, followed by its chain. " +
