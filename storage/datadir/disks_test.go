@@ -52,3 +52,26 @@ func TestTheWorstDiskGivesTheStatus(t *testing.T) {
 		t.Fatalf("got the changes %v, want %v", d.seen, want)
 	}
 }
+
+func TestTheDiskOfAStoreLimitsOnlyWatermarksInBytes(t *testing.T) {
+	for name, c := range map[string]struct {
+		soft, hard Watermark
+		want       watermarks
+	}{
+		"defaults":            {want: watermarks{soft: 1000 * mib, hard: 300 * mib}},
+		"percent":             {Watermark{Percent: 40}, Watermark{Percent: 20}, watermarks{soft: 4000 * mib, hard: 2000 * mib}},
+		"hard in percent":     {hard: Watermark{Percent: 30}, want: watermarks{soft: 4500 * mib, hard: 3000 * mib}},
+		"few bytes":           {Watermark{Bytes: 2000 * mib}, Watermark{Bytes: 50 * mib}, watermarks{soft: 2000 * mib, hard: 50 * mib}},
+		"more than the disk":  {Watermark{Bytes: 40_000 * mib}, Watermark{Bytes: 20_000 * mib}, watermarks{soft: 2500 * mib, hard: 1250 * mib}},
+		"only hard, too high": {hard: Watermark{Bytes: 20_000 * mib}, want: watermarks{soft: 1875 * mib, hard: 1250 * mib}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newFakeDisk(t, 100_000*mib, 50_000*mib)
+			s := &Space{cfg: d.config(), disks: []*watchedDisk{{}, {}}}
+			s.cfg.Soft, s.cfg.Hard = c.soft, c.hard
+			if got, _, _ := s.available(s.disks[1], vfs.DiskUsage{TotalBytes: uint64(10_000 * mib)}); got != c.want {
+				t.Fatalf("got %+v, want %+v", got, c.want)
+			}
+		})
+	}
+}

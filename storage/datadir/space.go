@@ -16,7 +16,7 @@ import (
 // SpaceConfig configures a Space. Zero values mean the documented defaults.
 type SpaceConfig struct {
 	Dir  Dir       // on the disk
-	Soft Watermark // 10 % of the disk, at least 512 MiB, at most a quarter of the disk
+	Soft Watermark // 10 % of the disk, at least 512 MiB, at most a quarter of the disk; but at least 1.5 times Hard
 	Hard Watermark // 3 % of the disk, at least 256 MiB, at most an eighth of the disk
 
 	// BallastBytes is the size of the ballast file. The default is 64 MiB, and at most 1/32 of the
@@ -158,12 +158,14 @@ func (s *Space) Room(withReserve bool) int64 {
 
 // available returns the watermarks of a disk, its available space, and the size of its ballast.
 func (s *Space) available(d *watchedDisk, usage vfs.DiskUsage) (w watermarks, available, ballast int64) {
-	total := int64(usage.TotalBytes)
-	if w = s.cfg.watermarks(total); d == s.disks[0] {
+	cfg, total := s.cfg, int64(usage.TotalBytes)
+	if d == s.disks[0] {
 		ballast = s.ballast.size()
 	} else { // A watermark in bytes is chosen for the disk of the directory, and can exceed a smaller one.
-		w = watermarks{soft: min(w.soft, total/softShareMax), hard: min(w.hard, total/hardShareMax)}
+		cfg.Soft.Bytes, cfg.Hard.Bytes = min(cfg.Soft.Bytes, total/softShareMax), min(cfg.Hard.Bytes, total/hardShareMax)
+		cfg.BallastBytes = -1
 	}
+	w = cfg.watermarks(total)
 	available = int64(usage.AvailBytes) - (w.ballast - ballast)
 	database, log := s.cfg.User.PendingBytes()
 	if d.hasLog {
@@ -314,11 +316,9 @@ const (
 // watermarks returns the limits for a disk of a size. The size can change while the node is
 // running.
 func (c SpaceConfig) watermarks(total int64) watermarks {
-	w := watermarks{
-		soft: c.Soft.bytesOf(total, min(max(total*softPercent/100, softBytesMin), total/softShareMax)),
-		hard: c.Hard.bytesOf(total, min(max(total*hardPercent/100, hardBytesMin), total/hardShareMax)),
-	}
-	w.soft = max(w.soft, w.hard)
+	hard := c.Hard.bytesOf(total, min(max(total*hardPercent/100, hardBytesMin), total/hardShareMax))
+	soft := c.Soft.bytesOf(total, max(min(max(total*softPercent/100, softBytesMin), total/softShareMax), hard+hard/2))
+	w := watermarks{soft: max(soft, hard), hard: hard}
 	switch {
 	case c.BallastBytes == 0:
 		w.ballast = min(ballastBytes, total/ballastShareMax)

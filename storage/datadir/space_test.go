@@ -87,6 +87,14 @@ func TestWatermarksDependOnTheDisk(t *testing.T) {
 			cfg:   SpaceConfig{Soft: Watermark{Bytes: mib}, Hard: Watermark{Bytes: 5 * mib}},
 			total: 512 * mib, want: watermarks{5 * mib, 5 * mib, 16 * mib},
 		},
+		"soft follows hard": {
+			cfg:   SpaceConfig{Hard: Watermark{Percent: 20}},
+			total: 1000 * gib, want: watermarks{300 * gib, 200 * gib, 64 * mib},
+		},
+		"soft stays above a low hard": {
+			cfg:   SpaceConfig{Hard: Watermark{Bytes: 50 * gib}},
+			total: 1000 * gib, want: watermarks{100 * gib, 50 * gib, 64 * mib},
+		},
 		"large ballast": {
 			cfg:   SpaceConfig{BallastBytes: gib},
 			total: 512 * mib, want: watermarks{128 * mib, 64 * mib, 16 * mib},
