@@ -84,3 +84,23 @@ func TestReadersOfAllStreamsReadEachObjectAboutOnce(t *testing.T) {
 		t.Fatalf("%d streams were not restored", len(want))
 	}
 }
+
+// A restore can replace a stream only after its forks.
+func TestForksPrecedeTheirSources(t *testing.T) {
+	f := newFixture(t)
+	for _, s := range [][2]stream.Name{{"m"}, {"z"}, {"x", "m"}, {"a", "x"}, {"n", "m"}, {"b"}} {
+		if f.append(s[0], "data"); s[1] != "" {
+			f.states[s[0]].Origin = &stream.Origin{Source: s[1]}
+			f.append(s[0], "more") // It stores the state.
+		}
+	}
+	f.create()
+	var got []stream.Name
+	err := f.load("").Streams(t.Context(), func(stream.Name) bool { return true }, func(s Stream) error {
+		got = append(got, s.Name)
+		return nil
+	})
+	if want := "[z a n b x m]"; err != nil || fmt.Sprint(got) != want {
+		t.Fatalf("got %v and %v, want %s", got, err, want)
+	}
+}

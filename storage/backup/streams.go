@@ -30,14 +30,27 @@ type streamCursors struct {
 type listed struct {
 	incarnation uint64
 	name        stream.Name
+	source      stream.Name // of a fork
 	state       []byte
 }
 
-// Streams calls use for each stream whose name matches. It skips soft-deleted streams. The streams come in the order of
-// their creation, which is that of their records.
+// sortListed puts forks before their sources, because a restore cannot replace a stream that has forks. Otherwise, the
+// streams get the order of their creation, which is that of their records.
+func sortListed(all []listed) {
+	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(a.incarnation, b.incarnation) })
+	generations := map[stream.Name]int{} // of forks below a stream
+	for _, s := range slices.Backward(all) {
+		if s.source != "" {
+			generations[s.source] = max(generations[s.source], generations[s.name]+1)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b listed) int { return cmp.Compare(generations[a.name], generations[b.name]) })
+}
+
+// Streams calls use for each stream whose name matches, in the order of sortListed. It skips soft-deleted streams.
 func (c *Chain) Streams(ctx context.Context, match func(stream.Name) bool, use func(Stream) error) (err error) {
 	all, err := c.listStreams(ctx, match)
-	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(a.incarnation, b.incarnation) })
+	sortListed(all)
 	from := &streamCursors{c.newRecordCursors(), c.newRecordCursors(),
 		newCursor(c.store, c.Manifest(), State), newCursor(c.store, c.Manifest(), State)}
 	for i := 0; err == nil && i < len(all); i++ {
@@ -66,9 +79,14 @@ func (c *Chain) listStreams(ctx context.Context, match func(stream.Name) bool) (
 		if err != nil {
 			return nil, damaged(c.Manifest().ID, "state of stream %s: %v", name, err)
 		}
-		if !state.SoftDeleted {
-			all = append(all, listed{state.Incarnation, stream.Name(name), bytes.Clone(states.value)})
+		if state.SoftDeleted {
+			continue
 		}
+		s := listed{incarnation: state.Incarnation, name: stream.Name(name), state: bytes.Clone(states.value)}
+		if state.Origin != nil {
+			s.source = state.Origin.Source
+		}
+		all = append(all, s)
 	}
 	return all, err
 }
