@@ -109,6 +109,14 @@ func TestWorkOnAllStreamsReadsEachBlockAboutOnce(t *testing.T) {
 	measure("the inspection", withReplaced, func() {
 		check(t, checkStreams(e.current.Load().db, "", Globals{Stored: streams * size}))
 	})
+	// `mainstem export` reads as a client does, in the order of the names. A stream then costs a block, and another
+	// one if the tables still have its replaced record.
+	measure("an export", 2*blockBytes/size, func() {
+		check(t, e.EachStream("", "", func(_ stream.Name, s *stream.State) bool {
+			check(t, e.Records(s.Incarnation, s.Earliest, func(uint64, []byte) bool { return true }))
+			return true
+		}))
+	})
 	if got := countNotes(t, e); got != streams {
 		t.Fatalf("got %d notes, want %d", got, streams)
 	}
