@@ -71,7 +71,7 @@ func storageSettings(c *Config) []setting {
 		{key: "storage.disk_soft_free", flag: "disk-soft-free", example: "20%",
 			value: watermark(&c.Space.Soft),
 			usage: "Free space on the disk of the data directory below which the node warns. Default: 10 %, but at " +
-				"least 512MiB and at most a quarter of the disk."},
+				"least 512MiB and at most a quarter of the disk. The default is never less than 1.5 times storage.disk_hard_free."},
 		{key: "storage.disk_hard_free", flag: "disk-hard-free", example: "2GiB",
 			value: watermark(&c.Space.Hard),
 			usage: "Free space on the disk of the data directory below which the whole cluster rejects new data with " +
