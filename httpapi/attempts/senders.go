@@ -13,7 +13,6 @@ import (
 
 	"mainstem/auth"
 	"mainstem/cluster/vitals"
-	"mainstem/httpapi/replica"
 	"mainstem/internal/conditions"
 )
 
@@ -34,7 +33,13 @@ type Observer struct {
 	Monitor *vitals.Monitor     // may be nil
 	Clients *auth.Authenticator // nil if clients need no credentials, or another program checks them
 	Base    string              // the base path and a slash
-	Quotas  replica.Quotas
+	Quotas  Quotas
+}
+
+// Quotas are those of the node. An Observer needs them only for Refused.
+type Quotas interface {
+	// IsOneOfMany reports whether a pattern with a wildcard matches a folder.
+	IsOneOfMany(folder string) bool
 }
 
 // reason is why an attempt has failed.
