@@ -366,7 +366,8 @@ func restores(s *session) {
 
 // defaults records the value of each setting, on this machine and in a small container.
 func defaults(s *session) {
-	for step, env := range map[string][]string{"defaults": nil, "defaults in 256 MiB": smallContainer} {
+	for step, env := range map[string][]string{"defaults": nil, "defaults in 256 MiB": smallContainer,
+		"defaults that follow": {"DS_RAFT__HEARTBEAT_TIMEOUT=3s", "DS_RAFT__ELECTION_TIMEOUT=3s", "DS_SERVER__SHUTDOWN_TIMEOUT=2s"}} {
 		s.env = env
 		output, code := s.execute("", "config", "show", "--data-dir=data", "--node-id=n1")
 		s.note(step, append(strings.Split(string(output), "\n"), fmt.Sprint("exit code ", code)))
