@@ -127,6 +127,7 @@ SHARED_TIMEOUT := -timeout 70m
 # Runs some tests of a folder, beside other suites: $(call shared,DIRECTORY,FLAGS).
 shared = $(call suite,$(1),-e2e $(SHARED_TIMEOUT) $(2))
 
+# A target without a description runs one part of the target above it. The parts have different inputs.
 test-e2e: build npm-packages ##   the program with kills, full disks and other clients
 	@$(call suites,$(E2E),-e2e=rest $(SHARED_TIMEOUT))
 
@@ -142,10 +143,14 @@ RACE := -race -tags pebblegozstd
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
 SLOW_RACES = ^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$
+race = CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "$(SLOW_RACES)" $(1) $(FLAGS)
 test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
-	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "$(SLOW_RACES)" $(CONCURRENT) $(FLAGS)
+	@$(call race,$(CONCURRENT))
+test-race-cluster test-race-fsm test-race-storage: test-race-%:
+	@$(call race,$(filter ./$*/%,$(CONCURRENT)))
+test-race-other:
+	@$(call race,$(filter-out ./cluster/% ./fsm/% ./storage/%,$(CONCURRENT)))
 
-# A target with % runs one part of the target above it. The parts of a suite have different inputs.
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@$(call shared,test/apps)
 test-apps-%: build npm-packages

@@ -23,7 +23,7 @@ run() { measure "$1" >"$logs/$1"; cat "$logs/$1"; }
   # The release writes sdk/js/dist, which the later suites read.
   (
     nice_lane 0 test-sdk-{main,server,manual,frameworks} &
-    nice_lane 3 test-race test-sdk-package test-release &
+    nice_lane 3 test-release test-sdk-package test-race-{cluster,other,fsm,storage} &
     wait
   )
   # These suites share the slots of harness.Parallel.
