@@ -14,7 +14,7 @@ func TestASuiteRunsOnlyIfItsInputsHaveNotPassed(t *testing.T) {
 	dir, home := t.TempDir(), t.TempDir()
 	files := map[string]string{
 		"Makefile":   "SHELL := bash\n.PHONY: one two plain\none two plain:\n\t@echo ran $@ $(FLAGS); eval \"$$DURING\"; ! grep -rq broken $@\n",
-		suitesFile:   "@shared: shared\none: @shared\none: one !one/*.md\ntwo: two @shared\n",
+		suitesFile:   "@shared: shared\none: @shared\none: one/code one/a.md !*.md\ntwo: two @shared\n",
 		"one/code":   "",
 		"one/a.md":   "",
 		"two/code":   "",
