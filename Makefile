@@ -92,7 +92,7 @@ unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo un
 # go test prints its results in the order of the packages. The parts that mostly wait therefore run beside it.
 STARTED := $(shell date +%s)
 .PHONY: basic-packages basic-commands basic-nodes basic-pages basic-inputs
-test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (at most five minutes)
+test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (four to six minutes, and ten at first)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
 	@test/each.sh --together basic-packages basic-commands basic-nodes basic-pages basic-inputs
@@ -233,16 +233,16 @@ soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
-soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire (40 minutes)
+soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire
 	$(call soak,$(addprefix ./,$(E2E)))
-soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (30 minutes)
+soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user
 	$(call soak,./test/attack)
 DEPLOYS := '^TestRuns'
-soak-apps: build npm-packages ##   the examples, and the console with a million streams (12 minutes)
+soak-apps: build npm-packages ##   the examples, and the console with a million streams
 	$(call soak,./test/apps -skip $(DEPLOYS))
-soak-deploys: build npm-packages ##   runs on all hosts, with deploys, kills and outages (32 minutes)
+soak-deploys: build npm-packages ##   runs on all hosts, with deploys, kills and outages (about 35 minutes)
 	$(call soak,./test/apps -run $(DEPLOYS))
-soak-chats: build ##   random chats, long answers, and the limits of memory in both packages (20 minutes)
+soak-chats: build ##   random chats, long answers, and the limits of memory in both packages
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(or $(SEEDS),1000) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
@@ -255,18 +255,18 @@ soak-prompts: build ##   the prompts of each framework after each fault (20 minu
 	SOAK_SEEDS=$(call seeds,10) sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
 soak-transport: build ##   random chats in several tabs (5 minutes)
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
-soak-recovery: ##   the loss of each file of a data directory (2 minutes)
+soak-recovery: ##   the loss of each file of a data directory
 	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
-soak-memory: build ##   a node with 256 MiB (12 minutes)
+soak-memory: build ##   a node with 256 MiB (a little over 10 minutes)
 	$(call soak,./test/bench -run TestANodeWith256MiB)
 soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
 	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(or $(SEEDS),200)
-soak-erases: ##   2,000 erases (10 minutes)
+soak-erases: ##   2,000 erases
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
-soak-race: ##   the race detector on what make test-race omits (30 minutes)
+soak-race: ##   the race detector on what make test-race omits
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT))")
-soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (20 minutes)
+soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space
 	$(call soak,./test/s3 -parallel 8)
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs (about 20 minutes)
@@ -290,7 +290,7 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 # The tests that call harness.Speed.
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
   ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter
-bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, the tier and the console (40 minutes, on a quiet machine)
+bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, the tier and the console (on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
