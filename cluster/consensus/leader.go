@@ -248,7 +248,7 @@ func (g *Group) becomeReady(ctx context.Context) bool {
 		g.entries.outage.begin()
 		err := g.entries.writeEmpty(ctx)
 		g.entries.outage.end(err)
-		if now, still := g.node.leaderTerm(); err == nil && still && now == term {
+		if err == nil && g.node.leadsIn(term) {
 			g.node.readyTerm.Store(term)
 			g.log.Info("this node is the leader", "term", term)
 			return true

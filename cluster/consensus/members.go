@@ -145,7 +145,7 @@ func (g *Group) ConfirmedMembers(ctx context.Context) ([]Member, error) {
 	if _, err := g.reader.confirmForMember(ctx); err != nil { // a round that begins after the read
 		return nil, err
 	}
-	if now, leads := g.node.leaderTerm(); !leads || now != term {
+	if !g.node.leadsIn(term) {
 		return nil, raft.ErrLeadershipLost
 	}
 	return members, nil

@@ -162,7 +162,7 @@ func (c *commitNotifier) findMember(id raft.ServerID) (raft.Server, bool) {
 // send sends a notification to one member. done is true if the member has accepted it or will never
 // accept it.
 func (c *commitNotifier) send(to raft.Server, n commitNotification) (done bool, err error) {
-	if term, leads := c.node.leaderTerm(); !leads || term != n.Term {
+	if !c.node.leadsIn(n.Term) {
 		return true, nil // this node has stepped down
 	}
 	var response raft.AppendEntriesResponse

@@ -133,7 +133,7 @@ func (r *reader) confirmReadIndex(context.Context) (uint64, error) {
 	if err := r.quorum.confirm(servers, term, replaced); err != nil {
 		return 0, fmt.Errorf("confirm leadership: %w", err)
 	}
-	if now, leads := r.node.leaderTerm(); !leads || now != term {
+	if !r.node.leadsIn(term) {
 		return 0, raft.ErrLeadershipLost
 	}
 	return index, nil

@@ -66,7 +66,7 @@ var clusterMutants = []mutant{
 	{
 		name:   "commit notification with the current term",
 		breaks: "a former leader reports wrong committed entries to followers",
-		edits: []edit{{"cluster/consensus/notify.go", "if term, leads := c.node.leaderTerm(); !leads || term != n.Term {\n",
+		edits: []edit{{"cluster/consensus/notify.go", "if !c.node.leadsIn(n.Term) {\n",
 			"if n.Term = c.node.term(); n.Term == 0 {\n"}},
 		caught: []catcher{inUnit("cluster/consensus", "TestNoNotificationAfterSteppingDown")},
 	},
