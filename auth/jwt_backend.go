@@ -2,14 +2,8 @@ package auth
 
 import "slices"
 
-// isOfBackend reports whether a token with a subject belongs to a program that works for many users. The limits that an
-// operator sets for one user would be too small for it.
-func (c jwtClaims) isOfBackend(p *Principal, subject string, backendSubjects []string) bool {
-	return slices.Contains(backendSubjects, subject) || c.hasRightsOfBackend(p) || c.isOfMachine(subject)
-}
-
-// isOfProgram is isOfBackend without the people who have wide rights. A token without a subject can also be that of a page,
-// which creates no streams.
+// isOfProgram reports whether a token belongs to a program that works for many users, and not to a person with wide rights.
+// A token without a subject can also be that of a page, which creates no streams.
 func (c jwtClaims) isOfProgram(p *Principal, subject string, backendSubjects []string) bool {
 	if subject == "" {
 		return c.hasRightsOfBackend(p) || p.CanSome(Create)

@@ -109,7 +109,9 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 	}
 	p.isProgram = c.isOfProgram(p, subject, backendSubjects)
 	if subject != "" {
-		p.isUser, p.backend = !c.isOfBackend(p, subject, backendSubjects), c.backendRightsOf(p, subject, backendSubjects)
+		// The limits that an operator sets for one user would be too small for a program, and for a person with wide rights.
+		p.isUser = !p.isProgram && !c.hasRightsOfBackend(p)
+		p.backend = c.backendRightsOf(p, subject, backendSubjects)
 	}
 	return p, err
 }
