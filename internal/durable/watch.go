@@ -29,6 +29,12 @@ func idFromStat(path string) (fileID, error) {
 	return fileID{device: uint64(s.Dev), inode: s.Ino}, nil // The type of Dev differs between systems.
 }
 
+// Device returns the number of the file system that has a path, or false if the path cannot be examined.
+func Device(path string) (device uint64, ok bool) {
+	id, err := idFromStat(path)
+	return id.device, err == nil
+}
+
 // Watch remembers which file has a path. The caller keeps the file open, so that no other one gets its number.
 func Watch(path string) (Watched, error) {
 	id, err := idOf(path)

@@ -1,9 +1,9 @@
 package datadir
 
 import (
-	"os"
 	"slices"
-	"syscall"
+
+	"mainstem/internal/durable"
 )
 
 // Disk is a file system on which a node has data.
@@ -14,7 +14,7 @@ type Disk struct {
 
 // Disks returns the disk of the directory, and then each other one that has the folder of a store. The cache of the tier
 // does not count, because a node works without room for it.
-func (d Dir) Disks() []Disk { return d.disksBy(deviceOf) }
+func (d Dir) Disks() []Disk { return d.disksBy(durable.Device) }
 
 func (d Dir) disksBy(deviceOf func(path string) (device uint64, ok bool)) []Disk {
 	own, _ := deviceOf(string(d))
@@ -30,12 +30,4 @@ func (d Dir) disksBy(deviceOf func(path string) (device uint64, ok bool)) []Disk
 		disks[i].hasLog = disks[i].hasLog || store == d.Log()
 	}
 	return disks
-}
-
-func deviceOf(path string) (device uint64, ok bool) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return 0, false
-	}
-	return uint64(info.Sys().(*syscall.Stat_t).Dev), true // The type of Dev differs between systems.
 }
