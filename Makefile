@@ -226,7 +226,7 @@ promises: build npm-packages ## test that names and data of all releases work; F
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
-SOAKS := $(addprefix soak-,e2e attack apps deploys chats prompts transport recovery memory sim erases race s3)
+SOAKS := $(addprefix soak-,e2e promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
 soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
 	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'; exit 1
@@ -235,6 +235,8 @@ soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
 soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire
 	$(call soak,$(addprefix ./,$(E2E)))
+soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed
+	$(call soak,./test/promises)
 soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user
 	$(call soak,./test/attack)
 DEPLOYS := '^TestRuns'
