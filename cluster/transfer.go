@@ -156,10 +156,12 @@ func (t *leadershipTransfer) stepDownWhenDamaged(ctx context.Context) {
 }
 
 // stepDownWhenWritesFail transfers the leadership if the writes of this leader fail, whatever the cause, and another voter
-// can do better. It gives each leadership, and each attempt, the time of an outage.
+// can do better. It gives each leadership, and each attempt, the time of an outage. A successor counts only in the second check
+// in a row, because a voter can be ahead of the leader for a moment when an outage of all nodes ends.
 func (t *leadershipTransfer) stepDownWhenWritesFail(ctx context.Context) {
 	var term uint64
 	var since time.Time
+	hadSuccessor := false
 	for {
 		select {
 		case <-tasks.NextTick(t.cfg.StatusInterval):
@@ -170,10 +172,13 @@ func (t *leadershipTransfer) stepDownWhenWritesFail(ctx context.Context) {
 		if !st.Leading || st.Term != term {
 			term, since = st.Term, time.Now()
 		}
-		if !st.WritesFail || time.Since(since) < max(t.cfg.OutageLimit(), transferElections*t.group.ElectionTimeout()) {
-			continue
+		var targets []consensus.Member
+		if st.WritesFail && time.Since(since) >= max(t.cfg.OutageLimit(), transferElections*t.group.ElectionTimeout()) {
+			targets = t.successors(st)
 		}
-		if targets := t.successors(st); len(targets) > 0 {
+		isDue := hadSuccessor && len(targets) > 0
+		hadSuccessor = len(targets) > 0
+		if isDue {
 			t.log.Warn("the writes of the leader fail, so it transfers the leadership")
 			if err := t.group.Transfer(ctx, targets); err != nil {
 				t.log.Warn("leadership not transferred", "err", err)
