@@ -1,6 +1,7 @@
 package fsyncs
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -47,14 +48,15 @@ func checkFsync(t *testing.T, count, quorum int) {
 	p := startTraced(t, c, trace)
 	c.WaitReady()
 	markers := appendMarkers(t, c)
-	p.Kill()
-
-	f, err := os.Open(trace)
+	// The trace is read before the kill. For a call that the kill interrupts, strace can write results such as
+	// "? <unavailable>".
+	lines, err := os.ReadFile(trace)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() // ignores the error, because the file is only read
-	calls, err := parseTrace(f)
+	p.Kill()
+
+	calls, err := parseTrace(bytes.NewReader(lines))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ var (
 )
 
 // parseTrace parses the output of `strace -f -ttt`. It ignores calls without an end and an
-// incomplete last line, because strace was killed. It returns an error for any other line that it
+// incomplete last line, because strace was still writing. It returns an error for any other line that it
 // does not know.
 func parseTrace(r io.Reader) ([]call, error) {
 	var calls []call
@@ -92,7 +92,7 @@ func beginCall(text string, number int) (call, error) {
 func (c *call) finish(number int) error {
 	at := resultPattern.FindStringSubmatchIndex(c.text)
 	if at == nil {
-		return fmt.Errorf("line %d: no result: %.200q", number, c.text)
+		return fmt.Errorf("line %d: no result at the end of %q", number, c.text[max(0, len(c.text)-200):])
 	}
 	c.end = number
 	c.result = -1 // the process exited during the call
