@@ -8,12 +8,12 @@ import { times } from "./times.ts"
 
 /** The three ways to continue a live read of a stream or a folder. Each begins after the last value that was taken. */
 export interface LiveRead<T> {
-  /** Reads with SSE on a connection of its own. */
+  /** Reads on a connection of its own. */
   alone(signal: AbortSignal, keepsToken: boolean): AsyncIterable<T, void>
   /** Sends one ordinary request, which asks for a ticket. There is no part while more data is stored. */
   poll(init: RequestOptions & { signal: AbortSignal }): Promise<{ value: T; part: Part | undefined }>
   /** Converts the events of its part in a shared request. */
-  valuesOf(events: ServerEvent[]): Iterable<T>
+  valuesOf(events: ServerEvent[], signal: AbortSignal): Iterable<T> | AsyncIterable<T, void>
   /** The read receives nothing while its tab is hidden, because all tabs share the connections. */
   pausesWhenHidden?: boolean
 }
@@ -107,7 +107,7 @@ export class LiveReads {
     const events = shared.follow(part, end.signal)
     void this.#keepTicket(read, part, end)
     let next = await events.next()
-    for (; !next.done; next = await events.next()) yield* read.valuesOf(next.value)
+    for (; !next.done; next = await events.next()) yield* read.valuesOf(next.value, end.signal)
     return next.value
   }
 

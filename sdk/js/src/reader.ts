@@ -3,7 +3,8 @@ import { Connection, type ConnectionOptions, isEventStream, type RequestOptions 
 import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
-import { escapeName } from "./names.ts"
+import { canonicalName, escapeName } from "./names.ts"
+import { canPass, isOvertaken } from "./persistence.ts"
 import { type Reply, WholeReply } from "./replies.ts"
 import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
 import { childOf, noop, sleep } from "./streams.ts"
@@ -15,15 +16,15 @@ export type Position =
 
 export interface Abortable {
   /**
-   * Cancels the read. The loops of `messages`, `read` and `follow` then end without an error. `page`,
-   * `info`, `list` and `deletePrefix` have this option too, and throw when it is aborted.
+   * Cancels the read. The loops of `messages`, `read`, `text` and `follow` then end without an error.
+   * `page`, `info`, `list` and `deletePrefix` have this option too, and throw when it is aborted.
    *
    * @defaultValue none.
    */
   signal?: AbortSignal | undefined
 }
 
-/** The options of `reader.messages` and `reader.read`. */
+/** The options of `reader.messages`, `reader.read` and `reader.text`. */
 export interface ReadOptions extends Abortable {
   /**
    * Where the read begins.
@@ -51,6 +52,23 @@ export interface ReadOptions extends Abortable {
    * @defaultValue `true`.
    */
   live?: boolean
+  /**
+   * Keeps the read going until the stream is closed. Use it for a feed that is open all day, such as the
+   * [notifications of a user](guides/notifications.md).
+   *
+   * - The read also delivers to a hidden tab.
+   * - It waits for a missing stream, and then reads it from its start. It does the same if the stream
+   *   expires or is deleted later.
+   * - It outlasts an outage of any length, also if the `token` function fails or returns an expired token
+   *   meanwhile. So it does not report a `url` at which nothing responds.
+   * - If retention has removed unread messages, it continues with the oldest one that is left.
+   *
+   * The read still throws if the token is invalid or lacks the right, or if the `token` function throws an
+   * `AuthenticationError`.
+   *
+   * @defaultValue `false`.
+   */
+  persistent?: boolean
 }
 
 /** The messages that `reader.read` yields at a time, with their position. */
@@ -174,6 +192,16 @@ export interface ListOptions extends Abortable {
   withoutLabel?: string | undefined
 }
 
+/** The state of one read. */
+interface Reading {
+  readonly name: string
+  /** The messages of each batch are the bytes of its response. */
+  readonly isText: boolean
+  readonly persistent: boolean
+  /** The offset or position of the next request. */
+  offset: string
+}
+
 interface Listing {
   streams: StreamEntry[]
   prefixes?: string[]
@@ -183,14 +211,16 @@ interface Listing {
 /** With this header, a rule of the server neither creates a missing stream nor waits for it. */
 export const noRules = { "Stream-Rules": "none" }
 
-/** The client for browsers. It is small, because it only reads and stops JSON streams. */
+/** The client for browsers. It is small, because it only reads and stops streams. */
 export class Reader {
   protected readonly connection: Connection
   readonly #liveReads: LiveReads
+  readonly #renewsToken: boolean
 
   constructor(options: ConnectionOptions) {
     this.connection = new Connection(options)
     this.#liveReads = new LiveReads(this.connection, options.sharedRequests)
+    this.#renewsToken = typeof options.token === "function"
   }
 
   /**
@@ -223,28 +253,26 @@ export class Reader {
    * }
    * ```
    */
-  async *read<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<Batch<T>, void> {
-    const { from = "start", live = true } = options
-    const first = (from as { index?: number } | null)?.index ?? 0
-    const end = childOf(options.signal)
-    try {
-      const offset = offsetOf(from)
-      const batches = live ? this.#live<T>(name, offset, end.signal) : this.#stored<T>(name, offset, end.signal)
-      for await (const batch of batches) {
-        if (end.signal.aborted) return
-        if (batch.index !== undefined && batch.index < first) {
-          batch.index += batch.messages.splice(0, first - batch.index).length
-        }
-        yield batch
-        if (live ? batch.closed : batch.upToDate) return
-        // A node without a leader would repeat this batch for ever. It refuses this request, which then waits for a
-        // leader or moves to another node.
-        if (!batch.upToDate && !batch.messages.length) await this.info(name, end)
-      }
-    } catch (error) {
-      if (!end.signal.aborted) throw error
-    } finally {
-      end.abort()
+  read<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<Batch<T>, void> {
+    return this.#batches(name, options, false)
+  }
+
+  /**
+   * Reads a stream that is not JSON, such as a log, and yields its text in pieces. It has the options of
+   * `messages`, in which `index` and `tail` count appends.
+   *
+   * ```ts
+   * for await (const text of reader.text(streamName)) process.stdout.write(text)
+   * ```
+   *
+   * A piece can have several lines, or a part of one, but it has only whole characters. `\r` and `\r\n`
+   * arrive unchanged. Bytes that are not UTF-8 become the character U+FFFD.
+   */
+  async *text(name: string, options: ReadOptions = {}): AsyncGenerator<string, void> {
+    const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
+    for await (const { messages, closed } of this.#batches<ArrayBuffer>(name, options, true)) {
+      const text = decoder.decode(messages[0], { stream: !closed })
+      if (text) yield text
     }
   }
 
@@ -279,7 +307,7 @@ export class Reader {
     const cursor = before.includes(":") ? `&cursor=${Math.random()}` : ""
     const query = `?before=${encodeURIComponent(before)}&limit=${limit}${cursor}`
     const response = await this.connection.stream(name, { signal }, query)
-    const { messages, index, offset } = await batchOf<T>(response, name)
+    const { messages, index, offset } = await batchOf<T>(response, { name })
     const start = response.headers.get("Stream-Start-Offset") ?? undefined
     const isOldest = !messages.length || index === 0 || start === response.headers.get("Stream-Earliest-Offset")
     return { messages, index, offset, before: isOldest ? undefined : start }
@@ -460,20 +488,92 @@ export class Reader {
     }
   }
 
-  async *#stored<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
-    for (;;) {
-      const batch = await batchOf<T>(await this.connection.stream(name, { signal }, uncachedQuery(offset)), name)
-      offset = batch.offset
-      yield batch
+  async *#batches<T>(name: string, options: ReadOptions, isText: boolean): AsyncGenerator<Batch<T>, void> {
+    const { from = "start", live = true, persistent = false } = options
+    if (options.signal?.aborted) return
+    const reading = { name, isText, persistent, offset: offsetOf(from) }
+    let first = (from as { index?: number }).index ?? 0
+    const end = childOf(options.signal)
+    const { signal } = end
+    try {
+      for (let failures = 0, hasContact = false; ;) {
+        try {
+          for await (const batch of live ? this.#live<T>(reading, signal) : this.#stored<T>(reading, { signal })) {
+            if (signal.aborted) return
+            failures = 0
+            hasContact = true
+            if (batch.index !== undefined && batch.index < first) {
+              batch.index += batch.messages.splice(0, first - batch.index).length
+            }
+            yield batch
+            if (live ? batch.closed : batch.upToDate) return
+            // A node without a leader would repeat this batch for ever. It refuses this request, which then waits for a
+            // leader or moves to another node.
+            if (!batch.upToDate && !batch.messages.length) await this.info(name, end)
+          }
+          return
+        } catch (error) {
+          if (signal.aborted) return
+          if (!persistent || !(isOvertaken(error) || canPass(error, hasContact, this.#renewsToken))) throw error
+          const isMissing = error instanceof NotFoundError
+          // An offset stays until a node refuses it, so a mistaken 404 repeats no message.
+          if (isOvertaken(error) || (isMissing && /now|:/.test(reading.offset))) {
+            reading.offset = "-1"
+            first = 0
+          }
+          hasContact ||= isMissing
+          await sleep(Math.min(times.backoffMs * 2 ** failures++, times.tokenMs), signal)
+          // If the token cannot list, the read polls.
+          if (isMissing) await this.#created(name, signal).catch(noop)
+        }
+      }
+    } finally {
+      end.abort()
     }
   }
 
-  async *#live<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
+  // Waits until a stream exists. Unlike a read of the stream, a live listing can wait without a rule.
+  async #created(name: string, signal: AbortSignal): Promise<void> {
+    for await (const { streams } of this.follow(name, { shallow: true, signal })) {
+      if (streams.some((entry) => canonicalName(entry.name) === canonicalName(name))) return
+    }
+  }
+
+  async *#stored<T>(reading: Reading, init: RequestOptions): AsyncGenerator<Batch<T>, void> {
+    for (;;) {
+      const batch = await this.#next<T>(reading, init)
+      yield batch
+      if (batch.upToDate) return
+    }
+  }
+
+  // SSE turns each line end into LF, so text comes from long-polls.
+  async *#polled<T>(reading: Reading, signal: AbortSignal, keepsToken: boolean): AsyncGenerator<Batch<T>, void> {
+    yield* this.#stored<T>(reading, { signal, keepsToken })
+    if (!reading.persistent) await whileHidden(signal)
+    for (;;) {
+      const batch = await this.#next<T>(reading, { signal, keepsToken: true }, "&live=long-poll")
+      yield batch
+      // A node that is stopping responds at once.
+      if (!batch.messages.length) await sleep(times.momentMs * Math.random(), signal)
+    }
+  }
+
+  async #next<T>(reading: Reading, init: RequestOptions, mode = ""): Promise<Batch<T>> {
+    const response = await this.connection.stream(reading.name, init, uncachedQuery(reading.offset) + mode)
+    const batch = await batchOf<T>(response, reading)
+    reading.offset = batch.offset
+    return batch
+  }
+
+  async *#live<T>(reading: Reading, signal: AbortSignal): AsyncGenerator<Batch<T>> {
+    const { name, isText } = reading
     // A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
-    if (offset === "now") offset = (await this.info(name, { signal }))?.offset ?? "-1"
+    if (reading.offset === "now") reading.offset = (await this.info(name, { signal }))?.offset ?? "-1"
     const read: LiveRead<Batch<T>> = {
-      alone: (end) => this.#session(name, offset, end),
+      alone: (end, keepsToken) => (isText ? this.#polled(reading, end, keepsToken) : this.#session(reading, end)),
       poll: async (init) => {
+        const { offset } = reading
         const query = `${uncachedQuery(offset)}&ticket=new`
         const send = (signal: AbortSignal) => this.connection.stream(name, { ...init, signal }, query)
         // A read without an offset begins at the start and never waits. It needs no header that a proxy could refuse.
@@ -483,32 +583,34 @@ export class Reader {
             : this.connection.stream(name, { ...init, headers: noRules }, query)
         const mayBeMissing = offset === "-1" || offset.includes(":")
         const response = await (mayBeMissing ? whenCreated(probe, send, init.signal) : send(init.signal))
-        const value = await batchOf<T>(response, name)
+        const value = await batchOf<T>(response, reading)
         const part = { stream: escapeName(name), offset: value.offset, ticket: response.headers.get("Stream-Ticket") }
         return { value, part: value.upToDate ? part : undefined }
       },
-      valuesOf: batchesOf,
-      pausesWhenHidden: true,
+      // For text, the events of a shared request only announce that there is more to read.
+      valuesOf: (events, end) =>
+        isText ? this.#stored(reading, { signal: end, keepsToken: true }) : batchesOf(events),
+      pausesWhenHidden: !reading.persistent,
     }
     for await (const batch of this.#liveReads.follow(read, signal)) {
-      offset = batch.offset
+      reading.offset = batch.offset
       yield batch
     }
   }
 
   // The stored data comes without SSE, because these responses are compressed and state the content type. The official
   // client would create a Response for each batch, and pass it through several more streams.
-  async *#session<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
+  async *#session<T>({ name, offset, persistent }: Reading, signal: AbortSignal): AsyncGenerator<Batch<T>> {
     const query = () => `?offset=${encodeURIComponent(offset)}`
     const connect = async (cursor?: string) => {
-      await whileHidden(signal)
+      if (!persistent) await whileHidden(signal)
       const live = `${query()}&live=sse${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ""}`
       return this.connection.stream(name, { signal, keepsToken: true }, live)
     }
     let connecting: Promise<Reply> | undefined
     let index: number | undefined // The events of older nodes have no numbers.
     for (let keepsToken = false; !connecting; keepsToken = true) {
-      const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), name)
+      const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), { name })
       offset = batch.offset
       index = batch.index === undefined ? undefined : batch.index + batch.messages.length
       // The connection opens while the caller works on the stored messages.
@@ -560,11 +662,18 @@ function selected(entries: StreamEntry[], { labels = {}, withoutLabel }: ListOpt
   return Object.keys(labels).length ? entries.filter((entry) => entry.labels) : entries
 }
 
-async function batchOf<T>(response: Reply, name: string): Promise<Batch<T>> {
-  const index = firstIndexOf(response, name)
-  const { offset, closed } = infoOf(response)
-  const messages = (await response.json()) as T[]
-  return { messages, index, offset, closed, upToDate: response.headers.has("Stream-Up-To-Date") }
+async function batchOf<T>(response: Reply, { name, isText }: { name: string; isText?: boolean }): Promise<Batch<T>> {
+  const { headers } = response
+  if (/^application\/json\s*(;|$)/i.test(headers.get("Content-Type")!) === !!isText) {
+    throw new InvalidRequestError(
+      `${name} is ${isText ? "" : "not "}a JSON stream. Use ${isText ? "messages" : "text"}.`,
+    )
+  }
+  const { offset, closed, nextIndex } = infoOf(response)
+  const index = headers.get("Stream-Index")
+  const messages = isText ? [await response.arrayBuffer()].filter((bytes) => bytes.byteLength) : await response.json()
+  const upToDate = headers.has("Stream-Up-To-Date")
+  return { messages: messages as T[], index: index ? +index : nextIndex, offset, closed, upToDate }
 }
 
 function* batchesOf<T>(events: ServerEvent[]): Generator<Batch<T>> {
@@ -591,14 +700,6 @@ function reuse(known: StreamEntry | undefined, entry: StreamEntry): StreamEntry 
 
 function isSame(a: unknown[], b: unknown[]): boolean {
   return a.length === b.length && a.every((value, i) => value === b[i])
-}
-
-function firstIndexOf(response: Reply, name: string): number | undefined {
-  if (!/^application\/json/i.test(response.headers.get("Content-Type")!)) {
-    throw new InvalidRequestError(`${name} is not a JSON stream. Use another client.`)
-  }
-  const index = response.headers.get("Stream-Index")
-  return index ? +index : infoOf(response).nextIndex
 }
 
 function offsetOf(from: Position): string {

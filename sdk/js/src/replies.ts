@@ -1,12 +1,12 @@
 // A response whose whole body has arrived.
 
 /** What the package uses of a response. Only events are read from `body`. */
-export interface Reply extends Pick<Response, "status" | "ok" | "headers" | "url" | "body" | "text"> {
+export interface Reply extends Pick<Response, "status" | "ok" | "headers" | "url" | "body" | "text" | "arrayBuffer"> {
   json(): Promise<unknown>
   clone(): Reply
 }
 
-/** Holds the bytes of a response. A new `Response` would copy the headers, and pass the bytes through a stream. */
+/** Holds the bytes of a response, which fill their buffer. A new `Response` would copy the headers, and pass the bytes through a stream. */
 export class WholeReply implements Reply {
   readonly status: number
   readonly statusText: string
@@ -23,6 +23,10 @@ export class WholeReply implements Reply {
     this.headers = headers
     this.url = url
     this.#bytes = bytes
+  }
+
+  arrayBuffer(): Promise<ArrayBuffer> {
+    return Promise.resolve(this.#bytes?.buffer ?? new ArrayBuffer(0))
   }
 
   text(): Promise<string> {

@@ -14,6 +14,7 @@ export const parts = {
     "public/sharing.test.ts",
     "public/reader.test.ts",
     "public/live-reads.test.ts",
+    "public/feeds.test.ts",
     "public/access.test.ts",
     "public/positions.test.ts",
     "public/folders.test.ts",

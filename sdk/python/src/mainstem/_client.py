@@ -72,7 +72,7 @@ class _Local:
 
 
 class Mainstem:
-    """The client for JSON streams. Create one, and share it in your application, also between event loops.
+    """The client for streams. Create one, and share it in your application, also between event loops.
 
     `url` is the address of a node or of a load balancer. It can also be a list with the addresses of several nodes.
     The client uses one address until a request fails, or until the node is silent for 15 seconds. It then moves to
@@ -353,7 +353,13 @@ class Mainstem:
         return True
 
     async def messages(
-        self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
+        self,
+        name: str,
+        *,
+        live: bool = True,
+        persistent: bool = False,
+        timeout_seconds: float | None = None,
+        **position: "Unpack[Position]",
     ) -> AsyncGenerator[Any, None]:
         """Yields each message of a stream once and in order.
 
@@ -377,19 +383,36 @@ class Mainstem:
                 ```python
                 so_far = [message async for message in mainstem.messages(name, live=False)]
                 ```
+            persistent: Keeps the read going until the stream is closed. Use it for a feed, such as the
+                [notifications of a user](guides/notifications.md).
+
+                The read waits for a missing stream, and then reads it from its start. It does the same if the stream
+                expires or is deleted later. If retention has removed unread messages, it continues with the oldest
+                one that is left.
+
+                The read outlasts an outage of any length, also if the `token` function fails or returns an expired
+                token meanwhile. So it does not report a `url` at which nothing responds. It still raises an error if
+                the token is invalid or lacks the right.
             timeout_seconds: Raises `ReadTimeoutError` if nothing new arrives for this time. By default, a live read
                 waits without a limit.
 
                 Set it in the views of a WSGI server. Such a server notices that a browser has left only when it
                 sends something, so a read of a silent stream would hold its thread for ever.
         """
-        async with aclosing(self.read(name, live=live, timeout_seconds=timeout_seconds, **position)) as batches:
+        source = self.read(name, live=live, persistent=persistent, timeout_seconds=timeout_seconds, **position)
+        async with aclosing(source) as batches:
             async for batch in batches:
                 for message in batch.messages:
                     yield message
 
     async def read(
-        self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
+        self,
+        name: str,
+        *,
+        live: bool = True,
+        persistent: bool = False,
+        timeout_seconds: float | None = None,
+        **position: "Unpack[Position]",
     ) -> AsyncGenerator[Batch, None]:
         """Reads like `messages`, but yields a [`Batch`](#batch) of messages at a time.
 
@@ -402,17 +425,41 @@ class Mainstem:
         ```
 
         Args:
-            live, timeout_seconds, offset, index, tail, time, checkpoint: As in [`messages`](#mainstemmessages).
+            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+                As in [`messages`](#mainstemmessages).
         """
-        first = position.get("index") or 0
-        source = _reader.batches(self._connection, name, position, live)
+        source = _reader.read(self._connection, name, position, live=live, persistent=persistent)
         async with aclosing(_reader.in_time(source, timeout_seconds)) as batches:
             async for batch in batches:
-                if batch.index is None or batch.index >= first:
-                    yield batch
-                else:
-                    skipped = min(first - batch.index, len(batch.messages))
-                    yield replace(batch, messages=batch.messages[skipped:], index=batch.index + skipped)
+                yield batch
+
+    async def text(
+        self,
+        name: str,
+        *,
+        live: bool = True,
+        persistent: bool = False,
+        timeout_seconds: float | None = None,
+        **position: "Unpack[Position]",
+    ) -> AsyncGenerator[str, None]:
+        r"""Reads a stream that is not JSON, such as a log, and yields its text in pieces.
+
+        ```python
+        async for text in mainstem.text("logs/1"):
+            print(text, end="")
+        ```
+
+        A piece can have several lines, or a part of one, but it has only whole characters. `\r` and `\r\n` arrive
+        unchanged. Bytes that are not UTF-8 become the character U+FFFD. `index` and `tail` count appends.
+
+        Args:
+            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+                As in [`messages`](#mainstemmessages).
+        """
+        source = _reader.read(self._connection, name, position, live=live, persistent=persistent, is_text=True)
+        async with aclosing(_reader.texts(_reader.in_time(source, timeout_seconds))) as texts:
+            async for text in texts:
+                yield text
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
         """Returns the newest messages of a stream as a `Page`, with the oldest of them first.

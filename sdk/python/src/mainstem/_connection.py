@@ -64,6 +64,8 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes = b""
     is_live: bool = False
+    # The node can hold the response back, as in a live read.
+    is_long_poll: bool = False
     # The request continues an operation, so the last result of the token function is sufficient.
     keeps_token: bool = False
     # How long one try can receive nothing, if this is less than usual.
@@ -352,7 +354,8 @@ class Connection:
         url = self.cluster.nodes[node] + request.path
         silence = min(request.silence_seconds, self.cluster.silence())
         # All limits count time without progress. That for reads begins when the body is sent.
-        read_seconds = _times.LIVE_SILENCE_SECONDS if request.is_live else silence + hidden_seconds
+        waits = request.is_live or request.is_long_poll
+        read_seconds = _times.LIVE_SILENCE_SECONDS if waits else silence + hidden_seconds
         body: bytes | _Upload = request.body
         if len(request.body) > _PART_BYTES:
             body = _Upload(request.body, read_seconds, progress)

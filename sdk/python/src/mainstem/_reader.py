@@ -1,21 +1,30 @@
 """Reads of streams and of folders."""
 
 import asyncio
+import codecs
 import random
 import time
 from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
-from dataclasses import dataclass, field, fields
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timezone
 from typing import Any, TypedDict, TypeVar
 from urllib.parse import parse_qsl, quote
 
 from . import _times
-from ._connection import NO_RULES, Connection, Request, Response
+from ._connection import NO_RULES, Connection, Request, Response, is_outage
 from ._labels import LabelFilter, filter_query
 from ._messages import decode
-from ._names import escape_name
-from .errors import InvalidRequestError, NotFoundError, ReadTimeoutError
+from ._names import escape_name, key_of
+from .errors import (
+    GoneError,
+    InvalidRequestError,
+    MainstemError,
+    NotFoundError,
+    ReadTimeoutError,
+    TokenExpiredError,
+    WrongUrlError,
+)
 
 T = TypeVar("T")
 
@@ -126,31 +135,80 @@ class Folder:
     """The names of the subfolders, with `shallow=True`."""
 
 
+async def read(
+    connection: Connection, name: str, position: Position, *, live: bool, persistent: bool, is_text: bool = False
+) -> AsyncGenerator[Batch, None]:
+    """Returns the batches from exactly a position on. A persistent read continues after each error that can pass."""
+    offset, first = _offset_of(position), position.get("index") or 0
+    pause, has_contact = _times.BACKOFF_SECONDS, False
+    while True:
+        try:
+            if offset == "now" and live:
+                offset = await _end_of(connection, name)
+            async with aclosing(batches(connection, name, {"offset": offset}, live, is_text=is_text)) as source:
+                async for batch in source:
+                    offset, pause, has_contact = batch.offset, _times.BACKOFF_SECONDS, True
+                    yield _from_index(batch, first)
+            return
+        except MainstemError as error:
+            is_missing = isinstance(error, NotFoundError)
+            # All that the stream still has is new to this read. A compacted stream would repeat its rows.
+            is_overtaken = isinstance(error, GoneError) and error.reason != "COMPACTED"
+            if not (persistent and (is_missing or is_overtaken or _can_pass(error, connection, has_contact))):
+                raise
+        # An offset stays until a node refuses it, so a mistaken 404 repeats no message.
+        if is_overtaken or (is_missing and (offset == "now" or ":" in offset)):
+            offset, first = "-1", 0
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, _times.BACKOFF_SECONDS_MAX)
+        if is_missing:
+            has_contact = True
+            with suppress(MainstemError):  # If the token cannot list, the read polls.
+                await _created(connection, name)
+
+
+async def texts(source: AsyncGenerator[Batch, None]) -> AsyncGenerator[str, None]:
+    """Decodes the batches of a stream that is not JSON."""
+    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    async with aclosing(source):
+        async for batch in source:
+            if text := decoder.decode(b"".join(batch.messages), final=batch.closed):
+                yield text
+
+
 async def batches(
-    connection: Connection, name: str, position: Position, live: bool, headers: Mapping[str, str] | None = None
+    connection: Connection,
+    name: str,
+    position: Position,
+    live: bool,
+    headers: Mapping[str, str] | None = None,
+    *,
+    is_text: bool = False,
 ) -> AsyncGenerator[Batch, None]:
     """Returns the batches from a position on. The first one begins at the start of an append.
 
-    `headers` are for the reads up to the current end.
+    `headers` are for the reads up to the current end. With `is_text`, a batch has the bytes of a response.
     """
     path, offset = connection.path_of(name), _offset_of(position)
     if offset == "now" and live:
-        # A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
-        try:
-            offset = info_of(await connection.stream(Request("GET", f"{path}?offset=now", NO_RULES))).offset
-        except NotFoundError:
-            offset = "-1"
+        offset = await _end_of(connection, name)
     # The stored data comes without SSE, because these responses are compressed and state the content type.
+    is_polling = False
     while True:
-        request = Request("GET", f"{path}?offset={quote(offset, errors='replace')}", headers or {})
-        batch = batch_of(await connection.stream(request), name)
+        query = f"offset={quote(offset, errors='replace')}" + ("&live=long-poll" if is_polling else "")
+        request = Request("GET", f"{path}?{query}", headers or {}, is_long_poll=is_polling, keeps_token=is_polling)
+        batch = batch_of(await connection.stream(request), name, is_text)
         offset = batch.offset
         yield batch
         if batch.closed or (batch.up_to_date and not live):
             return
-        if batch.up_to_date:
+        if batch.up_to_date and not is_text:
             break
-        if not batch.messages:
+        if is_polling and not batch.messages:  # A node that is stopping responds at once.
+            await asyncio.sleep(_times.READ_RECONNECT_SECONDS * random.random())
+        # SSE turns each line end into LF, so text comes from long-polls.
+        is_polling = batch.up_to_date
+        if not batch.up_to_date and not batch.messages:
             # A node without a leader would repeat this response for ever. It refuses this request, which then waits
             # for a leader or moves to another node.
             await connection.stream(Request("GET", f"{path}?offset=now"))
@@ -264,18 +322,56 @@ def info_of(response: Response) -> StreamInfo:
     return StreamInfo(headers["Stream-Next-Offset"], int(index) if index else None, closed, labels, reason, cause)
 
 
-def batch_of(response: Response, name: str) -> Batch:
-    if not response.headers.get("Content-Type", "").lower().startswith("application/json"):
-        raise InvalidRequestError(f"{name} is not a JSON stream. Read it with an HTTP client.")
+def batch_of(response: Response, name: str, is_text: bool = False) -> Batch:
+    is_json = response.headers.get("Content-Type", "").partition(";")[0].strip().lower() == "application/json"
+    if is_json and is_text:
+        raise InvalidRequestError(f"{name} is a JSON stream. Read it with messages.")
+    if not is_json and not is_text:
+        raise InvalidRequestError(f"{name} is not a JSON stream. Read it with text.")
+    messages = response.json() if is_json else [response.body] if response.body else []
     info, index = info_of(response), response.headers.get("Stream-Index")
     up_to_date = "Stream-Up-To-Date" in response.headers
-    return Batch(response.json(), int(index) if index else info.next_index, info.offset, up_to_date, info.closed)
+    return Batch(messages, int(index) if index else info.next_index, info.offset, up_to_date, info.closed)
 
 
 def page_of(response: Response, name: str) -> Page:
     batch, start = batch_of(response, name), response.headers.get("Stream-Start-Offset")
     is_oldest = not batch.messages or batch.index == 0 or start == response.headers.get("Stream-Earliest-Offset")
     return Page(batch.messages, batch.index, batch.offset, None if is_oldest else start)
+
+
+# A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
+async def _end_of(connection: Connection, name: str) -> str:
+    request = Request("GET", f"{connection.path_of(name)}?offset=now", NO_RULES)
+    try:
+        return info_of(await connection.stream(request)).offset
+    except NotFoundError:
+        return "-1"
+
+
+# Waits until a stream exists. Unlike a read of the stream, a live listing can wait without a rule.
+async def _created(connection: Connection, name: str) -> None:
+    async with aclosing(folder_states(connection, list_path(name, shallow=True))) as folders:
+        async for folder in folders:
+            if any(key_of(entry.name) == key_of(name) for entry in folder.streams):
+                return
+
+
+def _can_pass(error: MainstemError, connection: Connection, has_contact: bool) -> bool:
+    if connection.is_closed:
+        return False
+    # The library of a login provider can return its old token for a while.
+    if isinstance(error, TokenExpiredError):
+        return bool(connection.cluster.token_function and error.status)
+    # A proxy can respond with 404 while it has no node. Before the first contact, a wrong URL is more probable.
+    return is_outage(error) or (has_contact and isinstance(error, WrongUrlError))
+
+
+def _from_index(batch: Batch, first: int) -> Batch:
+    if batch.index is None or batch.index >= first:
+        return batch
+    skipped = min(first - batch.index, len(batch.messages))
+    return replace(batch, messages=batch.messages[skipped:], index=batch.index + skipped)
 
 
 def _live_batch(messages: list[Any], control: Any) -> Batch:

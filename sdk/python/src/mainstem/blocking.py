@@ -156,10 +156,17 @@ class Mainstem:
         )
 
     def messages(
-        self, name: str, *, live: bool = True, timeout_seconds: float | None = None, **position: "Unpack[Position]"
+        self,
+        name: str,
+        *,
+        live: bool = True,
+        persistent: bool = False,
+        timeout_seconds: float | None = None,
+        **position: "Unpack[Position]",
     ) -> Generator[Any, None, None]:
         """Like `mainstem.Mainstem.messages`."""
-        with closing(self.read(name, live=live, timeout_seconds=timeout_seconds, **position)) as batches:
+        source = self.read(name, live=live, persistent=persistent, timeout_seconds=timeout_seconds, **position)
+        with closing(source) as batches:
             for batch in batches:
                 yield from batch.messages
 
@@ -168,6 +175,7 @@ class Mainstem:
     set_labels = _call(_client.Mainstem.set_labels)
     stop = _call(_client.Mainstem.stop)
     read = _iterate(_client.Mainstem.read)
+    text = _iterate(_client.Mainstem.text)
     page = _call(_client.Mainstem.page)
     info = _call(_client.Mainstem.info)
     list = _iterate(_client.Mainstem.list)
