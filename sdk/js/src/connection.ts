@@ -138,7 +138,12 @@ export class Connection {
 
   /** Sends a request for a stream, and throws unless it succeeds. */
   stream(name: string, init?: RequestOptions, query = ""): Promise<Reply> {
-    const isStream = (response: Reply) => response.headers.has("Stream-Next-Offset") || isEventStream(response)
+    const isStream = (response: Reply) => {
+      // After the status 301, 302 or 303, `fetch` sends a GET, whose success says nothing about the write.
+      const isRead = response.headers.has("Stream-Up-To-Date") || response.headers.has("Stream-Index")
+      if (isRead && init?.method && init.method !== "GET" && init.method !== "HEAD") throw redirected(response)
+      return response.headers.has("Stream-Next-Offset") || isEventStream(response)
+    }
     return this.request(this.basePath + escapeName(name) + query, init, isStream)
   }
 
@@ -305,6 +310,10 @@ function cannotStream(): Error {
 
 function foreign(response: Reply): Error {
   return new WrongUrlError(`The response of ${urlOf(response)} is not from Mainstem, or lacks headers. ${urlRemedy}`)
+}
+
+function redirected(response: Reply): Error {
+  return new WrongUrlError(`A redirect to ${urlOf(response)} has turned a write into a read. ${urlRemedy}`)
 }
 
 function urlOf({ url }: Reply): string {

@@ -1,6 +1,7 @@
 // The client for servers: it creates, appends to and deletes streams.
 import type { ConnectionOptions } from "./connection.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
+import { checkedHeaders } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { canonicalName, escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
@@ -23,12 +24,15 @@ export interface AppendOptions extends WriteOptions {
    */
   create?: boolean | CreateOptions
   /**
-   * Further headers for the `POST`. The client can send concurrent calls for one stream in one request, and
-   * the headers then apply to all of them.
+   * Further headers for the `POST` of this call, such as a [condition](http-api.md#conditions) or
+   * `Stream-Seq`. If the server refuses the condition, this call throws a `ConflictError`, and the calls
+   * behind it continue.
    *
    * ```ts
    * await mainstem.append(streamName, "Hello", { headers: { "Stream-Seq": "0007" } })
    * ```
+   *
+   * Your own [producer headers](concepts.md#safe-retries) replace those of the client. Pass all three.
    *
    * @defaultValue none.
    */
@@ -117,7 +121,7 @@ export class Mainstem extends Reader {
    * writer continues it. It has the options of `mainstem.create`, and also `leaseSeconds` and `will`.
    */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
-    const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
+    const response = await this.#put(name, options, leaseHeaders(options))
     return new Writer(this.connection, this.#sharing, name, options, response)
   }
 
@@ -131,7 +135,8 @@ export class Mainstem extends Reader {
    * to repeat the request, the message is still stored once, but the result is `undefined`.
    *
    * You need not wait for one call before you make the next. The messages for one stream are stored in the
-   * order of the calls. If one call fails, the calls that are waiting behind it fail too.
+   * order of the calls. If one call fails, the calls that are waiting behind it fail too, unless the
+   * server has only refused its condition.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
@@ -146,14 +151,15 @@ export class Mainstem extends Reader {
     const texts = messages.map(encode)
     // A rule would create the stream without the settings of `create`.
     const followsRules = options.create === undefined || options.create === true
-    const headers = { ...options.headers, ...headersOf(options), ...(!followsRules && noRules) }
+    const headers = { ...headersOf(options), ...(!followsRules && noRules) }
+    const callerHeaders = checkedHeaders(options.headers)
     // Two spellings of one name must share the producer, or its epochs would fence each other.
     const key = canonicalName(name)
     let producer = this.#producers.get(key)
     if (!producer) {
       producer = new Producer(this.connection, name, {
         id: (this.#producerId ??= crypto.randomUUID()),
-        epoch: this.#epoch++,
+        nextEpoch: () => this.#epoch++,
         sharing: this.#sharing,
         isShared: true,
         onIdle: () => this.#producers.delete(key),
@@ -162,7 +168,7 @@ export class Mainstem extends Reader {
     }
     const settings = options.create === true ? {} : options.create
     const create = settings ? () => this.create(name, settings).catch(ignoreExisting) : undefined
-    return producer.add(texts, { headers, create, collect: options.collect })
+    return producer.add(texts, { headers, callerHeaders, create, collect: options.collect })
   }
 
   /**
@@ -296,10 +302,11 @@ export class Mainstem extends Reader {
     return response?.headers.get("Stream-Extensions")?.split(", ").includes(extension) === false
   }
 
-  #put(name: string, options: CreateOptions): Promise<Reply> {
+  #put(name: string, options: CreateOptions, lease?: Record<string, string>): Promise<Reply> {
     const headers: Record<string, string> = {
       "Content-Type": "application/json",
-      ...options.headers,
+      ...lease,
+      ...checkedHeaders(options.headers),
       ...labelHeaders(options.labels),
     }
     if (options.ttlSeconds !== undefined) headers["Stream-TTL"] = `${options.ttlSeconds}`

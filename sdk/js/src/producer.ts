@@ -1,6 +1,6 @@
 // Appends messages to one stream in their order, each exactly once.
 import type { Connection } from "./connection.ts"
-import { InvalidRequestError, NotFoundError, shareWithCopies } from "./errors.ts"
+import { InvalidRequestError, MainstemError, NotFoundError, shareWithCopies } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
@@ -24,7 +24,8 @@ export interface WriteOptions extends LabelOptions {
 
 export interface ProducerOptions {
   id: string
-  epoch: number
+  /** Returns the first epoch, and a higher one after each refused condition of a caller. */
+  nextEpoch: () => number
   sharing: Sharing
   /** Headers of all appends. */
   headers?: Record<string, string>
@@ -48,6 +49,8 @@ shareWithCopies({ Json })
 
 export interface AddOptions {
   headers: Record<string, string>
+  /** The headers of the caller, from `checkedHeaders`. They never apply to the messages of a call without them. */
+  callerHeaders?: Record<string, string>
   /** Creates the stream if the append does not find it. */
   create?: (() => Promise<unknown>) | undefined
   collect?: boolean | undefined
@@ -57,6 +60,10 @@ interface Append {
   messages: string[]
   length: number
   headers: Record<string, string>
+  /** The `callerHeaders` of all its calls, as JSON. */
+  callerKey: string
+  /** A header of the caller is part of the protocol, such as a condition. No other call can share the append. */
+  isAlone: boolean
   create?: AddOptions["create"]
   wasQueued: boolean
   /** It has only collected messages, and waits for the tick. Only the last append can be held. */
@@ -73,11 +80,15 @@ interface Append {
 
 // An append grows up to this number of characters. A larger message is sent alone.
 const appendLengthMax = 128 * 1024
+// The reasons with which the server refuses a condition.
+const conditionReasons = ["TAIL_MOVED", "CONDITION_FAILED", "STREAM_REPLACED", "SEQUENCE_CONFLICT"]
 
 /**
  * Stores messages exactly once and in order. One append is in flight at a time, and the messages that arrive meanwhile
  * form the next one. The IdempotentProducer of the official client waits before the first append, does not repeat a
  * failed one, and cannot add headers to one append.
+ *
+ * A failed append fails all later ones, so the stream has no gap. A refused condition of a caller fails only its call.
  *
  * An append that has only collected messages is held until the next tick of its client.
  *
@@ -92,6 +103,7 @@ export class Producer {
   readonly #options: ProducerOptions
   // The appends without an outcome. Only the first one can be in flight.
   readonly #appends: Append[] = []
+  #epoch: number
   #seq = 0
   #pulses = 0
   #error: Error | undefined
@@ -100,14 +112,15 @@ export class Producer {
     this.#connection = connection
     this.#name = name
     this.#options = options
+    this.#epoch = options.nextEpoch()
   }
 
   get headers(): Record<string, string> {
-    const { id, epoch, headers } = this.#options
-    return { ...headers, "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${this.#seq}` }
+    const { id, headers } = this.#options
+    return { ...headers, "Producer-Id": id, "Producer-Epoch": `${this.#epoch}`, "Producer-Seq": `${this.#seq}` }
   }
 
-  /** The number of stored appends. */
+  /** The number of stored appends in this epoch. */
   get seq(): number {
     return this.#seq
   }
@@ -127,15 +140,20 @@ export class Producer {
   }
 
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
-  async add(messages: string[], { headers, create, collect }: AddOptions): Promise<number | undefined> {
+  async add(messages: string[], options: AddOptions): Promise<number | undefined> {
     if (this.#error) throw this.#error
+    const { headers, callerHeaders = {}, create, collect } = options
+    const callerKey = JSON.stringify(callerHeaders)
+    const isAlone = Object.keys(callerHeaders).some((name) => /^(If|Stream|Producer)-/.test(name))
     const length = messages.reduce((sum, message) => sum + message.length, 0)
     let append = this.#appends.at(-1)
-    // A checkpoint names the start of an append, and a second change of labels would replace the first one.
-    const isFirst = "Stream-Checkpoint" in headers || ("Stream-Labels" in headers && !append?.isHeld)
-    if (!append || append.isSent || this.#isPrivate || append.length + length > appendLengthMax || isFirst) {
+    // A checkpoint and a condition refer to the start of an append. A second change of labels would replace the first.
+    const isFirst =
+      "Stream-Checkpoint" in headers || "If-Match" in headers || ("Stream-Labels" in headers && !append?.isHeld)
+    const mayShare = !isFirst && !isAlone && !this.#isPrivate && append?.callerKey === callerKey
+    if (!append || append.isSent || append.length + length > appendLengthMax || !mayShare) {
       this.#endCollecting(append)
-      append = { messages: [], length: 0, headers: {}, wasQueued: !!append, waiters: new Set() }
+      append = { messages: [], length: 0, headers: {}, callerKey, isAlone, wasQueued: !!append, waiters: new Set() }
       this.#appends.push(append)
       if (collect && !this.#isPrivate) this.#hold(append)
     }
@@ -145,7 +163,7 @@ export class Producer {
     append.length += length
     append.create ??= create
     this.backlog += length
-    Object.assign(append.headers, headers)
+    Object.assign(append.headers, callerHeaders, headers)
     const sharesWait = append.isHeld && !this.#options.isShared
     const { nextIndex, error } = await (sharesWait
       ? (append.collected ??= this.#outcomeOf(append))
@@ -220,11 +238,19 @@ export class Producer {
     this.#pulses++
     if (append.outcome) return
     this.#settle(this.#appends.shift()!, outcome)
-    if (outcome.error) this.fail(outcome.error)
-    else this.#seq++
+    this.#advance(append, outcome.error)
     const [next] = this.#appends
     if (next) next.waiters.forEach((wake) => wake())
     else this.#options.onIdle(this.#error)
+  }
+
+  #advance(append: Append, error: Error | undefined): void {
+    if (error && !isRefusal(append, error)) return this.fail(error)
+    if (hasOwnProducer(append)) return
+    if (!error) return void this.#seq++
+    // A delayed try of the refused append can still be stored. The next append with its number would count as a duplicate.
+    this.#epoch = this.#options.nextEpoch()
+    this.#seq = 0
   }
 
   #settle(append: Append, outcome: Append["outcome"]): void {
@@ -235,14 +261,18 @@ export class Producer {
 
   async #post(append: Append): Promise<Stored> {
     const create = this.#seq === 0 && append.create
-    const headers = { "Content-Type": "application/json", ...append.headers, ...this.headers }
+    const headers = {
+      "Content-Type": "application/json",
+      ...append.headers,
+      ...(!hasOwnProducer(append) && this.headers),
+    }
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const keepsToken = !this.#options.isShared
     const name = this.#name
-    const { wasQueued, wasCollected = false } = append
+    const { wasQueued, wasCollected = false, isAlone } = append
     const post = () =>
-      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected }, (headers) =>
+      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected, isAlone }, (headers) =>
         this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
       )
     return post().catch(async (error: unknown) => {
@@ -251,6 +281,17 @@ export class Producer {
       return post()
     })
   }
+}
+
+function hasOwnProducer({ headers }: Append): boolean {
+  return Object.keys(headers).some((name) => /^Producer-(Id|Epoch|Seq)$/.test(name))
+}
+
+/** Reports whether the server has refused a condition that the caller has set. Its own producer is a condition too. */
+function isRefusal(append: Append, error: Error): boolean {
+  const reason = (error instanceof MainstemError && error.reason) || ""
+  if (reason.startsWith("PRODUCER_")) return hasOwnProducer(append)
+  return append.isAlone && conditionReasons.includes(reason)
 }
 
 export function encode(message: unknown): string {

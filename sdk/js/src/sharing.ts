@@ -17,6 +17,8 @@ export interface Post {
   wasQueued: boolean
   /** The append has waited for a tick, together with those of the other streams. */
   wasCollected: boolean
+  /** The append needs a request of its own. */
+  isAlone: boolean
 }
 
 /** The result of a successful append. Status 204 is a duplicate, or an append without messages. */
@@ -113,7 +115,7 @@ export class Sharing {
 
   /** Stores an append. `alone` sends it as a single request with the given headers. */
   async store(post: Post, alone: (headers: Record<string, string>) => Promise<Reply>): Promise<Stored> {
-    if (!this.#isPossible || !fitsPart(post)) return storedOf(await alone(post.headers))
+    if (!this.#isPossible || post.isAlone || !fitsPart(post)) return storedOf(await alone(post.headers))
     const now = performance.now()
     const lane = this.#laneOf(post, now)
     lane.streak = !post.wasQueued && now - lane.respondedAt < writeTimes.followMs ? lane.streak + 1 : 0

@@ -156,7 +156,7 @@ export class Writer<T = unknown> {
     this.#will = options.will === undefined ? [] : [encode(options.will)]
     this.#producer = new Producer(connection, name, {
       id: options.attempt ? "attempt" : crypto.randomUUID(),
-      epoch: options.attempt?.epoch ?? 0,
+      nextEpoch: () => options.attempt?.epoch ?? 0,
       sharing,
       headers: this.#binding,
       explain: (error) => this.#explain(error),

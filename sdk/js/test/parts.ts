@@ -11,6 +11,7 @@ export const parts = {
   // These tests also run after a change of the server.
   server: [
     "public/writer.test.ts",
+    "public/client-scenarios.test.ts",
     "public/sharing.test.ts",
     "public/reader.test.ts",
     "public/live-reads.test.ts",

@@ -77,6 +77,7 @@ PARTS = {
     # The plain client and the shared scenarios, which a change of the server can break.
     "server": [
         "public/test_access.py",
+        "public/test_client_scenarios.py",
         "public/test_failures.py",
         "public/test_jobs.py",
         "public/test_labels.py",

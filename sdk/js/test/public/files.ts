@@ -1,6 +1,7 @@
 // The files with tests, in their order. The last one kills the nodes.
 import "./times.test.ts"
 import "./writer.test.ts"
+import "./client-scenarios.test.ts"
 import "./sharing.test.ts"
 import "./reader.test.ts"
 import "./live-reads.test.ts"

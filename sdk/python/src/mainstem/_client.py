@@ -64,9 +64,9 @@ class _Local:
             self._producers[key] = Producer(
                 self.connection,
                 self.connection.path_of(name),
-                headers={"Producer-Id": self._producer_id, "Producer-Epoch": str(next(self._epochs))},
+                headers={"Producer-Id": self._producer_id},
                 on_idle=lambda _: self._producers.pop(key),
-                is_shared=True,
+                epochs=self._epochs,
             )
         return self._producers[key]
 
@@ -246,7 +246,8 @@ class Mainstem:
         request. The message is then stored too, but its index is unknown.
 
         Concurrent calls for one stream keep their order, and share requests. If one of them fails, those that wait
-        behind it fail too. A call that you cancel can still store its message.
+        behind it fail too, unless the server has only refused its condition. A call that you cancel can still store
+        its message.
 
         Args:
             create: With `True`, the client creates the stream if it is missing. With `None`, a missing stream raises
@@ -256,7 +257,11 @@ class Mainstem:
             checkpoint: A name for the position of this message, at which a
                 [read can begin](#checkpoint-of-messages).
             labels: Labels that change together with the append. Nodes before feature level 8 ignore them.
-            headers: Further headers for the request of this call, such as `Stream-Seq`.
+            headers: Further headers for the request of this call, such as a [condition](http-api.md#conditions) or
+                `Stream-Seq`. If the server refuses the condition, this call raises `ConflictError`, and the calls
+                behind it continue.
+
+                Your own [producer headers](concepts.md#safe-retries) replace those of the client. Pass all three.
         """
         return await self.append_all(
             name,

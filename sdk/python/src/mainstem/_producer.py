@@ -3,17 +3,19 @@
 import asyncio
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._connection import JSON, Connection, Request, Response, closed_client
 from ._messages import array_of
 from ._sharing import Lane
-from .errors import NotFoundError
+from .errors import MainstemError, NotFoundError
 
 # An append grows up to this size. A larger message is sent alone.
 _APPEND_BYTES_MAX = 128 * 1024
+# The reasons with which the server refuses a condition.
+_CONDITION_REASONS = ("TAIL_MOVED", "CONDITION_FAILED", "STREAM_REPLACED", "SEQUENCE_CONFLICT")
 
 Stored = asyncio.Future[int | None]
 
@@ -27,9 +29,22 @@ class _Append:
     create: Callable[[], Awaitable[object]] | None = None
     # The append takes no further messages.
     is_complete: bool = False
+    # The append has headers of its only caller, such as a condition.
+    is_alone: bool = False
     is_awaited: bool = False
     # The result of each call, with the position of its first message.
     callers: list[tuple[Stored, int]] = field(default_factory=list)
+
+    @property
+    def has_own_producer(self) -> bool:
+        return self.is_alone and any(f"Producer-{name}" in self.headers for name in ("Id", "Epoch", "Seq"))
+
+    def is_refusal(self, error: Exception) -> bool:
+        """Reports whether the server has refused a condition of the caller. Its own producer is a condition too."""
+        reason = (error.reason or "") if isinstance(error, MainstemError) else ""
+        if reason.startswith("PRODUCER_"):
+            return self.has_own_producer
+        return self.is_alone and reason in _CONDITION_REASONS
 
 
 class _Result(asyncio.Future[int | None]):
@@ -48,6 +63,8 @@ class Producer:
     A task sends the appends, so the cancellation of one caller does not affect the others. In a busy client, an append
     waits for its turn, unless it is the first one or a caller waits for it. Such an append can then be a part of a
     shared request. With `collects`, it first waits for the next tick.
+
+    A failed append fails all later ones, so the stream has no gap. A refused condition of a caller fails only its call.
     """
 
     def __init__(
@@ -58,10 +75,13 @@ class Producer:
         headers: Mapping[str, str],
         on_idle: Callable[[Exception | None], object],
         explain: Callable[[Exception], Awaitable[Exception]] | None = None,
-        is_shared: bool = False,
+        epochs: Iterator[int] | None = None,
         lane: Lane | None = None,
     ) -> None:
-        """`headers` has the ID and the epoch. With `is_shared`, other clients append to the stream too.
+        """`headers` has the ID, and without `epochs` also the epoch.
+
+        With `epochs`, other clients append to the stream too, and a call can have a condition. The producer takes the
+        next epoch at its start and after each refused condition.
 
         `on_idle` is called when all appends are stored, or with the error after which the producer rejects all
         messages. `explain` returns the error that the callers get for a failed append.
@@ -69,7 +89,7 @@ class Producer:
         self.backlog = 0
         """The bytes that are not yet stored."""
         self.seq = 0
-        """The number of stored appends."""
+        """The number of stored appends in this epoch."""
         self.sent_at = 0.0
         """The monotonic time at which the last stored append was first sent."""
         self.collects = False
@@ -81,7 +101,8 @@ class Producer:
         self._headers = headers
         self._on_idle = on_idle
         self._explain = explain
-        self._is_shared = is_shared
+        self._is_shared = epochs is not None
+        self._epochs = epochs
         self._lane = lane
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
@@ -89,6 +110,7 @@ class Producer:
         # Ends the wait of the first append for its tick or its turn.
         self._turn: asyncio.Future[None] | None = None
         self._error: Exception | None = None
+        self._begin_epoch()
 
     @property
     def headers(self) -> dict[str, str]:
@@ -105,12 +127,13 @@ class Producer:
         """Queues messages for one append. The result is the number of the first one."""
         if self._error:
             return rejected(self._connection.loop.create_future(), self._error)
-        # A checkpoint names the start of an append, and a second change of labels would replace the first one.
+        # A checkpoint and a condition refer to the start of an append. A second change of labels replaces the first.
         may_label = self.collects and not any(append.headers for append in self._appends)
-        is_first = alone or "Stream-Checkpoint" in headers or ("Stream-Labels" in headers and not may_label)
+        needs_start = "Stream-Checkpoint" in headers or "If-Match" in headers
+        is_first = alone or needs_start or ("Stream-Labels" in headers and not may_label)
         append = self._reserve(sum(map(len, messages)), is_first=is_first)
         stored = self._result(append)
-        append.is_complete = alone
+        append.is_complete = append.is_alone = alone
         append.messages += messages
         append.headers.update(headers)
         append.create = append.create or create
@@ -184,6 +207,9 @@ class Producer:
             try:
                 response = await self._post(append, is_busy=seconds > 0)
             except Exception as error:
+                if append.is_refusal(error) and not self._error:
+                    self._refuse(self._appends.popleft(), error)
+                    continue
                 cause = await self._explain(error) if self._explain else error
                 self._sending = None
                 self.fail(cause)
@@ -214,8 +240,22 @@ class Producer:
             self.fail(closed_client())
             self._on_idle(self._error)
 
+    def _begin_epoch(self) -> None:
+        if self._epochs:
+            self._headers = {**self._headers, "Producer-Epoch": str(next(self._epochs))}
+            self.seq = 0
+
+    def _refuse(self, append: _Append, error: Exception) -> None:
+        # A delayed try of this append can still be stored. The next append with its number would count as a duplicate.
+        if not append.has_own_producer:
+            self._begin_epoch()
+        self.backlog -= append.size
+        for stored, _ in append.callers:
+            rejected(stored, error)
+
     def _settle(self, append: _Append, response: Response) -> None:
-        self.seq += 1
+        if not append.has_own_producer:
+            self.seq += 1
         self.backlog -= append.size
         next_index = response.headers.get("Stream-Next-Index")
         # The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
@@ -226,7 +266,7 @@ class Producer:
                 stored.set_result(int(next_index) - len(append.messages) + position if next_index else None)
 
     async def _post(self, append: _Append, *, is_busy: bool) -> Response:
-        headers = {**JSON, **append.headers, **self.headers}
+        headers = {**JSON, **append.headers, **({} if append.has_own_producer else self.headers)}
         request = Request("POST", self._path, headers, array_of(append.messages), keeps_token=not self._is_shared)
         if self._lane:
             response = await self._lane.store(headers, request.body) if self._is_part(append) else None
