@@ -1,5 +1,7 @@
 // The client for servers: it creates, appends to and deletes streams.
-import type { ConnectionOptions } from "./connection.ts"
+import { Connection, type ConnectionOptions } from "./connection.ts"
+import { consume, type ConsumeOptions, consumerOf, webhook, type WebhookOptions } from "./consumer.ts"
+import type { Consumer, MessageHandler } from "./consumer-turn.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { checkedHeaders } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
@@ -101,10 +103,13 @@ export class Mainstem extends Reader {
   readonly #creations = new Map<Promise<unknown>, string>()
   readonly #webhooks = new WebhookVerifier(this.connection)
   readonly #sharing: Sharing
+  readonly #consumers: Pick<Consumer, "reader" | "connection" | "acknowledger">
 
   constructor(options: ConnectionOptions) {
     super(options)
     this.#sharing = new Sharing(this.connection, options)
+    const acknowledger = new Connection({ ...options, token: undefined })
+    this.#consumers = { reader: this, connection: this.connection, acknowledger }
   }
 
   /**
@@ -265,6 +270,48 @@ export class Mainstem extends Reader {
    */
   async isErased(eraseId: number): Promise<boolean> {
     return (await this.connection.json<{ complete: boolean }>(`/v1/streams?erase_id=${eraseId}`)).complete
+  }
+
+  /**
+   * Calls a handler for each message of all JSON streams that match a pattern, at least once and in the order
+   * of each stream. It creates the [subscription](guides/subscriptions.md) with this name if it is missing.
+   *
+   * ```ts
+   * await mainstem.consume("mailer", "orders/*", (order, { key }) => console.log(key, order), { signal })
+   * ```
+   *
+   * If the handler throws, its stream pauses and then continues with the same message. The other streams go on.
+   * If several processes use the same name, one works at a time.
+   *
+   * The call returns after `signal` is aborted, and outlasts each outage. It throws if the token is refused, if
+   * the subscription exists with another pattern, type or `wakeOn`, or if the subscription is deleted.
+   */
+  async consume<T = unknown>(
+    name: string,
+    pattern: string,
+    handler: MessageHandler<T>,
+    options: ConsumeOptions = {},
+  ): Promise<void> {
+    await consume(consumerOf(this.#consumers, name, handler, options), pattern, options)
+  }
+
+  /**
+   * Returns a route that calls a handler as `consume` does, for the [webhook](guides/subscriptions.md#webhook)
+   * of the subscription with this name. The route verifies the signature, and responds when its work is done.
+   * It takes the same argument as `verifyWebhook`.
+   *
+   * ```ts
+   * export const POST = mainstem.webhook("mailer", (order, { key }) => console.log(key, order))
+   * ```
+   *
+   * Create the route once, and not for each request, because it remembers the pauses of failed streams.
+   */
+  webhook<T = unknown>(
+    name: string,
+    handler: MessageHandler<T>,
+    options: WebhookOptions = {},
+  ): (request: WebhookRequest) => Promise<Response> {
+    return webhook(consumerOf(this.#consumers, name, handler, options), this.#webhooks, options)
   }
 
   /**

@@ -3,7 +3,7 @@
 // TTLs that the nodes enforce, are with their code.
 //
 // Tests replace these values through test/times.ts. So read a time when you use it, and never copy it into a constant.
-// There are three objects, so that the bundle for a browser has only those that it needs.
+// There are several objects, so that the bundle for a browser has only those that it needs.
 
 /** The general rules, and the times of requests and reads. */
 export const times = {
@@ -65,6 +65,14 @@ export const writeTimes = {
   ticketMs: 8000,
   /** A request that was on its way during an erase has usually arrived after this time. */
   inFlightMs: 500,
+}
+
+/** The times of consumers. */
+export const consumerTimes = {
+  /** The pause of a stream whose handler fails doubles from a beat to this time. */
+  pauseMsMax: 60_000,
+  /** The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time. */
+  wakeMsMax: 12 * 3_600_000,
 }
 
 /** The times of the adapters. */
