@@ -68,17 +68,16 @@ func (d *commitDelay) notify(fill fillFunc) {
 // wait delays b. There is no delay while commands are in flight, because they delay the batch
 // anyway. The caller holds mu, and wait releases it during the delay.
 func (d *commitDelay) wait(mu *sync.Mutex, b *batch, fill fillFunc, inFlight int) {
-	want := min(d.expected, delayCommandsMax)
-	if b.isPaced() {
-		want = d.paced
-	}
-	switch {
-	case inFlight > 0 || want < delayCommandsMin || fill.reached(want):
-	case b.isPaced():
+	canWait := func(want int) bool { return inFlight == 0 && want >= delayCommandsMin && !fill.reached(want) }
+	if b.isPaced() && canWait(d.paced) {
 		b.inGap = true
-		if !d.waitFor(mu, fill, want, d.gap-time.Since(d.sent)) {
+		if !d.waitFor(mu, fill, d.paced, d.gap-time.Since(d.sent)) {
 			d.paced = decayed(d.paced)
 		}
+		b.inGap = b.isPaced() // After another command, the batch waits as if this one had come first.
+	}
+	switch want := min(d.expected, delayCommandsMax); {
+	case b.isPaced() || !canWait(want):
 	case d.skip > 0:
 		d.skip--
 	case d.waitFor(mu, fill, want, delayMax):

@@ -120,6 +120,19 @@ func TestTheGapDoesNotSlowAWriterThatChangesItsStream(t *testing.T) {
 	}
 }
 
+// On a slow machine, a batch of the gap has so many responses that the writer needs more than a millisecond for its next
+// append. With the gap, it would reach half of its rate.
+func TestTheGapDoesNotSlowASlowWriterThatChangesItsStream(t *testing.T) {
+	slow := writers{count: 1, streams: 1, pauseMin: 900 * time.Microsecond, pauseMax: 1800 * time.Microsecond}
+	without, _ := runWriters(t, noGap, slow, pacedWriters)
+	for streams, warmUp := range map[int]time.Duration{2: 0, 12: 500 * time.Millisecond, 300: 0, 100_000: 0} {
+		slow.streams = streams
+		if with, _ := runWritersAfter(t, warmUp, 0, slow, pacedWriters); 100*with < 85*without {
+			t.Errorf("%d streams: %d appends, and %d without the gap", streams, with, without)
+		}
+	}
+}
+
 func TestPacedWritersShareBatchesAgainAfterAWriterThatWaits(t *testing.T) {
 	visitor := waitingWriters(1, 50)
 	visitor.leavesAfter = time.Second

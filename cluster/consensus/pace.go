@@ -14,15 +14,16 @@ const (
 	paceIntervalMax = 250 * time.Millisecond
 	// idleCounter is one counter for all streams that were idle for longer. A writer can visit each of them only once.
 	idleCounter = paceSlots
-	// promptsMax is the count from which a stream belongs to a writer that waits. A fifth of all paced appends is prompt
-	// by chance, so fewer than one of a hundred paced streams reaches it.
-	promptsMax = 4
-	// switchMemory is how long each prompt append can come from a writer that was recognised on another stream.
-	switchMemory = 3 * delayMax
+	// promptPercent is the part of the gap in which an append is prompt. It must include the time to send the responses
+	// of a whole batch. A slower writer waits for the gap, but less than three fifths of its time.
+	promptPercent = 40
+	// promptsMax is the number of prompt appends in a row after which the next one comes from a writer that waits. By chance,
+	// this applies to fewer than one of 200 paced appends.
+	promptsMax = 5
 )
 
 // paceTable tells paced appends from those whose writers have just waited for a result. Such a writer either uses the same
-// stream again, or is prompt: it reaches another stream within delayMax after the result. docs/design/raft.md has the rules.
+// stream again, or is prompt: it reaches another stream soon after the result. docs/design/raft.md has the rules.
 //
 // All times are Unix times in nanoseconds.
 type paceTable struct {
@@ -30,9 +31,8 @@ type paceTable struct {
 	// so the streams of paced writers would look prompt again and again.
 	hasBatches bool
 	lastResult int64
-	lastSwitch int64            // when a writer that waits was last seen on another stream
 	results    [paceSlots]int64 // the last one of each stream, by the hash of its name
-	// prompts counts the prompt appends of each stream that have then waited for the gap, minus those that were not prompt.
+	// prompts counts the prompt appends of each stream that have then waited for the gap. A later arrival resets it.
 	prompts [paceSlots + 1]uint8
 }
 
@@ -45,7 +45,7 @@ type arrival struct {
 // arrived records the commands of a new envelope of b, and counts its paced appends.
 func (p *paceTable) arrived(b *batch, envelope []byte, gap time.Duration) {
 	now := time.Now().UnixNano()
-	isPrompt := time.Duration(now-p.lastResult) < delayMax
+	isPrompt := time.Duration(now-p.lastResult) < gap*promptPercent/100
 	for name, isAppend := range stream.CommandStreams(envelope) {
 		slot := uint16(crc32.ChecksumIEEE(name) % paceSlots)
 		idle, counter := time.Duration(now-p.results[slot]), slot
@@ -53,10 +53,7 @@ func (p *paceTable) arrived(b *batch, envelope []byte, gap time.Duration) {
 			counter = idleCounter
 		}
 		b.arrivals = append(b.arrivals, arrival{slot, counter, isPrompt})
-		if isAppend && isPrompt && p.prompts[counter] == promptsMax && (counter == idleCounter || !p.hasBatches) {
-			p.lastSwitch = now
-		}
-		hasWaited := idle <= gap || isPrompt && time.Duration(now-p.lastSwitch) < switchMemory
+		hasWaited := idle <= gap || isPrompt && p.prompts[counter] == promptsMax && (counter == idleCounter || !p.hasBatches)
 		if isAppend && !hasWaited {
 			b.paced++
 		}
@@ -67,14 +64,13 @@ func (p *paceTable) arrived(b *batch, envelope []byte, gap time.Duration) {
 // append is prompt, so these do not count.
 func (p *paceTable) answered(b *batch) {
 	p.lastResult = time.Now().UnixNano()
-	hasDelayed := b.inGap && b.isPaced()
 	for _, a := range b.arrivals {
 		p.results[a.slot] = p.lastResult
 		switch prompts := &p.prompts[a.counter]; {
-		case a.isPrompt && hasDelayed && *prompts < promptsMax:
+		case !a.isPrompt:
+			*prompts = 0
+		case b.inGap && *prompts < promptsMax:
 			*prompts++
-		case !a.isPrompt && *prompts > 0:
-			*prompts--
 		}
 	}
 }
