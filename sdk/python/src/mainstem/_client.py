@@ -7,11 +7,13 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mappi
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from ssl import SSLContext
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _reader, _times
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
+from ._consumer import subscription
+from ._consumer.turn import Consumer, Handler, OnError
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import array_of, checkpoint_headers, encode, listed
@@ -659,6 +661,99 @@ class Mainstem:
         """
         response = await self._connection.request(Request("GET", f"/v1/streams?erase_id={quote(str(erase_id))}"))
         return bool(response.json("complete")["complete"])
+
+    async def consume(
+        self,
+        name: str,
+        pattern: str,
+        handler: Handler,
+        *,
+        start: Literal["start", "now"] = "start",
+        wake_on: Literal["append", "close"] = "append",
+        concurrency: int = 16,
+        lease_seconds: float = 30,
+        on_error: OnError | None = None,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Calls a handler for each message of all JSON streams that match a pattern.
+
+        The handler gets each message at least once, and in the order of its stream. The call creates the
+        [subscription](guides/subscriptions.md) with this name if it is missing.
+
+        ```python
+        async def mail(order, info):
+            print(info.key, order)
+
+        await mainstem.consume("mailer", "orders/*", mail)
+        ```
+
+        If the handler raises an exception, its stream pauses and then continues with the same message. The other
+        streams go on. If several processes use the same name, one works at a time.
+
+        The call returns after `stop` is set, and outlasts each outage. It raises an error if the token is refused, if
+        the subscription exists with another pattern, type or `wake_on`, or if the subscription is deleted.
+
+        The blocking client calls the handler in up to `concurrency` threads.
+
+        Args:
+            start: Where a new subscription begins in the streams that already exist. With `"now"`, it omits their
+                stored messages. An existing subscription always continues where it was.
+            wake_on: With `"close"`, the handler gets the messages of a stream only after the stream is closed. The
+                last one has `up_to_date`.
+            concurrency: The number of streams on which the handler works at once.
+            lease_seconds: The time after which another process takes over from one that has died, from 1 to 600. A
+                handler can take longer than this, unless it blocks the event loop. An existing subscription keeps its
+                lease.
+            on_error: Receives each error after which the work continues, such as an exception of the handler, an
+                outage or a lost lease. Its second argument is the `MessageInfo` if the handler has failed, and
+                otherwise `None`. By default, the error goes to the logger `mainstem.consumer`.
+            stop: Stops the consumer. In each stream, the handler still gets the remaining messages of the current
+                append. The consumer then acknowledges its work, and another process can take over at once.
+
+                A cancellation of the task stops the consumer in the same way, and a second one also cancels the
+                handler. The blocking client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
+        """
+        consumer = Consumer(name, handler, concurrency, on_error)
+        work = subscription.consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
+        await (subscription.until(stop, work) if stop else work)
+
+    def webhook(
+        self,
+        name: str,
+        handler: Handler,
+        *,
+        concurrency: int = 16,
+        seconds: float = 20,
+        on_error: OnError | None = None,
+    ) -> Callable[[bytes | str, str | None], Coroutine[Any, Any, int]]:
+        """Returns a function that calls a handler as `consume` does, for the webhook of the subscription `name`.
+
+        Pass it the body and the signature of each [request](guides/subscriptions.md#webhook), as for
+        `verify_webhook`. When its work is done, it returns the status for your response.
+
+        ```python
+        receive = mainstem.webhook("mailer", mail)
+
+        @app.post("/hook")
+        async def hook(request: Request):
+            signature = request.headers.get("Webhook-Signature")
+            return Response(status_code=await receive(await request.body(), signature))
+        ```
+
+        Create the function once, and not for each request, because it remembers the pauses of failed streams.
+
+        Args:
+            concurrency: As in [`Mainstem.consume`](#mainstemconsume).
+            seconds: After this time, a request begins no further append, and leaves the remaining work to the next
+                request. Choose it so that the handler can finish its append within the time limit of your host.
+            on_error: As in [`Mainstem.consume`](#mainstemconsume).
+        """
+        webhook = subscription.Webhook(Consumer(name, handler, concurrency, on_error), seconds)
+
+        async def receive(body: bytes | str, signature: str | None) -> int:
+            return await webhook.receive(self._connection, self._local.webhooks, body, signature)
+
+        return receive
 
     async def verify_webhook(self, *, body: bytes | str, signature: str | None) -> Wake:
         """Checks that this cluster has signed the request of a webhook within the last five minutes.

@@ -68,6 +68,8 @@ class Request:
     is_long_poll: bool = False
     # The request continues an operation, so the last result of the token function is sufficient.
     keeps_token: bool = False
+    # The headers have the token of a wake, which replaces that of the client.
+    has_token: bool = False
     # How long one try can receive nothing, if this is less than usual.
     silence_seconds: float = math.inf
     # The caller has another way after a failure, so the request is not repeated.
@@ -246,7 +248,7 @@ class Connection:
             node, progress = cluster.current, _Progress()
             outcome: Response | MainstemError
             try:
-                if self._credentials:
+                if self._credentials and not request.has_token:
                     keeps = request.keeps_token or token is not None
                     token = await self._credentials.get(keeps=keeps, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"

@@ -40,6 +40,18 @@ KEYS_AGE_SECONDS_MAX = 300
 # An unknown key causes at most one request in this time, because anyone can send one.
 KEYS_AGE_SECONDS_MIN = 1
 
+# Consumers
+
+# A consumer that works acknowledges its progress at this interval, and learns of further streams.
+ACK_SECONDS = 0.25
+# The first pause after a failure, the length of a turn while other streams wait, and the longest work without an
+# acknowledgement.
+CONSUMER_SECONDS = 1.0
+# The pause of a stream whose handler fails doubles up to this time.
+STREAM_PAUSE_SECONDS_MAX = 60.0
+# The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time.
+WAKE_SECONDS_MAX = 12 * 3600.0
+
 # Writers
 
 # A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.

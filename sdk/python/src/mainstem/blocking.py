@@ -29,6 +29,8 @@ from ._chats.routes.answering import Answering
 from ._chats.routes.responses import Reply, Request
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
+from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
+from ._consumer.turn import Handler, OnError
 from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
@@ -169,6 +171,57 @@ class Mainstem:
         with closing(source) as batches:
             for batch in batches:
                 yield from batch.messages
+
+    def consume(
+        self,
+        name: str,
+        pattern: str,
+        handler: Handler,
+        *,
+        start: Literal["start", "now"] = "start",
+        wake_on: Literal["append", "close"] = "append",
+        concurrency: int = 16,
+        lease_seconds: float = 30,
+        on_error: OnError | None = None,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Like `mainstem.Mainstem.consume`."""
+        threaded, thread, inner_stop = ThreadedHandler(handler), self._thread, asyncio.Event()
+        work = self._client.consume(
+            name,
+            pattern,
+            threaded,
+            start=start,
+            wake_on=wake_on,
+            concurrency=concurrency,
+            lease_seconds=lease_seconds,
+            on_error=in_a_thread(on_error),
+            stop=inner_stop,
+        )
+        with threaded.serving(thread):
+            run_until(thread, work, stop or threading.Event(), inner_stop)
+
+    def webhook(
+        self,
+        name: str,
+        handler: Handler,
+        *,
+        concurrency: int = 16,
+        seconds: float = 20,
+        on_error: OnError | None = None,
+    ) -> Callable[[bytes | str, str | None], int]:
+        """Like `mainstem.Mainstem.webhook`."""
+        threaded = ThreadedHandler(handler)
+        inner = self._client.webhook(
+            name, threaded, concurrency=concurrency, seconds=seconds, on_error=in_a_thread(on_error)
+        )
+
+        def receive(body: bytes | str, signature: str | None) -> int:
+            thread = self._thread
+            with threaded.serving(thread):
+                return thread.run(inner(body, signature))
+
+        return receive
 
     create = _call(_client.Mainstem.create)
     append = _call(_client.Mainstem.append)

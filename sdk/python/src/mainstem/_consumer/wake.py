@@ -1,0 +1,199 @@
+"""The work on one wake.
+
+One loop sends all its requests, one at a time. Each request acknowledges the progress, renews the lease, and returns
+the streams that have become pending. A stream that it acknowledges is returned again if it is still pending, so each
+list is current for all streams whose turn had ended before the request.
+"""
+
+import asyncio
+import json
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, Literal
+from urllib.parse import quote
+
+from .. import _times
+from .._connection import JSON, Connection, Request
+from .._tasks import is_set_within
+from ..errors import AuthenticationError, ConflictError, GoneError, InvalidRequestError, UnavailableError
+from ..errors import PermissionError as DeniedError
+from .turn import Consumer, Cursor, Turn
+
+# With the longest names, a request stays below its limit of 1 MiB.
+_ACKS_MAX = 500
+# While so many streams wait for their turn, the consumer asks for no more.
+_READY_MAX = 500
+# Beyond this number of failed streams, the oldest pause ends early.
+_FAILED_MAX = 100_000
+
+
+@dataclass(frozen=True)
+class Lease:
+    """The right to work on a wake."""
+
+    endpoint: Literal["ack", "callback"]
+    wake_id: str
+    generation: int
+    token: str
+
+
+class WakeWork:
+    def __init__(self, consumer: Consumer, connection: Connection, seconds: float) -> None:
+        self.consumer = consumer
+        self.connection = connection
+        self.valid_until = 0.0
+        self.is_over = False
+        self._stop_at = time.monotonic() + seconds
+        self._ready: dict[str, Cursor] = {}
+        self._running: dict[str, tuple[Turn, asyncio.Task[None]]] = {}
+        self._acks: dict[str, Cursor] = {}
+        self._after = ""
+        self._refusal: Exception | None = None
+        self._renewal = asyncio.Event()
+        self._hurry = asyncio.Event()
+
+    async def run(self, lease: Lease) -> None:
+        """Returns when the wake is over and no handler runs. It raises `UnavailableError` if the lease is lost."""
+        try:
+            await self._work(lease)
+        except BaseException as error:
+            self.consumer.failed.clear()  # An operator can have moved the cursors.
+            await self._end(cancels_handlers=not isinstance(error, Exception))
+            raise
+        self.is_over = True
+        # After a refusal, the end of a webhook's wake would cause the next one at once.
+        if not self._refusal or lease.endpoint == "ack":
+            with suppress(UnavailableError):  # All work is acknowledged, so a lost lease repeats nothing.
+                await self._send(lease, done=True)
+        if self._refusal:
+            raise self._refusal
+
+    def stop(self) -> None:
+        """Lets each turn end before its next append."""
+        self._stop_at = 0
+
+    def must_yield(self, turn_seconds: float, now: float) -> bool:
+        return now >= self._stop_at or (turn_seconds > _times.CONSUMER_SECONDS and bool(self._ready))
+
+    async def renewed(self) -> bool:
+        while not self.is_over and time.monotonic() >= self.valid_until:
+            self._hurry.set()
+            await self._renewal.wait()
+        return not self.is_over
+
+    def acknowledge(self, cursor: Cursor) -> None:
+        self._acks[cursor.path] = cursor
+
+    async def _work(self, lease: Lease) -> None:
+        failed = self.consumer.failed
+        while True:
+            self._hurry.clear()
+            has_news = await self._exchange(lease)
+            self._renewal.set()
+            self._renewal.clear()
+            self._start_turns()
+            if not self._running and not self._acks:
+                if time.monotonic() >= self._stop_at:
+                    return None
+                if not has_news and not any(cursor.retry_at for cursor in failed.values()):
+                    return failed.clear()
+            if len(self._acks) < _ACKS_MAX:
+                await is_set_within(_times.ACK_SECONDS, self._hurry)
+
+    async def _exchange(self, lease: Lease) -> bool:
+        """Sends one request, and reports whether further streams can be pending."""
+        now = time.monotonic()
+        for cursor in self.consumer.failed.values():
+            if 0 < cursor.retry_at <= now < self._stop_at:
+                cursor.retry_at = 0
+                self.acknowledge(cursor)  # The stream is returned again, unless it was deleted.
+        cursors = [self._acks.pop(path) for path in list(islice(self._acks, _ACKS_MAX))]
+        acks = [{"stream": one.path, "offset": one.offset, "closed": one.closed} for one in cursors]
+        has_room = len(self._ready) < _READY_MAX and now < self._stop_at
+        pending = await self._send(lease, acks=acks, **({} if has_room else {"limit": 0}))
+        if "next" not in pending:
+            raise InvalidRequestError("The cluster is too old. Upgrade all its nodes.")
+        self.valid_until = min(now + pending["lease_ttl_ms"] / 1000, time.monotonic() + _times.CONSUMER_SECONDS)
+        if not has_room:
+            return True
+        self._after = pending["next"]
+        for stream in pending["streams"]:
+            self._add(stream["path"], stream["acked_offset"], is_trimmed=stream.get("trimmed", False))
+        return bool(pending["streams"])
+
+    def _add(self, path: str, offset: str, *, is_trimmed: bool) -> None:
+        if path in self._running or path in self._acks:
+            return
+        known = self.consumer.failed.get(path) or self._ready.get(path)
+        if known and known.offset == offset:
+            if not known.retry_at:
+                self._ready[path] = known
+            return
+        self.consumer.failed.pop(path, None)
+        if is_trimmed:
+            self.consumer.report(GoneError(f"Messages of {path} were removed before the handler got them."))
+        self._ready[path] = Cursor(path, offset)
+
+    def _start_turns(self) -> None:
+        while self._ready and len(self._running) < self.consumer.concurrency and time.monotonic() < self._stop_at:
+            cursor = self._ready.pop(next(iter(self._ready)))
+            turn = Turn(self, cursor)
+            self._running[cursor.path] = turn, asyncio.create_task(self._take_turn(turn, cursor))
+
+    async def _take_turn(self, turn: Turn, cursor: Cursor) -> None:
+        offset, is_done = cursor.offset, False
+        try:
+            is_done = await turn.take()
+        except (AuthenticationError, DeniedError) as error:
+            self._refusal = error
+            self.stop()
+        except Exception as error:
+            self.consumer.report(error)
+        finally:
+            del self._running[cursor.path]
+        if self.is_over:
+            return
+        self.consumer.failed.pop(cursor.path, None)
+        if is_done:
+            self.acknowledge(cursor)
+        else:
+            self._pause(cursor)
+        self._start_turns()
+        # Without progress, an early request could begin a busy loop.
+        if is_done and (cursor.offset != offset or cursor.closed) and not self._ready:
+            self._hurry.set()
+
+    def _pause(self, cursor: Cursor) -> None:
+        failed = self.consumer.failed
+        seconds = min(_times.CONSUMER_SECONDS * (1 << min(cursor.failures, 16)), _times.STREAM_PAUSE_SECONDS_MAX)
+        cursor.retry_at = time.monotonic() + seconds
+        cursor.failures += 1
+        failed[cursor.path] = cursor
+        if len(failed) > _FAILED_MAX:
+            self.acknowledge(failed.pop(next(iter(failed))))
+
+    async def _end(self, *, cancels_handlers: bool) -> None:
+        self.is_over, self.valid_until = True, 0
+        tasks = [task for _, task in self._running.values()]
+        for turn, task in self._running.values():
+            if cancels_handlers or not turn.is_in_handler:
+                task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _send(self, lease: Lease, **fields: object) -> Any:
+        """The connection repeats the request during an outage, which is harmless."""
+        name = self.consumer.name
+        path = f"{subscription_path(self.connection, name)}/{lease.endpoint}"
+        body = json.dumps({"wake_id": lease.wake_id, "generation": lease.generation, "after": self._after, **fields})
+        headers = {**JSON, "Authorization": f"Bearer {lease.token}"}
+        try:
+            return (await self.connection.request(Request("POST", path, headers, body.encode(), has_token=True))).json()
+        except (UnavailableError, ConflictError, AuthenticationError) as cause:
+            text = f"The consumer {name} has lost its lease, so some messages can be repeated. {cause}"
+            raise UnavailableError(text, status=cause.status, reason=cause.reason) from cause
+
+
+def subscription_path(connection: Connection, name: str) -> str:
+    return connection.path_of(f"__ds/subscriptions/{quote(name, safe='')}")
