@@ -79,6 +79,7 @@ PARTS = {
         "public/test_access.py",
         "public/test_client_scenarios.py",
         "public/test_failures.py",
+        "public/test_feeds.py",
         "public/test_jobs.py",
         "public/test_labels.py",
         "public/test_reader.py",

@@ -1,0 +1,4 @@
+import { notify } from "./notify.mjs"
+
+const [user, id, text] = process.argv.slice(2)
+await notify(user, id, text)
