@@ -102,7 +102,7 @@ func baselineStarter(t *testing.T) func(server string) startFunc {
 // comparisons returns the lines for the servers that have a result with both versions.
 func comparisons(row row, all []series) (lines string) {
 	values := row.values
-	if cpu, ok := cpuTimes[row.config.Scenario]; ok {
+	if cpu, ok := cpuTimes[row.config.Scenario]; ok && values[len(values)-1].name != cpu.name {
 		values = append(slices.Clone(values), cpu)
 	}
 	for _, after := range all {

@@ -6,6 +6,8 @@
 //	measure_test.go     measures one load on several servers in alternating rounds
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
 //	search_test.go      how many answers one cluster carries; chats_test.go has its load
+//	ways_test.go        appends with a key, a quota, TLS or a proxy; batched_test.go has those through /v1/appends
+//	wakes_test.go       the cost of a wake
 //	capacity_test.go    the loads that read profiles or metrics
 //	walk_test.go        du and a backup of a million streams
 //	bench_test.go       runs all of this; page_test.go has the text and the tables of the page

@@ -132,6 +132,12 @@ func (s series) ratio(v value, other series) string {
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", s.median(v)/other.median(v), slices.Min(ratios), slices.Max(ratios))
 }
 
+// latencyOf sorts times in milliseconds, and returns their percentiles.
+func latencyOf(times []float64) bench.Latency {
+	slices.Sort(times)
+	return bench.Latency{P50: times[len(times)/2], P99: times[len(times)*99/100]}
+}
+
 // bytesOnDisk syncs all files and returns how many bytes the disk of the servers has written since its start. The
 // counter of a process would be too high, because it includes the unchanged blocks of a large page.
 func bytesOnDisk() float64 {

@@ -112,23 +112,29 @@ func (a answer) due(start time.Time, token int) time.Time {
 	return start.Add(time.Duration(a.FirstMs*float64(time.Millisecond)) + time.Duration(token)*tokenInterval)
 }
 
-// newAnswers returns the same answers in each run. Some words are much more frequent than others, as in a language.
-func newAnswers(count, tokens int) []answer {
-	random := rand.New(rand.NewPCG(1, 2))
-	words := make([][]byte, 4096)
+// newVocabulary returns a function that draws a word. Some words are much more frequent than others, as in a language.
+func newVocabulary(random *rand.Rand) func() string {
+	words := make([]string, 4096)
 	for i := range words {
 		for range 2 + random.IntN(7) {
-			words[i] = append(words[i], 'a'+byte(random.IntN(26)))
+			words[i] += string('a' + rune(random.IntN(26)))
 		}
 	}
 	rank := rand.NewZipf(random, 1.1, 8, uint64(len(words)-1))
+	return func() string { return words[rank.Uint64()] }
+}
+
+// newAnswers returns the same answers in each run.
+func newAnswers(count, tokens int) []answer {
+	random := rand.New(rand.NewPCG(1, 2))
+	word := newVocabulary(random)
 	answers := make([]answer, count)
 	for i := range answers {
 		answers[i] = answer{Name: fmt.Sprint("answers/", i), FirstMs: random.Float64() * float64(tokenInterval.Milliseconds())}
 	}
 	for range tokens {
 		for i := range answers {
-			token := fmt.Sprintf(`{"type":"text-delta","id":"t1","delta":" %s"}`, words[rank.Uint64()])
+			token := fmt.Sprintf(`{"type":"text-delta","id":"t1","delta":" %s"}`, word())
 			answers[i].Tokens = append(answers[i].Tokens, token)
 		}
 	}
@@ -180,12 +186,11 @@ func runPaced(t *testing.T, s running, c bench.Config, prepare prepareFunc) (*be
 			delays = append(delays, r.arrivals[i].Sub(r.due(start, i)).Seconds()*1000)
 		}
 	}
-	slices.Sort(delays)
 	rates := last.perTokenSince(first)
 	rates[diskSpace] = s.storedBytes() / float64(received.Load())
 	return &bench.Result{
 		OK: true, Rates: rates, Server: &bench.Usage{MemoryMax: resident},
-		Latencies: map[string]bench.Latency{"delivery": {P50: delays[len(delays)/2], P99: delays[len(delays)*99/100]}},
+		Latencies: map[string]bench.Latency{"delivery": latencyOf(delays)},
 	}, nil
 }
 

@@ -29,7 +29,7 @@ Each section therefore says when and where it was measured. Do not compare figur
 
 **Compare the ratios.** The absolute values depend on the machine, and the servers share its
 processors and its disk with the client. A cluster runs all its nodes on this machine, without the
-delay of a network. Connections use HTTP/1.1 without TLS or credentials.
+delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless a section says otherwise.
 
 - The servers of a load run in turn, and each round reverses their order. Each run starts a new
   server without data. A result is the median of the rounds.
@@ -140,7 +140,11 @@ func (s section) table(results map[string][]series) string {
 			head = append(head, v.name)
 		}
 	}
-	head = append(head, "Mainstem / this server")
+	if s.variants {
+		head = append(head, "this line / the first")
+	} else {
+		head = append(head, "Mainstem / this server")
+	}
 	if s.costs {
 		head = append(head, "CPU µs per append", "bytes written per appended byte")
 	}
@@ -174,6 +178,9 @@ func (s section) cells(r row, result series, all []series) []string {
 	ratio := ""
 	if ours, found := resultOf(all, oneNode); found && !isMainstem(result.server) {
 		ratio = ours.ratio(r.values[0], result)
+	}
+	if first, found := resultOf(all, r.servers[0]); found && s.variants && result.server != first.server {
+		ratio = result.ratio(r.values[0], first)
 	}
 	return append(cells, ratio, cost("%.0f", result.medianOf(cpuPerAppend)), cost("%.1f", result.medianOf(writtenPerByte)))
 }
@@ -317,6 +324,16 @@ func TestPageShowsMediansAndRatios(t *testing.T) {
 	const other = "| three nodes, 64 writers | 7 |\n"
 	if got := p.updateHeadlines("| one node, 16 writers | 5 |\n" + other); got != "| one node, 16 writers | 2000 appends/s |\n"+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
+	}
+}
+
+func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
+	of := func(server string, cpu float64) series {
+		return series{server: server, samples: []sample{{Result: &bench.Result{Rates: map[string]float64{serverCPU: cpu}}}}}
+	}
+	got := wakesSection().table(map[string][]series{"one wake": {of(fewLinks, 200), of(manyLinks, 300)}})
+	if !strings.Contains(got, "| 200 µs | 0.00 ms |  |\n") || !strings.HasSuffix(got, "| 300 µs | 0.00 ms | 1.50 (1.50 to 1.50) |\n") {
+		t.Errorf("got\n%swant only the ratio 1.50, in the last line", got)
 	}
 }
 

@@ -13,6 +13,7 @@ type section struct {
 	title, text string
 	costs       bool // The table shows the CPU time and the written bytes of appends.
 	columns     bool // Each value has its own column. All rows have the same values.
+	variants    bool // The servers are forms of Mainstem, and the ratios compare each with the first one.
 	rows        []row
 
 	// search replaces the rows, and returns the table. It is empty if the search is incomplete.
@@ -53,6 +54,7 @@ func sections() []section {
 			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower.\n\n" +
 			"A slow fsync hides all other costs, so the ratios depend on the disk. In the loads *in memory*, both servers have\n" +
 			"their data directory on a tmpfs, where an fsync takes almost no time."},
+		waysSection(),
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
 			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
 			"same time, and one reader reads every fourth stream once."},
@@ -66,6 +68,7 @@ func sections() []section {
 		{title: "Creates and memory", rows: append(streamRows(), restRow()), text: "The memory is the highest resident " +
 			"size of the server, except around the pause."},
 		walkSection(),
+		wakesSection(),
 	}
 }
 

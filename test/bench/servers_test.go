@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
 )
 
@@ -28,6 +29,9 @@ type startFunc func(t *testing.T) running
 // starter returns a function that starts a program of Mainstem with the nodes of a server. An empty
 // program means harness.Binary.
 func starter(server, program string, args ...string) startFunc {
+	if at := slices.IndexFunc(ways, func(w way) bool { return w.name == server }); at >= 0 {
+		return func(t *testing.T) running { return ways[at].start(t, program) }
+	}
 	switch server {
 	case oneNode:
 		return func(t *testing.T) running { return startOne(t, program, args...) }
@@ -48,6 +52,8 @@ type running struct {
 	nodes []node // of Mainstem
 	sdk   string // directory of the package that belongs to the program; empty for that of this checkout
 
+	// run measures a load that depends on how the server was started.
+	run func(bench.Config) (*bench.Result, error)
 	// create begins a paced answer in a server with another protocol.
 	create func(answer) (answerWriter, error)
 	// storedBytes returns the size of the data without the log.
@@ -64,6 +70,9 @@ type node struct {
 
 // url returns the address of the first node without a path.
 func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
+
+// addr returns the host and the port of the first node.
+func (r running) addr() string { return strings.TrimPrefix(r.url(), "http://") }
 
 // The names of the servers. The introduction of the page describes them.
 const (
@@ -90,7 +99,7 @@ func servers(dir string) map[string]startFunc {
 		}
 		return startThree(t, slow)
 	}
-	return map[string]startFunc{
+	starts := map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
 		slowDisks:     startSlow,
@@ -99,7 +108,13 @@ func servers(dir string) map[string]startFunc {
 		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },
 		withTier:      starter(withTier, ""),
 		rust:          startRust,
+		fewLinks:      startLinked(1000),
+		manyLinks:     startLinked(1_000_000),
 	}
+	for _, w := range ways {
+		starts[w.name] = starter(w.name, "")
+	}
+	return starts
 }
 
 // base is the path of all streams.
@@ -270,11 +285,12 @@ func startProgram(t *testing.T, name, program string, args ...string) *harness.P
 	return p
 }
 
+const startTimeout = 20 * time.Second
+
 // waitFor waits until a server accepts requests.
 func waitFor(t *testing.T, url, method string) {
 	t.Helper()
-	const timeout = 20 * time.Second
-	harness.Eventually(t, timeout, "a response from "+url, func() error {
+	harness.Eventually(t, startTimeout, "a response from "+url, func() error {
 		r, err := http.NewRequest(method, url, nil)
 		if err != nil {
 			return err

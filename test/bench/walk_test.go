@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -68,18 +67,22 @@ func runWalks(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
 
 // createScattered creates streams whose names have another order than their data.
 func createScattered(t *testing.T, s running, c bench.Config) error {
+	return createStreams(t, s, c, func(int) (name, body string) {
+		id := rand.Text()
+		return "users/" + id[:2] + "/" + id[2:], `["` + strings.Repeat(id, 6) + `"]`
+	})
+}
+
+// createStreams creates c.Streams streams on c.Connections connections.
+func createStreams(t *testing.T, s running, c bench.Config, stream func(n int) (name, body string)) error {
 	var writers errgroup.Group
 	for i := range c.Connections {
-		writers.Go(func() (err error) {
-			w := &streamWriter{url: &url.URL{Host: strings.TrimPrefix(s.url(), "http://")}}
-			if w.connection, err = dial(t, w.url.Host); err != nil {
-				return err
-			}
+		writers.Go(func() error {
+			conn, err := dial(t, s.addr())
 			for n := i; n < c.Streams && err == nil; n += c.Connections {
-				id := rand.Text()
-				w.url.Path = base + "/users/" + id[:2] + "/" + id[2:]
-				if err = w.SetDeadline(time.Now().Add(time.Minute)); err == nil {
-					err = w.request(http.MethodPut, "", `["`+strings.Repeat(id, 6)+`"]`)
+				name, body := stream(n)
+				if err = conn.SetDeadline(time.Now().Add(time.Minute)); err == nil {
+					_, _, err = conn.send(http.MethodPut, base+"/"+name, "", body)
 				}
 			}
 			return err

@@ -78,6 +78,7 @@ func writeAnswer(ctx context.Context, w answerWriter, a answer, start time.Time)
 // client of Redis takes from Redis.
 type connection struct {
 	net.Conn
+	addr    string
 	replies *bufio.Reader
 }
 
@@ -88,7 +89,7 @@ func dial(t *testing.T, addr string) (*connection, error) {
 		return nil, err
 	}
 	t.Cleanup(func() { c.Close() })
-	return &connection{c, bufio.NewReader(c)}, c.SetDeadline(time.Now().Add(pacedTimeout()))
+	return &connection{c, addr, bufio.NewReader(c)}, c.SetDeadline(time.Now().Add(pacedTimeout()))
 }
 
 // streamWriter writes an answer to Mainstem, with the TTL, the lease and the producer that the package uses.
@@ -121,19 +122,25 @@ func (w *streamWriter) post(headers, body string) error {
 }
 
 func (w *streamWriter) request(method, headers, body string) error {
+	_, _, err := w.send(method, w.url.Path, headers, body)
+	return err
+}
+
+// send sends an HTTP request with JSON, and returns the headers and the body of a successful response.
+func (c *connection) send(method, path, headers, body string) (http.Header, []byte, error) {
 	const form = "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n%s\r\n%s"
-	if _, err := fmt.Fprintf(w.Conn, form, method, w.url.Path, w.url.Host, len(body), headers, body); err != nil {
-		return err
+	if _, err := fmt.Fprintf(c.Conn, form, method, path, c.addr, len(body), headers, body); err != nil {
+		return nil, nil, err
 	}
-	response, err := http.ReadResponse(w.replies, nil)
+	response, err := http.ReadResponse(c.replies, nil)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	text, err := io.ReadAll(response.Body)
 	if response.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s %s: %s: %s", method, w.url, response.Status, text)
+		err = fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 	}
-	return err
+	return response.Header, text, err
 }
 
 // withPackage starts a Node.js application that writes all answers through the package. sdk/js/test/answers.bench.ts

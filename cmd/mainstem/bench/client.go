@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ import (
 type client struct {
 	target      target
 	headers     string // lines for each request
+	roots       *x509.CertPool
 	timeout     time.Duration
 	bufferBytes int // of the connection; 16 KiB
 
@@ -55,7 +57,7 @@ func (c *client) connect() (err error) {
 	}
 	if c.target.tls {
 		host, _, _ := net.SplitHostPort(c.target.addr)
-		c.conn = tls.Client(c.conn, &tls.Config{ServerName: host, NextProtos: []string{"http/1.1"}})
+		c.conn = tls.Client(c.conn, &tls.Config{ServerName: host, RootCAs: c.roots, NextProtos: []string{"http/1.1"}})
 	}
 	c.in = bufio.NewReaderSize(c.conn, cmp.Or(c.bufferBytes, 16<<10))
 	return nil

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
@@ -17,6 +18,8 @@ type Config struct {
 	Label    string   // name of the server in the result; the first URL
 	Headers  []string // "Name: value", for each request
 	Pids     []int    // processes of the server on this machine, whose CPU time and memory are measured
+
+	Roots *x509.CertPool // authorities of the targets with TLS; those of the system
 
 	Duration time.Duration // of the measurement; 5 s
 	Warmup   time.Duration // the same load before the measurement; 1 s; negative for none

@@ -101,7 +101,7 @@ func (t *trial) stream(i int) string { return fmt.Sprintf("bench-%s-%d", t.id, i
 
 // client returns a client for one of the targets.
 func (t *trial) client(i int) *client {
-	return &client{target: t.targets[i%len(t.targets)], headers: t.headers, timeout: t.Timeout}
+	return &client{target: t.targets[i%len(t.targets)], headers: t.headers, roots: t.Roots, timeout: t.Timeout}
 }
 
 // forEach calls fn for 0 to n-1 and returns the first error. Each worker has its own client.
