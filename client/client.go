@@ -140,6 +140,7 @@ type request struct {
 	body           []byte
 	canReadLocally bool // A node without a leader can respond from its replica.
 	idempotent     bool // A repetition has no effect if the server has already executed the request.
+	isAppend       bool // The caller must learn of an unknown outcome, also after the last repetition.
 	isLive         bool // The server waits for new data.
 	isOnce         bool // The request is not repeated.
 	keepsToken     bool // The request belongs to a call that has already had its chance of a new token.
@@ -205,13 +206,13 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 			}
 		}
 		if r.isOnce || !r.canRepeat(err) || !p.allows(wait) {
-			return nil, r.finalError(ctx, err)
+			return nil, r.finalError(ctx, err, uncertain)
 		}
 		if c.retrying != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
 			c.retrying(err)
 		}
 		if tasks.Sleep(ctx, wait) != nil {
-			return nil, r.finalError(ctx, err)
+			return nil, r.finalError(ctx, err, uncertain)
 		}
 		uncertain = uncertain || !notExecuted(err)
 	}
@@ -236,6 +237,11 @@ func (c *Client) send(ctx context.Context, r request, turn uint64, moves *watch,
 	res, err := c.sendWatched(req, r, turn, moves)
 	if err != nil {
 		return nil, err
+	}
+	if last := res.Request; last != nil && last.Response != nil && last.Method != r.method {
+		defer res.Body.Close() // The success of this GET says nothing about the write.
+		return nil, &Error{Status: last.Response.StatusCode,
+			Detail: "a redirect has turned a write into a read; use the URL of a node, or let the proxy send status 307 or 308"}
 	}
 	if res.StatusCode >= http.StatusMultipleChoices && res.StatusCode != http.StatusNotModified {
 		defer res.Body.Close()
@@ -267,16 +273,20 @@ func (r request) canRepeat(err error) bool {
 	return e.Status >= http.StatusInternalServerError && r.idempotent
 }
 
-// finalError returns the error of a request that is not repeated again.
-func (r request) finalError(ctx context.Context, err error) error {
+// finalError returns the error of a request that is not repeated again. With uncertain, the server may have
+// executed an earlier attempt.
+func (r request) finalError(ctx context.Context, err error, uncertain bool) error {
 	if ctx.Err() == nil {
 		err = markUnavailable(err)
 	}
 	if r.method == http.MethodPost && !r.idempotent && !notExecuted(err) {
-		return &unknownOutcomeError{err}
+		return &unknownOutcomeError{cause: err}
 	}
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
+	// A conflict is the definite response to a repetition, because the server recognizes a duplicate first.
+	isUnknown := r.isAppend && (!notExecuted(err) || uncertain && !errors.Is(err, ErrConflict))
+	err = cmp.Or(context.Cause(ctx), err)
+	if isUnknown {
+		return &unknownOutcomeError{cause: err, hasProducer: true}
 	}
 	return err
 }

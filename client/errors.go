@@ -62,11 +62,17 @@ var ErrStale = errors.New("the data may be stale: the node has no contact with a
 	"so recent changes may be missing")
 
 // unknownOutcomeError is the error of an append that the server may have executed.
-type unknownOutcomeError struct{ cause error }
+type unknownOutcomeError struct {
+	cause       error
+	hasProducer bool
+}
 
 func (e *unknownOutcomeError) Error() string {
-	return "outcome unknown: the server may or may not have stored the data (" + e.cause.Error() +
-		"); read the stream before you repeat the append, or use a producer"
+	remedy := "read the stream before you repeat the append, or use a producer"
+	if e.hasProducer {
+		remedy = "read the stream, or repeat the append with the same producer, epoch and sequence number"
+	}
+	return "outcome unknown: the server may or may not have stored the data (" + e.cause.Error() + "); " + remedy
 }
 func (e *unknownOutcomeError) Is(target error) bool { return target == ErrOutcomeUnknown }
 func (e *unknownOutcomeError) Unwrap() error        { return e.cause }

@@ -219,8 +219,9 @@ type AppendOptions struct {
 // Append appends data to a stream and returns the new tail. If the content type is application/json,
 // data is one message or an array of messages. Without data, Append can only close the stream.
 //
-// If the outcome is unknown, the error matches ErrOutcomeUnknown. This cannot happen with a Producer
-// while the server responds within the retry timeout.
+// If the outcome is unknown, the error matches ErrOutcomeUnknown. With a Producer, Append repeats the
+// request, and can then return a tail that lies after the appends of other clients. Its outcome remains unknown only
+// if no node responds in time, or if the repetition fails before the server can recognize it, as in a closed stream.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
 	info, err := c.AppendWithInfo(ctx, name, data, options)
 	return info.Next, err
@@ -230,7 +231,7 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
 	onlyCloses := options.Close && len(data) == 0
 	return c.change(ctx, name, request{method: http.MethodPost, header: options.header(), body: data,
-		idempotent: options.Producer != nil || onlyCloses})
+		idempotent: options.Producer != nil || onlyCloses, isAppend: options.Producer != nil})
 }
 
 func (options AppendOptions) header() http.Header {
@@ -244,7 +245,7 @@ func (options AppendOptions) header() http.Header {
 		h.Set("Producer-Epoch", strconv.FormatUint(p.Epoch, 10))
 		h.Set("Producer-Seq", strconv.FormatUint(p.Seq, 10))
 	}
-	if strings.HasPrefix(options.IfMatch, `W/"`) { // Compression, also by a proxy, makes a tag weak.
+	if options.IfMatch == "*" || strings.HasPrefix(options.IfMatch, `W/"`) { // Compression, also by a proxy, makes a tag weak.
 		h.Set("If-Match", options.IfMatch)
 	} else if options.IfMatch != "" {
 		h.Set("If-Match", strconv.Quote(strings.Trim(options.IfMatch, `"`)))
