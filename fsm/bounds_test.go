@@ -45,7 +45,7 @@ const (
 	dropKeys    = stateKeys + 2*4*64           // Storage counts and then deletes up to 64 keys of four kinds.
 	removalKeys = 4 * stream.ForkSourcesMax    // The sources in a largeState have no data.
 	linkKeys    = 6                            // a link with the state of its stream, and one removed link
-	updateKeys  = 3 * subs.ImmediateUpdatesMax // the subscriptions of an append
+	updateKeys  = 4 * subs.ImmediateUpdatesMax // the subscriptions of an append, with their links and queues
 	blockKeys   = 2 * stream.BlockDepthMax     // the folders of a name
 	stepLinks   = 256
 	stepRows    = 4096
@@ -141,6 +141,7 @@ func streamBounds() map[string]bound {
 
 func subscriptionBounds() map[string]bound {
 	const named, search = subs.StreamsMax * linkKeys, 4 * stepLinks * linkKeys
+	const moved = 3 * subs.StreamsMax // a link, and its old and its new entry in the queue
 	searched, linked := firstStreams{"s/", 4 * stepLinks}, firstStreams{"fork/", stepLinks}
 	one := func(random func(*largeState) any) bound { return bound{writes: 1, random: random} }
 	return map[string]bound{
@@ -172,24 +173,30 @@ func subscriptionBounds() map[string]bound {
 			}
 			return c
 		}},
-		"subs.StartWake": {reads: search, visits: searched, writes: stateKeys, random: func(w *largeState) any {
+		"subs.StartWake": {reads: search, visits: searched, writes: stateKeys + moved, random: func(w *largeState) any {
 			return subs.StartWake{Number: w.idle("all").Number, WakeID: "w"}
 		}},
-		"subs.Claim": {reads: search, visits: searched, writes: stateKeys, random: func(w *largeState) any {
+		"subs.Claim": {reads: search, visits: searched, writes: stateKeys + moved, random: func(w *largeState) any {
 			return subs.Claim{ID: w.idle("all").ID, Worker: "worker", WakeID: "w"}
 		}},
 		"subs.Rewind": {reads: stateKeys + updateKeys, writes: linkKeys, records: 2, random: func(w *largeState) any {
 			return subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]}
 		}},
+		"subs.Skip": {reads: stateKeys + updateKeys, writes: linkKeys, records: 2, random: func(w *largeState) any {
+			w.decide(subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]})
+			return subs.Skip{ID: "hook", To: subs.Cursor{Stream: "wide", Offset: w.wideEnds[1]}}
+		}},
+		"subs.RewindAll":  one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
+		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
 		"subs.Release": one(func(w *largeState) any {
 			s := w.awake("all")
 			return subs.Release{Number: s.Number, Token: s.Generation, Generation: s.Generation, WakeID: s.WakeID}
 		}),
-		"subs.RetryDelivery": one(func(w *largeState) any {
+		"subs.RetryDelivery": {reads: 2 * (stateKeys + updateKeys), writes: 1 + 2*3, random: func(w *largeState) any { // The subscription has two links.
 			s := w.awake("hook")
 			w.now++
 			return subs.RetryDelivery{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID}
-		}),
+		}},
 		"subs.Delivered": one(func(w *largeState) any {
 			s := w.awake("hook")
 			return subs.Delivered{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID}

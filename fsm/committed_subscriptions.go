@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -221,9 +222,22 @@ func (m *Machine) SigningKeys() []subs.Key {
 type SubscriptionStats struct {
 	Count                       int
 	Failed                      int
-	Failing                     int         // those of Failed that have work; without work, no delivery would end the failure
-	WakesStarted, LeasesExpired uint64      // since the start of the process
-	OldestPending               stream.Time // 0 if no subscription has pending links
+	Failing                     int                  // those of Failed that have work; without work, no delivery would end the failure
+	WakesStarted, LeasesExpired uint64               // since the start of the process
+	Lagging                     []*subs.Subscription // up to laggingMax with pending links, in the order of LagsSince
+}
+
+// laggingMax limits the subscriptions that metrics name.
+const laggingMax = 10
+
+// addLagging adds a subscription with pending links if it is among the oldest.
+func (stats *SubscriptionStats) addLagging(s *subs.Subscription) {
+	at, _ := slices.BinarySearchFunc(stats.Lagging, s, func(a, b *subs.Subscription) int {
+		return cmp.Or(cmp.Compare(a.LagsSince(), b.LagsSince()), cmp.Compare(a.Number, b.Number))
+	})
+	if at < laggingMax {
+		stats.Lagging = slices.Insert(stats.Lagging[:min(len(stats.Lagging), laggingMax-1)], at, s)
+	}
 }
 
 // SubscriptionStats returns the current values.
@@ -241,12 +255,8 @@ func (m *Machine) SubscriptionStats() SubscriptionStats {
 		if s.Failed && (s.Pending > 0 || s.WakeID != "") {
 			stats.Failing++
 		}
-		since := s.PendingSince
-		if s.WakeID == "" { // The wait for a minimum interval is intended.
-			since = max(since, s.NotBefore)
-		}
-		if s.Pending > 0 && (stats.OldestPending == 0 || since < stats.OldestPending) {
-			stats.OldestPending = since
+		if s.Pending > 0 {
+			stats.addLagging(s)
 		}
 	}
 	return stats

@@ -113,12 +113,12 @@ func (s *subscriptionState) Link(number uint64, name stream.Name) (subs.Link, bo
 
 func (s *subscriptionState) putLink(c subs.LinkChange) {
 	cache := s.linksOf(c.Name)
-	_, had := s.Link(c.Number, c.Name)
+	before, had := s.Link(c.Number, c.Name)
 	s.txn.countLink(c, had)
 	key := linkKey{c.Number, c.Name}
 	change := s.changedLinks[key]
 	if change == nil {
-		change = &linkChange{stored: had}
+		change = &linkChange{stored: had, storedTurn: before.Turn}
 		s.changedLinks[key] = change
 	}
 	change.link, change.removed = c.Link, c.Removed

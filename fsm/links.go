@@ -1,41 +1,75 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
 
 // Links returns the links of a subscription, sorted by stream name. If there are more than limit,
-// it returns only pending links, up to limit.
-func (m *Machine) Links(number uint64, limit int) ([]subs.LinkInfo, error) {
-	var infos []subs.LinkInfo
-	var failed error
-	pendingOnly := false
-	err := m.engine.Linked(number, "", func(name stream.Name) bool {
-		info, ok, err := m.linkInfo(number, name)
-		switch {
-		case err != nil:
-			failed = err
-			return false
-		case !ok || pendingOnly && !info.Pending:
-			return true
-		}
-		infos = append(infos, info)
-		if len(infos) > limit && !pendingOnly {
-			pendingOnly = true
-			infos = pendingOf(infos)
-		}
-		return len(infos) < limit || !pendingOnly
+// it returns only pending links: up to limit from the head of the queue.
+func (m *Machine) Links(number uint64, limit int) (infos []subs.LinkInfo, err error) {
+	s, ok := m.SubscriptionByNumber(number)
+	if !ok {
+		return nil, nil
+	}
+	count := 0
+	err = m.engine.Linked(number, "", func(stream.Name) bool {
+		count++
+		return count <= limit
 	})
-	if failed != nil {
-		err = failed
+	switch {
+	case err != nil:
+	case count <= limit:
+		infos, err = m.searchLinks(number, limit, false)
+	case s.Queue.IsComplete():
+		infos, _, err = m.QueuedLinks(s, 0, limit)
+		slices.SortFunc(infos, func(a, b subs.LinkInfo) int { return cmp.Compare(a.Name, b.Name) })
+	case s.Pending > 0:
+		infos, err = m.searchLinks(number, limit, true)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("links of subscription %d: %w", number, err)
 	}
-	return infos[:min(limit, len(infos))], nil
+	return infos, nil
+}
+
+// searchLinks returns up to limit links in the order of their names.
+func (m *Machine) searchLinks(number uint64, limit int, pendingOnly bool) (infos []subs.LinkInfo, failed error) {
+	err := m.engine.Linked(number, "", func(name stream.Name) bool {
+		info, ok, err := m.Link(number, name)
+		if failed = err; ok && (info.Pending || !pendingOnly) {
+			infos = append(infos, info)
+		}
+		return failed == nil && len(infos) < limit
+	})
+	return infos, cmp.Or(failed, err)
+}
+
+// QueuedLinks reads up to limit entries of the queue of a subscription after a turn. It returns their
+// pending links, and the turn after which the next call continues.
+//
+// It stops at the last turn of s. The database can already have later entries, but the states of their
+// streams may not be published yet, so they would seem not to be pending.
+func (m *Machine) QueuedLinks(s *subs.Subscription, after uint64, limit int) (infos []subs.LinkInfo, next uint64, failed error) {
+	if limit == 0 {
+		return nil, after, nil
+	}
+	next = max(after, s.Queue.Last)
+	err := m.engine.Queue(s.Number, max(after, s.Queue.Head), s.Queue.Last, func(turn uint64, name stream.Name) bool {
+		info, ok, err := m.Link(s.Number, name)
+		if failed = err; ok && info.Pending {
+			infos = append(infos, info)
+		}
+		if limit--; limit == 0 {
+			next = turn
+		}
+		return failed == nil && limit > 0
+	})
+	return infos, next, cmp.Or(failed, err)
 }
 
 // EachLinked calls visit with the names of the streams of a subscription until visit returns false.
@@ -43,9 +77,8 @@ func (m *Machine) EachLinked(number uint64, visit func(stream.Name) bool) error 
 	return m.engine.Linked(number, "", visit)
 }
 
-// linkInfo returns one link with the state of its stream. ok is false if the link was removed in
-// the meantime.
-func (m *Machine) linkInfo(number uint64, name stream.Name) (info subs.LinkInfo, ok bool, err error) {
+// Link returns one link with the state of its stream. ok is false if there is no such link.
+func (m *Machine) Link(number uint64, name stream.Name) (info subs.LinkInfo, ok bool, err error) {
 	encoded, ok, err := m.engine.Link(name, number)
 	if err != nil || !ok {
 		return info, false, err
@@ -59,16 +92,6 @@ func (m *Machine) linkInfo(number uint64, name stream.Name) (info subs.LinkInfo,
 		return info, false, err
 	}
 	return link.Info(name, state, m.subscriptions.feed(name)), true, nil
-}
-
-func pendingOf(infos []subs.LinkInfo) []subs.LinkInfo {
-	pending := infos[:0]
-	for _, info := range infos {
-		if info.Pending {
-			pending = append(pending, info)
-		}
-	}
-	return pending
 }
 
 // EachLinkOf calls visit with the subscriptions of a stream until visit returns false.

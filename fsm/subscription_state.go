@@ -47,9 +47,10 @@ type linkKey struct {
 
 // linkChange is a link that differs from the database.
 type linkChange struct {
-	link    subs.Link
-	removed bool
-	stored  bool // the database contains the link
+	link       subs.Link
+	removed    bool
+	stored     bool   // the database contains the link
+	storedTurn uint64 // the turn of the link in the database
 }
 
 var _ subs.View = (*subscriptionState)(nil)
@@ -203,6 +204,9 @@ func (s *subscriptionState) put(sub *subs.Subscription) {
 		s.addToIndexes(sub)
 	case sub.Deleted && !before.Deleted:
 		s.removeFromIndexes(before)
+	case sub.Config.URL != before.Config.URL:
+		s.txn.countSubscription(before, true)
+		s.txn.countSubscription(sub, false)
 	}
 	s.byNumber[sub.Number] = sub
 	s.changed[sub.Number] = struct{}{}
@@ -239,6 +243,7 @@ func (s *subscriptionState) stage(b *storage.Batch) {
 		case change.stored:
 			b.DeleteLink(key.name, key.number)
 		}
+		change.stageTurn(b, key)
 	}
 	clear(s.changedLinks)
 	for name := range s.feedsChanged {

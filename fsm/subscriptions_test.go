@@ -141,6 +141,13 @@ func (g *generator) command() stream.Command {
 			ack.Acks = append(ack.Acks, subs.Cursor{Stream: l.Name, Offset: l.Tail})
 		}
 	}
+	if g.n.level >= stream.QueueFeatureLevel && len(ack.Acks) > 0 && g.IntN(6) == 0 {
+		ack.Lenient, ack.Acks[0].Offset.Pos = true, ack.Acks[0].Offset.Pos/2
+		return subs.Wrap([]subs.Command{
+			ack, subs.RewindAll{ID: id}, subs.Continue{Number: s.Number}, subs.Skip{ID: id, To: ack.Acks[len(ack.Acks)-1]},
+			subs.Create{ID: g.id(), Config: s.Config, FromStart: true}, subs.SetWebhook{ID: id, URL: "https://h/" + g.wakeID()},
+		}[g.IntN(6)])
+	}
 	return subs.Wrap([]subs.Command{
 		subs.StartWake{Number: s.Number, WakeID: g.wakeID(), Jitter: jitter},
 		subs.StartWake{Number: s.Number, WakeID: g.wakeID(), Jitter: jitter},
@@ -181,13 +188,15 @@ func (n *node) checkCounts() (pending int) {
 		if count != s.Pending {
 			n.t.Fatalf("subscription %s counts %d pending links of %+v", s.ID, s.Pending, links)
 		}
+		n.checkQueue(s, links)
 		pending += int(count)
 		return true
 	})
 	return pending
 }
 
-// The same log is applied in groups of different sizes, with small caches, and with restarts.
+// The same log is applied in groups of different sizes, with small caches, and with restarts. The
+// subscriptions of the first entries have no queue.
 func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
 	for seed := range uint64(6) {
 		one, passes := newNode(t), 0
@@ -195,7 +204,10 @@ func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
 		var logs []*raft.Log
 		var want []any
 		pending, accepted := 0, 0
-		for range 500 {
+		for i := range 500 {
+			if i == 100*int(seed) { // never for the last seed
+				one.level = stream.FeatureLevel
+			}
 			batch := []stream.Command{g.command()}
 			for g.IntN(2) == 0 {
 				batch = append(batch, g.command())
@@ -203,6 +215,7 @@ func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
 			one.now += stream.Time(g.IntN(700))
 			one.index++
 			l := entry(one.index, one.now, batch...)
+			stream.RaiseFeatureLevel(l.Data, one.level)
 			logs = append(logs, l)
 			results := one.Apply(l).([]stream.Result)
 			want = append(want, results)

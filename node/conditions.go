@@ -7,7 +7,6 @@ import (
 	"mainstem/cluster"
 	"mainstem/fsm"
 	"mainstem/internal/conditions"
-	"mainstem/stream"
 )
 
 const (
@@ -65,9 +64,12 @@ func watchSubscriptions(list *conditions.List, now func() time.Time, read func()
 		return clusterFault(n > 0, "subscriptions fail (%d); `mainstem subscription list` shows the reasons", n)
 	})
 	list.Watch(conditions.SubscriptionLag, func() []conditions.Fault {
-		oldest := pending().OldestPending
-		age := time.Duration(stream.TimeOf(now())-oldest) * time.Millisecond
-		return clusterFault(oldest != 0 && age > pendingAgeMax, "a subscription has had unprocessed data for %s", cluster.FormatAge(age))
+		lagging := pending().Lagging
+		if len(lagging) == 0 {
+			return nil
+		}
+		age := lagOf(lagging[0], now())
+		return clusterFault(age > pendingAgeMax, "subscription %q has had unprocessed data for %s", lagging[0].ID, cluster.FormatAge(age))
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 	"mainstem/fsm"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
-	"mainstem/stream"
 )
 
 func TestConditionsOfTimeAndSubscriptionsStartAndEnd(t *testing.T) {
@@ -19,13 +18,13 @@ func TestConditionsOfTimeAndSubscriptionsStartAndEnd(t *testing.T) {
 		watchLogTime(list, func() time.Duration { return ahead }, func() time.Duration { return rewound })
 		watchSubscriptions(list, time.Now, func() fsm.SubscriptionStats { return stats })
 		repair := func() {
-			ahead, rewound, stats = logTimeAheadMax, 0, fsm.SubscriptionStats{Failed: 1, OldestPending: stream.TimeOf(time.Now())}
+			ahead, rewound, stats = logTimeAheadMax, 0, fsm.SubscriptionStats{Failed: 1, Lagging: laggingSince(time.Now())}
 		}
 		for kind, damage := range map[*conditions.Kind]func(){
 			conditions.LogTimeAhead:      func() { ahead = 11 * time.Second },
 			conditions.LogTimeSetBack:    func() { rewound = time.Hour },
 			conditions.SubscriptionsFail: func() { stats.Failing = 1 },
-			conditions.SubscriptionLag:   func() { stats.OldestPending = stream.TimeOf(time.Now().Add(-pendingAgeMax)) },
+			conditions.SubscriptionLag:   func() { stats.Lagging = laggingSince(time.Now().Add(-pendingAgeMax)) },
 		} {
 			conditionstest.Cycle(t, kind, conditionstest.Checked(list), damage, repair)
 		}

@@ -32,6 +32,17 @@ func (b *Batch) DeleteLink(name stream.Name, number uint64) {
 	b.delete(appendLinkedKey(b.key[:0], number, name))
 }
 
+// PutQueueEntry adds a stream to the queue of a subscription.
+func (b *Batch) PutQueueEntry(number, turn uint64, name stream.Name) {
+	b.value = append(b.value[:0], name...)
+	b.put(appendQueueKey(b.key[:0], number, turn), b.value)
+}
+
+// DeleteQueueEntry removes a stream from the queue of a subscription.
+func (b *Batch) DeleteQueueEntry(number, turn uint64) {
+	b.delete(appendQueueKey(b.key[:0], number, turn))
+}
+
 // PutFeed sets the encoded feed of a stream; nil removes it.
 func (b *Batch) PutFeed(name stream.Name, encoded []byte) {
 	b.putOrDelete(encoded != nil, append(append(b.key[:0], prefixFeed), name...), encoded)
@@ -54,6 +65,10 @@ func appendLinkKey(b []byte, name stream.Name, number uint64) []byte {
 
 func appendLinkedKey(b []byte, number uint64, name stream.Name) []byte {
 	return append(appendIncarnation(b, prefixLinked, number), name...)
+}
+
+func appendQueueKey(b []byte, number, turn uint64) []byte {
+	return binary.BigEndian.AppendUint64(appendIncarnation(b, prefixQueue, number), turn)
 }
 
 // EachSubscription calls fn with all subscriptions in the order of their numbers. fn must not
@@ -98,6 +113,21 @@ func (e *Engine) Linked(number uint64, after stream.Name, fn func(name stream.Na
 	lower, upper := keyAfter(appendLinkedKey(nil, number, after)), appendIncarnationEnd(nil, prefixLinked, number)
 	return e.each("list the streams of a subscription", lower, upper, func(key, _ []byte) (bool, error) {
 		return fn(stream.Name(key[9:])), nil
+	})
+}
+
+// Queue calls fn with the entries of the queue of a subscription whose turns are greater than after and at
+// most upTo, in ascending order, until fn returns false.
+func (e *Engine) Queue(number, after, upTo uint64, fn func(turn uint64, name stream.Name) bool) error {
+	if after >= upTo {
+		return nil
+	}
+	lower, upper := appendQueueKey(nil, number, after+1), keyAfter(appendQueueKey(nil, number, upTo))
+	return e.each("read the queue of a subscription", lower, upper, func(key, v []byte) (bool, error) {
+		if len(key) != len(lower) {
+			return false, fmt.Errorf("%w: queue key %x has the wrong length", ErrCorrupt, key)
+		}
+		return fn(binary.BigEndian.Uint64(key[9:]), stream.Name(v)), nil
 	})
 }
 

@@ -13,7 +13,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 10
+	FeatureLevel = 11
 	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
 	// with that level must be able to use everything that this version stores.
 	OldestHeldFeatureLevel = 9
@@ -44,6 +44,8 @@ const (
 	TailNotesFeatureLevel = 9
 	// roomForClosesFeatureLevel lets a full store accept a close that adds labels or a producer.
 	roomForClosesFeatureLevel = 9
+	// QueueFeatureLevel added the queue of the pending streams of a subscription, and more commands for its cursors.
+	QueueFeatureLevel = 11
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -52,6 +54,9 @@ var ErrNewerLevel = errors.New("written by a newer version of mainstem")
 // ExtendedSubscriptionVersion is the first byte of each SubscriptionCommand that needs
 // PositionsFeatureLevel.
 const ExtendedSubscriptionVersion = 2
+
+// QueueSubscriptionVersion is the first byte of each SubscriptionCommand that needs QueueFeatureLevel.
+const QueueSubscriptionVersion = 3
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
@@ -82,6 +87,9 @@ func fieldsFeatureLevel(c Command) byte {
 	case SubscriptionCommand:
 		if len(c.Encoded) > 0 && c.Encoded[0] == ExtendedSubscriptionVersion {
 			return PositionsFeatureLevel
+		}
+		if len(c.Encoded) > 0 && c.Encoded[0] == QueueSubscriptionVersion {
+			return QueueFeatureLevel
 		}
 	case TierCommand:
 		return tierFeatureLevel

@@ -53,7 +53,7 @@ func (a *API) NeedsManage(c *request.Context) ([]request.Permission, error) {
 // needsCreate also requires the permissions for an existing subscription with this ID, because the
 // response contains it.
 func (a *API) needsCreate(c *request.Context, id subs.ID) ([]request.Permission, error) {
-	config, err := a.configOf(c)
+	config, err := a.creationOf(c)
 	if err != nil {
 		return nil, err
 	}
@@ -147,9 +147,9 @@ func (a *API) Audit(c *request.Context) (name string, attrs []any) {
 		name = "create subscription"
 	case method == http.MethodDelete && action == "":
 		name = "delete subscription"
-	case method == http.MethodDelete, method == http.MethodPost && action == "streams":
+	case method == http.MethodDelete, method == http.MethodPost && (action == "streams" || action == "webhook"):
 		name = "change subscription"
-	case method == http.MethodPost && (action == "wake" || action == "rewind"):
+	case method == http.MethodPost && (action == "wake" || action == "rewind" || action == "skip"):
 		name = action + " subscription"
 	}
 	return name, nil

@@ -2,6 +2,7 @@ package subscriptions
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -29,23 +30,34 @@ type subscriptionRequest struct {
 	// Extensions of the protocol.
 	WakeOn      []string `json:"wake_on"`
 	MinInterval int64    `json:"min_interval_ms"`
+	From        string   `json:"from"`
+}
+
+// creation is a parsed subscriptionRequest.
+type creation struct {
+	subs.Config
+	fromStart bool
 }
 
 // create responds to PUT (§6.2). It links existing streams in several commands, because each
-// command links a limited number, and responds after the last one.
+// command links a limited number, and responds after the last one. A link at the start does not
+// depend on its time, so such a request need not wait for all.
 func (a *API) create(c *request.Context, id subs.ID) error {
-	config, err := a.configOf(c)
+	q, err := a.creationOf(c)
 	if err != nil {
 		return err
 	}
-	ctx := c.Ctx()
+	ctx, config, steps := c.Ctx(), &q.Config, math.MaxInt
+	if q.fromStart {
+		steps = awaitedStepsMax
+	}
 	if err := a.checkRoomForWake(c, config); err != nil {
 		if _, missing := a.find(ctx, id); missing != nil { // A repeated request gets its usual result.
 			return err
 		}
 	}
 	owner, quota := a.quotaOf(c)
-	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota}
+	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota, FromStart: q.fromStart}
 	done, err := a.admitGrowth(c, id, config, config.Streams)
 	if err != nil {
 		return err
@@ -55,10 +67,8 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	if err != nil {
 		return a.explainTooMany(c, &cmd, err)
 	}
-	for step := out; step.More; {
-		if step, err = a.submitInBulk(c, subs.Continue{Number: out.Number}); err != nil {
-			return err
-		}
+	if err := a.continueSteps(c, out, steps); err != nil {
+		return err
 	}
 	sub, err := a.find(ctx, id)
 	if err != nil {
@@ -71,11 +81,7 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	return a.writeSubscription(c, status, sub)
 }
 
-func (a *API) parseConfig(c *request.Context) (config subs.Config, err error) {
-	var q subscriptionRequest
-	if err := parseJSON(c, &q); err != nil {
-		return config, err
-	}
+func (a *API) parseConfig(q *subscriptionRequest) (config subs.Config, err error) {
 	var rejection *subs.Rejection
 	if config.Kind, rejection = subs.ParseKind(q.Type); rejection != nil {
 		return config, rejection
@@ -377,11 +383,18 @@ func (a *API) removeStream(c *request.Context, id subs.ID, escaped string) error
 	return c.WriteNoContent()
 }
 
-// configOf returns the configuration in the body of a PUT.
-func (a *API) configOf(c *request.Context) (*subs.Config, error) {
-	return request.ParseOnce(c, func(c *request.Context) (*subs.Config, error) {
-		config, err := a.parseConfig(c)
-		return &config, err
+// creationOf returns the body of a PUT.
+func (a *API) creationOf(c *request.Context) (*creation, error) {
+	return request.ParseOnce(c, func(c *request.Context) (*creation, error) {
+		var q subscriptionRequest
+		if err := parseJSON(c, &q); err != nil {
+			return nil, err
+		}
+		if q.From != "" && q.From != "now" && q.From != "start" {
+			return nil, invalidRequest(`from is unknown; use "start" or "now"`)
+		}
+		config, err := a.parseConfig(&q)
+		return &creation{config, q.From == "start"}, err
 	})
 }
 

@@ -23,6 +23,10 @@ type Database interface {
 	// Links returns the linked streams of a subscription. If there are more than limit, it returns
 	// only those with pending data.
 	Links(number uint64, limit int) ([]subs.LinkInfo, error)
+	// QueuedLinks returns up to limit pending streams after a turn, and the turn for the next call.
+	QueuedLinks(s *subs.Subscription, after uint64, limit int) (links []subs.LinkInfo, next uint64, err error)
+	// Link returns one linked stream. ok is false if there is no such link.
+	Link(number uint64, name stream.Name) (link subs.LinkInfo, ok bool, err error)
 	// EachLinked visits the streams of a subscription until visit returns false.
 	EachLinked(number uint64, visit func(stream.Name) bool) error
 	// EachLinkOf visits the subscriptions of a stream until visit returns false.
@@ -56,10 +60,11 @@ const subscriptionBodyMax = 1 << 20
 //	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory
 //	PUT, GET       shownStreamsMax streams
 //	claim          claimedStreamsMax streams
+//	ack, callback  claimedStreamsMax streams
 //	all others     a constant size
 //
-// The check of permissions and a response with streams each need one pass over the links of one
-// subscription; see links.
+// The check of permissions and a response with streams each read twice as many links at most. Only a
+// subscription without a complete subs.Queue needs a pass over all its links.
 type API struct {
 	Replica        *replica.Replica
 	Subscriptions  Database // nil if subscriptions are disabled
@@ -131,6 +136,10 @@ func (a *API) Serve(c *request.Context) error {
 		return post(a.wake)
 	case "rewind":
 		return post(a.rewind)
+	case "skip":
+		return post(a.skip)
+	case "webhook":
+		return post(a.setWebhook)
 	case "release":
 		return post(a.release)
 	}
@@ -207,6 +216,18 @@ func parseJSON(c *request.Context, into any) error {
 // submitInBulk is submit for a command that changes the links of a subscription.
 func (a *API) submitInBulk(c *request.Context, cmd subs.Command) (subs.Outcome, error) {
 	return request.InBulk(c, func(ctx context.Context) (subs.Outcome, error) { return a.submit(ctx, cmd) })
+}
+
+// awaitedStepsMax is the number of steps for which a rewind or a creation from the start waits. They
+// cover shownStreamsMax streams.
+const awaitedStepsMax = 40
+
+// continueSteps proposes up to limit of the steps that follow a command. The leader proposes the others.
+func (a *API) continueSteps(c *request.Context, out subs.Outcome, limit int) (err error) {
+	for step := out; step.More && limit > 0 && err == nil; limit-- {
+		step, err = a.submitInBulk(c, subs.Continue{Number: out.Number})
+	}
+	return err
 }
 
 // submit proposes a command about subscriptions and returns its outcome. The error is a

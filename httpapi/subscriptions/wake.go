@@ -3,8 +3,10 @@ package subscriptions
 import (
 	"cmp"
 	"net/http"
+	"strconv"
 	"strings"
 
+	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -13,7 +15,7 @@ import (
 
 // claimedStreamsMax limits the streams in the response to a claim. If there are more, only those
 // with pending data are returned.
-const claimedStreamsMax = 1000
+const claimedStreamsMax = subs.StreamsMax
 
 // wakeRequest is the body of callback, ack and release (§7.1, §7.2).
 type wakeRequest struct {
@@ -26,6 +28,10 @@ type wakeRequest struct {
 		Closed bool   `json:"closed"` // an extension of the protocol
 	} `json:"acks"`
 	Done bool `json:"done"`
+
+	// Extensions of the protocol: the worker wants up to Limit streams that follow After in the queue.
+	After *string `json:"after"`
+	Limit *int    `json:"limit"`
 }
 
 type claimBody struct {
@@ -39,6 +45,14 @@ type claimBody struct {
 type ackBody struct {
 	OK       bool `json:"ok"`
 	NextWake bool `json:"next_wake"`
+}
+
+// queueBody is the response to an acknowledgement with after.
+type queueBody struct {
+	ackBody
+	Streams  []subs.StreamBody `json:"streams"`
+	Next     uint64            `json:"next,string"`
+	LeaseTTL int64             `json:"lease_ttl_ms"`
 }
 
 // claim responds to POST of claim (§7.2). The worker gets the lease of a pull-wake subscription.
@@ -87,12 +101,16 @@ func (a *API) claim(c *request.Context, id subs.ID) error {
 	if err != nil {
 		return err
 	}
-	body := claimBody{WakeID: out.WakeID, Generation: out.Generation, Token: token,
-		Streams: make([]subs.StreamBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds()}
+	return c.WriteJSON(http.StatusOK, claimBody{WakeID: out.WakeID, Generation: out.Generation, Token: token,
+		Streams: streamBodies(links), LeaseTTL: sub.Config.LeaseTTL.Milliseconds()})
+}
+
+func streamBodies(links []subs.LinkInfo) []subs.StreamBody {
+	bodies := make([]subs.StreamBody, len(links))
 	for i, l := range links {
-		body.Streams[i] = l.Body()
+		bodies[i] = l.Body()
 	}
-	return c.WriteJSON(http.StatusOK, body)
+	return bodies
 }
 
 // callback responds to POST of callback by the receiver of a webhook (§7.1).
@@ -114,11 +132,38 @@ func (a *API) acknowledge(c *request.Context, id subs.ID, kind subs.Kind) error 
 	if cmd.Acks, err = q.cursors(sub.Config.WakeOn); err != nil {
 		return err
 	}
-	out, err := a.submit(c.Ctx(), cmd)
+	cmd.Lenient = q.After != nil
+	after, limit, err := q.page(sub)
 	if err != nil {
 		return err
 	}
+	out, err := a.submit(c.Ctx(), cmd)
+	switch {
+	case err != nil:
+		return err
+	case cmd.Lenient && !q.Done:
+		return a.writeQueue(c, id, sub.Number, after, limit)
+	}
 	return c.WriteJSON(http.StatusOK, ackBody{OK: true, NextWake: out.Pending})
+}
+
+// writeQueue responds to an acknowledgement with the streams that follow a turn.
+func (a *API) writeQueue(c *request.Context, id subs.ID, number, after uint64, limit int) error {
+	sub, err := a.find(c.Ctx(), id)
+	if err != nil {
+		return err
+	}
+	if sub.Number != number { // The token is not valid for a new subscription with this ID.
+		return &subs.Rejection{Code: subs.SubscriptionNotFound}
+	}
+	body, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (queueBody, error) {
+		links, next, err := a.Subscriptions.QueuedLinks(sub, after, limit)
+		return queueBody{ackBody{OK: true}, streamBodies(links), next, sub.Config.LeaseTTL.Milliseconds()}, err
+	})
+	if err != nil {
+		return err
+	}
+	return c.WriteJSON(http.StatusOK, body)
 }
 
 // release responds to POST of release (§7.2). The worker returns its lease.
@@ -192,53 +237,16 @@ func (q *wakeRequest) cursors(wakeOn subs.WakeOn) (list []subs.Cursor, err error
 	return list, nil
 }
 
-// canWake reports whether a wake waits for its next delivery or for a claim.
-func canWake(s *subs.Subscription) bool { return s.Phase == subs.Retrying || s.Phase == subs.Announced }
-
-// wake responds to POST of wake, which is an extension for operators. It ends the waiting wake without moving a
-// cursor. The leader then starts a new wake as soon as the minimum interval permits it.
-func (a *API) wake(c *request.Context, id subs.ID) error {
-	ctx := c.Ctx()
-	s, err := a.find(ctx, id)
-	if err != nil {
-		return err
+// page returns the part of the queue that a worker asks for.
+func (q *wakeRequest) page(sub *subs.Subscription) (after uint64, limit int, err error) {
+	if q.After == nil {
+		return 0, 0, nil
 	}
-	if !canWake(s) {
-		return &subs.Rejection{Code: subs.NoPendingWork,
-			Detail: "no wake waits for a retry or a claim; see the state of the subscription in the list"}
+	if after, err = strconv.ParseUint(cmp.Or(*q.After, "0"), 10, 64); err != nil || after > sub.Queue.Last {
+		return 0, 0, invalidRequest(`after is unknown; use the member next of the last response, or "" for all pending streams`)
 	}
-	end := subs.Ack{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID,
-		Endpoint: s.Config.Kind, Token: s.Generation, Done: true}
-	if _, err := a.submit(ctx, end); err != nil {
-		return err
+	if limit = *cmp.Or(q.Limit, new(claimedStreamsMax)); limit < 0 || limit > claimedStreamsMax {
+		return 0, 0, invalidRequest("limit is out of range; use a whole number from 0 to 1000")
 	}
-	return c.WriteNoContent()
-}
-
-// rewind responds to POST of rewind, which is an extension for operators. It moves one cursor back.
-func (a *API) rewind(c *request.Context, id subs.ID) error {
-	var q struct {
-		Stream string `json:"stream"`
-		Offset string `json:"offset"`
-	}
-	if err := parseJSON(c, &q); err != nil {
-		return err
-	}
-	name, rejection := subs.ParsePath(q.Stream)
-	if rejection != nil {
-		return rejection
-	}
-	cmd := subs.Rewind{ID: id, Stream: name}
-	if q.Offset != "-1" {
-		to, err := stream.ParseOffset(q.Offset)
-		if err != nil {
-			return &subs.Rejection{Code: subs.InvalidOffset,
-				Detail: "offset is missing or malformed; use a Stream-Next-Offset of the stream, or -1 for its start"}
-		}
-		cmd.To = &to
-	}
-	if _, err := a.submit(c.Ctx(), cmd); err != nil {
-		return err
-	}
-	return c.WriteNoContent()
+	return after, limit, nil
 }

@@ -16,7 +16,7 @@ const (
 	leaseReserveDivisor = 10
 	// wakeStreamsMax limits the streams in the body of a wake. If the subscription has more, the
 	// body contains only streams with pending data.
-	wakeStreamsMax = 1000
+	wakeStreamsMax = subs.StreamsMax
 
 	keyWarningInterval = time.Minute
 )

@@ -289,6 +289,15 @@ func (v view) LinksOf(name stream.Name, above uint64, limit int) (list []subs.St
 	}
 	return list
 }
+func (v view) Queue(number, after, upTo uint64, limit int) (entries []subs.QueueEntry) {
+	for name, l := range v.links[number] {
+		if after < l.Turn && l.Turn <= upTo {
+			entries = append(entries, subs.QueueEntry{Turn: l.Turn, Name: name})
+		}
+	}
+	slices.SortFunc(entries, func(a, b subs.QueueEntry) int { return int(a.Turn) - int(b.Turn) })
+	return entries[:min(limit, len(entries))]
+}
 func (v view) LinkedStreams(number uint64, after stream.Name, limit int) (names []stream.Name) {
 	for _, name := range slices.Sorted(maps.Keys(v.links[number])) {
 		if name > after && len(names) < limit {

@@ -22,6 +22,12 @@ func CheckCommand(b []byte) error {
 		return checkNames(c.Stream)
 	case Rewind:
 		return checkNames(c.Stream)
+	case Skip:
+		return checkNames(c.To.Stream)
+	case SetWebhook:
+		if rej := CheckURL(c.URL); rej != nil {
+			return rej
+		}
 	case Ack:
 		for _, a := range c.Acks {
 			if err := checkNames(a.Stream); err != nil {

@@ -75,14 +75,15 @@ func (s *Subscription) markClose(l Link) Link {
 // recordClose stores the result of markClose for an existing link.
 func (d *decision) recordClose(name stream.Name, l StreamLink) {
 	if s := d.view.SubscriptionByNumber(l.Number); s != nil && s.markClose(l.Link) != l.Link {
-		d.change.Links = append(d.change.Links, LinkChange{Number: l.Number, Name: name, Link: s.markClose(l.Link)})
+		link, _ := d.link(l.Number, name) // It can have a new turn.
+		d.change.Links = append(d.change.Links, LinkChange{Number: l.Number, Name: name, Link: s.markClose(link)})
 	}
 }
 
 // acknowledgesClose reports whether a valid cursor also acknowledges the close of its stream. A close
 // without data does not move the tail, so the tail alone is sufficient only if the wake has reported
-// the close. The response of a webhook states this in each cursor.
-func (d *decision) acknowledgesClose(s *Subscription, l Link, c Cursor, webhookResponse bool) bool {
+// the close. The response of a webhook and a lenient acknowledgement state this in each cursor.
+func (d *decision) acknowledgesClose(s *Subscription, l Link, c Cursor, isStated bool) bool {
 	state := d.view.Stream(c.Stream)
 	if l.WakeOn == OnAppend || !state.Closed {
 		return false
@@ -91,5 +92,5 @@ func (d *decision) acknowledgesClose(s *Subscription, l Link, c Cursor, webhookR
 		return false
 	}
 	return c.Closed ||
-		!webhookResponse && l.ClosedDuring != s.Generation && d.view.Feed(c.Stream).counted(s.Number, state).Closed
+		!isStated && l.ClosedDuring != s.Generation && d.view.Feed(c.Stream).counted(s.Number, state).Closed
 }

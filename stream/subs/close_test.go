@@ -200,7 +200,10 @@ func TestOnlyExtensionsNeedTheNewFeatureLevel(t *testing.T) {
 	commands := sampleCommands()
 	for i, c := range commands {
 		want := byte(stream.OldestFeatureLevel)
-		if i >= len(commands)-4 {
+		switch {
+		case i >= len(commands)-5:
+			want = stream.QueueFeatureLevel
+		case i >= len(commands)-5-4:
 			want = stream.PositionsFeatureLevel
 		}
 		if got := stream.RequiredFeatureLevel(Wrap(c)); got != want {

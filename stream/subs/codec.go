@@ -40,16 +40,23 @@ func AppendCommand(b []byte, c Command) []byte {
 // versionOf returns the first byte of an encoded command, from which package stream derives its
 // feature level.
 func versionOf(c Command) byte {
-	extended := false
+	extended, queued := false, false
 	switch c := c.(type) {
 	case Create:
 		extended = c.Config.WakeOn != OnAppend || c.Config.MinInterval != 0
+		queued = c.FromStart
 	case Ack:
 		extended = slices.ContainsFunc(c.Acks, func(a Cursor) bool { return a.Closed })
+		queued = c.Lenient
 	case Rewind:
 		extended = true
+	case RewindAll, Skip, SetWebhook:
+		queued = true
 	}
-	if extended {
+	switch {
+	case queued:
+		return stream.QueueSubscriptionVersion
+	case extended:
 		return stream.ExtendedSubscriptionVersion
 	}
 	return version
@@ -60,7 +67,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errMalformed
 	}
-	if b[0] != version && b[0] != stream.ExtendedSubscriptionVersion {
+	if b[0] < version || b[0] > stream.QueueSubscriptionVersion {
 		return nil, unknownVersion(b[0])
 	}
 	c, err := decodeKind(commandKind(b[1]), b[2:])
@@ -104,6 +111,12 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		return decode[UpdateSubscriptions](body)
 	case kindRewind:
 		return decode[Rewind](body)
+	case kindRewindAll:
+		return decode[RewindAll](body)
+	case kindSkip:
+		return decode[Skip](body)
+	case kindSetWebhook:
+		return decode[SetWebhook](body)
 	}
 	return nil, fmt.Errorf("subs: this version of mainstem does not support command kind %d; "+
 		"start the version that wrote it, or upgrade this node", kind)
@@ -192,6 +205,7 @@ const (
 	linkExplicit     = 1 << iota
 	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
 	linkIgnoresAppends
+	linkHasTurn // Turn is the last number
 )
 
 var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
@@ -202,11 +216,17 @@ func AppendLink(b []byte, l Link) []byte {
 	if l.Explicit {
 		flags |= linkExplicit
 	}
+	if l.Turn != 0 {
+		flags |= linkHasTurn
+	}
 	b = append(b, linkVersion, flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
 	b = binary.AppendUvarint(b, l.Acked.Pos)
 	if l.WakeOn != OnAppend {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, l.AckedClose), l.ClosedDuring)
+	}
+	if l.Turn != 0 {
+		b = binary.AppendUvarint(b, l.Turn)
 	}
 	return b
 }
@@ -216,14 +236,17 @@ func DecodeLink(b []byte) (Link, error) {
 	if len(b) < 2 || b[0] != linkVersion {
 		return Link{}, errMalformed
 	}
-	wakeOn := slices.Index(linkFlags[:], b[1]&^linkExplicit)
+	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasTurn))
 	if wakeOn < 0 {
 		return Link{}, errMalformed
 	}
 	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
-	fields := []*uint64{&l.Acked.Incarnation, &l.Acked.Pos, &l.AckedClose, &l.ClosedDuring}
-	if l.WakeOn == OnAppend {
-		fields = fields[:2]
+	fields := append(make([]*uint64, 0, 5), &l.Acked.Incarnation, &l.Acked.Pos)
+	if l.WakeOn != OnAppend {
+		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
+	}
+	if b[1]&linkHasTurn != 0 {
+		fields = append(fields, &l.Turn)
 	}
 	rest := b[2:]
 	for _, field := range fields {

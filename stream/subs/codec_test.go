@@ -52,6 +52,9 @@ func sampleCommands() []Command {
 			WakeOn: OnClose, MinInterval: time.Minute}},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at, true}}, WebhookResponse: true},
 		Rewind{"s", "a", &at}, Rewind{ID: "s", Stream: "a"},
+		RewindAll{"s"}, Skip{"s", Cursor{"a", at, true}}, SetWebhook{"s", "https://h/"},
+		Ack{Number: 9, Generation: 3, WakeID: "w_1", Lenient: true},
+		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
 	}
 }
 
@@ -61,7 +64,8 @@ func sampleSubscription() *Subscription {
 		BaseURL: "https://x", CreatedAt: epoch, Owner: "key a", Generation: 4, WakeID: "w_2", Phase: Retrying,
 		Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
-		LinkedUpTo: "a/c", Deleted: true}
+		LinkedUpTo: "a/c", Deleted: true,
+		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7}}
 }
 
 func TestEncodingsAreGolden(t *testing.T) {
@@ -83,9 +87,11 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	released := sampleSubscription() // as 0.1.0 stores it
+	withoutQueue := sampleSubscription() // as 0.4.0 stores it
+	withoutQueue.FirstURL, withoutQueue.FromStart, withoutQueue.Queue = "", false, Queue{}
+	released := *withoutQueue // as 0.1.0 stores it
 	released.NotBefore = 0
-	for _, s := range []*Subscription{released, sampleSubscription()} {
+	for _, s := range []*Subscription{&released, withoutQueue, sampleSubscription()} {
 		b := AppendSubscription(nil, s)
 		if got, err := DecodeSubscription(b); err != nil || !reflect.DeepEqual(got, s) {
 			t.Fatalf("got %+v, %v", got, err)
@@ -107,7 +113,8 @@ func TestEncodingsAreGolden(t *testing.T) {
 		line(b)
 	}
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
-		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3}} {
+		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
+		{Turn: 300}, {WakeOn: OnClose, AckedClose: 7, Turn: 2}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)

@@ -16,6 +16,16 @@ type Create struct {
 	BaseURL string // base URL of the streams that the client used
 	Owner   string `json:",omitempty"` // the client, for Quota.PerClient
 	Quota   Quota  `json:",omitzero"`
+	// FromStart makes the data of the existing streams pending. It is not part of the configuration.
+	FromStart bool `json:",omitempty"`
+}
+
+// SetWebhook changes the URL of a webhook.
+//
+// Bound: one subscription.
+type SetWebhook struct {
+	ID  ID
+	URL string
 }
 
 // Quota limits the number of subscriptions; 0 means no limit. It is part of the commands, so that
@@ -65,8 +75,8 @@ type Cursor struct {
 
 // Ack moves cursors. It also extends the lease, or ends the wake (§7.1, §7.2).
 //
-// Bound: one subscription, and StreamsMax links with the states of their streams. It reads the record
-// before each cursor, but no record twice.
+// Bound: one subscription, and StreamsMax links with the states of their streams, and the first entry of the queue.
+// It reads the record before each cursor, but no record twice.
 type Ack struct {
 	Number          uint64
 	Endpoint        Kind   `json:",omitempty"` // the kind whose endpoint was called; 0 for WebhookResponse
@@ -76,6 +86,7 @@ type Ack struct {
 	Acks            []Cursor `json:",omitempty"`
 	Done            bool     `json:",omitempty"`
 	WebhookResponse bool     `json:",omitempty"` // sent in the response of a webhook; invalid cursors are ignored
+	Lenient         bool     `json:",omitempty"` // the cursors have the rules of a WebhookResponse
 }
 
 // Release ends a claim before its lease expires (§7.2).
@@ -90,8 +101,9 @@ type Release struct {
 
 // StartWake starts a wake if the subscription has pending links and no wake in flight.
 //
-// Bound: one subscription and the stream.Append of an event. It reads pendingSearchMax times
-// streamsPerCommand streams, each with its state and up to ImmediateUpdatesMax+2 links.
+// Bound: one subscription and the stream.Append of an event. It moves up to StreamsMax links in the queue, and reads
+// as many further entries. Without a queue, it reads pendingSearchMax times streamsPerCommand streams instead.
+// Each stream counts with its state and up to ImmediateUpdatesMax+2 links.
 type StartWake struct {
 	Number uint64
 	WakeID string
@@ -100,7 +112,7 @@ type StartWake struct {
 
 // RetryDelivery is proposed before a failed delivery of a webhook is repeated.
 //
-// Bound: one subscription.
+// Bound: that of StartWake.
 type RetryDelivery struct {
 	Number     uint64
 	Generation uint64
@@ -136,7 +148,7 @@ type ExpireLease struct {
 }
 
 // Continue processes a limited number of streams of a subscription that is being created or
-// deleted.
+// deleted, or whose queue is Filling or Rewinding.
 //
 // Bound: one subscription, and streamsPerCommand streams, each with its state and up to
 // ImmediateUpdatesMax+2 links.
@@ -172,6 +184,9 @@ const (
 	kindPutKey
 	kindUpdateSubscriptions
 	kindRewind
+	kindRewindAll
+	kindSkip
+	kindSetWebhook
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -190,6 +205,9 @@ func (Continue) kind() commandKind            { return kindContinue }
 func (PutKey) kind() commandKind              { return kindPutKey }
 func (UpdateSubscriptions) kind() commandKind { return kindUpdateSubscriptions }
 func (Rewind) kind() commandKind              { return kindRewind }
+func (RewindAll) kind() commandKind           { return kindRewindAll }
+func (Skip) kind() commandKind                { return kindSkip }
+func (SetWebhook) kind() commandKind          { return kindSetWebhook }
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {

@@ -103,12 +103,7 @@ func (c *Config) Normalise() *Rejection {
 	switch c.Kind {
 	case Webhook:
 		c.WakeStream = ""
-		if c.URL == "" {
-			return invalid("a webhook subscription requires webhook.url")
-		}
-		if len(c.URL) > urlBytesMax || !utf8.ValidString(c.URL) {
-			return invalid("webhook.url is longer than 2048 bytes or not valid UTF-8")
-		}
+		return CheckURL(c.URL)
 	case PullWake:
 		c.URL = ""
 		if c.WakeStream == "" {
@@ -120,6 +115,17 @@ func (c *Config) Normalise() *Rejection {
 		}
 	default:
 		return invalid(`the type is missing; use "webhook" or "pull-wake"`)
+	}
+	return nil
+}
+
+// CheckURL checks that the URL of a webhook can be stored.
+func CheckURL(url string) *Rejection {
+	switch {
+	case url == "":
+		return invalid("a webhook subscription requires webhook.url")
+	case len(url) > urlBytesMax || !utf8.ValidString(url):
+		return invalid("webhook.url is longer than 2048 bytes or not valid UTF-8")
 	}
 	return nil
 }

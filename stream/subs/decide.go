@@ -32,6 +32,9 @@ type View interface {
 	// LinkedStreams returns up to limit streams that a subscription is linked to, in the order of
 	// their names, beginning after a name.
 	LinkedStreams(number uint64, after stream.Name, limit int) []stream.Name
+	// Queue returns up to limit entries of the queue of a subscription, in order. Their turns are greater
+	// than after, and at most upTo.
+	Queue(number, after, upTo uint64, limit int) []QueueEntry
 	// MatchingSubscriptions returns up to limit subscriptions whose pattern matches name and whose
 	// number is greater than above.
 	MatchingSubscriptions(name stream.Name, above uint64, limit int) []uint64
@@ -136,6 +139,12 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out = d.updateSubscriptions(cmd)
 	case Rewind:
 		out, rej = d.rewind(cmd)
+	case RewindAll:
+		out, rej = d.rewindAll(cmd)
+	case Skip:
+		out, rej = d.skip(cmd)
+	case SetWebhook:
+		out, rej = d.setWebhook(cmd)
 	default:
 		panic(fmt.Sprintf("subs: no rule for %T", cmd))
 	}
@@ -183,6 +192,7 @@ func (d *decision) edit(number uint64) *Subscription {
 	}
 	next := *s
 	next.limitTimes(d.now)
+	d.beginQueue(&next)
 	if d.edited == nil {
 		d.edited = map[uint64]*Subscription{}
 	}
@@ -219,8 +229,14 @@ func (d *decision) link(number uint64, name stream.Name) (Link, bool) {
 // setLink adds or replaces a link and updates the number of pending links.
 func (d *decision) setLink(s *Subscription, name stream.Name, l Link) {
 	before, had := d.link(s.Number, name)
-	d.countPending(s, name, had && d.isPending(s.Number, name, before), d.isPending(s.Number, name, l))
-	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Link: l})
+	isPending := d.isPending(s.Number, name, l)
+	d.countPending(s, name, had && d.isPending(s.Number, name, before), isPending)
+	d.putLink(s, name, l, isPending)
+}
+
+// putLink stores a link that is already counted, and updates its place in the queue.
+func (d *decision) putLink(s *Subscription, name stream.Name, l Link, isPending bool) {
+	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Link: s.Queue.place(l, isPending)})
 }
 
 // unlink removes a link and updates the number of pending links.
@@ -249,10 +265,14 @@ func (d *decision) countPending(s *Subscription, name stream.Name, before, after
 	}
 }
 
-// linkAtTail adds a link for which the existing data and an earlier close are not delivered.
-func (d *decision) linkAtTail(s *Subscription, name stream.Name, explicit bool) {
+// addLink adds a link. The existing data and an earlier close are delivered only if fromStart is true.
+func (d *decision) addLink(s *Subscription, name stream.Name, explicit, fromStart bool) {
 	l := Link{Explicit: explicit, WakeOn: s.Config.WakeOn}
-	if state := d.view.Stream(name); state != nil && !state.SoftDeleted {
+	switch state := d.view.Stream(name); {
+	case state == nil || state.SoftDeleted:
+	case fromStart:
+		l.Acked = state.EarliestOffset()
+	default:
 		l.Acked = state.Tail()
 		if state.Closed && l.WakeOn != OnAppend {
 			l.AckedClose = state.Incarnation
@@ -266,7 +286,7 @@ func (d *decision) linkAtTail(s *Subscription, name stream.Name, explicit bool) 
 const pendingSearchMax = 4
 
 // pendingStream returns the stream that a wake event names. It returns a pending stream if the
-// search finds one, or else the stream that became pending last. The claim lists all pending
+// search finds one, or else the stream that became pending last. The claim lists the pending
 // streams.
 func (d *decision) pendingStream(s *Subscription) stream.Name {
 	isPending := func(name stream.Name) bool {
@@ -275,6 +295,11 @@ func (d *decision) pendingStream(s *Subscription) stream.Name {
 	}
 	if s.Trigger != "" && isPending(s.Trigger) {
 		return s.Trigger
+	}
+	if s.Queue.IsComplete() {
+		for _, first := range d.view.Queue(s.Number, s.Queue.Head, s.Queue.Last, 1) {
+			return first.Name
+		}
 	}
 	after := stream.Name("")
 	for range pendingSearchMax {

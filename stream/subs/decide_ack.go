@@ -15,11 +15,15 @@ func (d *decision) ack(c Ack) (Outcome, *Rejection) {
 	}
 	// All cursors are checked before one is moved. If a stream occurs twice, its second cursor is
 	// checked against the first.
-	moves, rej := d.checkCursors(s, c.Acks, c.WebhookResponse)
+	moves, rej := d.checkCursors(s, c.Acks, c.WebhookResponse || c.Lenient)
 	if rej != nil {
 		return Outcome{}, rej
 	}
+	if s.Queue.State != NoQueue && s.Pending > 0 && !c.Done {
+		d.advanceHead(s)
+	}
 	for _, m := range moves {
+		m.link.Turn = 0 // A link that is still pending goes to the end of the queue.
 		d.setLink(s, m.name, m.link)
 	}
 	out := Outcome{Number: s.Number, Generation: s.Generation}
@@ -48,7 +52,7 @@ func (d *decision) checkToken(s *Subscription, endpoint Kind, token uint64) *Rej
 	return nil
 }
 
-// cursorMove is a valid change of a cursor.
+// cursorMove is a link after an acknowledgement.
 type cursorMove struct {
 	name stream.Name
 	link Link
@@ -80,6 +84,8 @@ func (d *decision) checkCursors(s *Subscription, acks []Cursor, lenient bool) ([
 			return nil, &Rejection{Code: InvalidOffset,
 				Detail: "the acknowledgement of stream " + quote(string(c.Stream)) +
 					" was rejected, and no cursor has moved: " + reason}
+		case l.Turn != 0 && d.view.Stream(c.Stream).Exists(d.now):
+			moves = append(moves, cursorMove{c.Stream, l}) // The worker needs the valid cursor.
 		}
 	}
 	return moves, nil

@@ -1,15 +1,16 @@
 package subs
 
+import "cmp"
+
 // streamsPerCommand is the maximum number of streams that one Continue processes.
 const streamsPerCommand = 256
 
 // create implements §6.2. If the subscription has a pattern, Continue commands link the existing
-// streams later. An append to a stream that is not linked yet links it at the tail before the
+// streams later. An append to a stream that is not linked yet links it as they would have done before the
 // append, so the result is the same as if all streams had been linked at once.
 func (d *decision) create(c Create) (Outcome, *Rejection) {
-	hash := c.Config.Hash()
 	if s := d.view.SubscriptionByID(c.ID); s != nil {
-		if s.Hash != hash {
+		if !s.hasConfig(c.Config) {
 			return Outcome{}, &Rejection{Code: SubscriptionAlreadyExists}
 		}
 		return Outcome{Number: s.Number, More: s.Linking}, nil
@@ -24,12 +25,14 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		ID:        c.ID,
 		Number:    d.view.LastAllocated() + 1,
 		Config:    c.Config,
-		Hash:      hash,
+		Hash:      c.Config.Hash(),
 		BaseURL:   c.BaseURL,
 		CreatedAt: d.now,
 		Owner:     c.Owner,
 		Linking:   c.Config.Pattern != "",
+		FromStart: c.Config.Pattern != "" && c.FromStart,
 	}
+	d.beginQueue(s)
 	if !d.view.HasRoom(s.UsedBytes() + LinkBytes(c.Config.Streams...)) {
 		return Outcome{}, &Rejection{Code: StoreFull}
 	}
@@ -37,7 +40,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	d.change.Allocated = s.Number
 	d.change.Subscriptions = append(d.change.Subscriptions, s)
 	for _, name := range c.Config.Streams {
-		d.linkAtTail(s, name, true)
+		d.addLink(s, name, true, c.FromStart)
 	}
 	if s.Config.Kind == PullWake && d.isConverted() {
 		d.unlinkPatterns(s.Config.WakeStream)
@@ -85,7 +88,7 @@ func (d *decision) addStreams(c AddStreams) (Outcome, *Rejection) {
 		l, had := d.link(s.Number, name)
 		switch {
 		case !had:
-			d.linkAtTail(s, name, true)
+			d.addLink(s, name, true, false)
 		case !l.Explicit:
 			l.Explicit = true
 			d.setLink(s, name, l)
@@ -116,8 +119,27 @@ func (d *decision) removeStream(c RemoveStream) (Outcome, *Rejection) {
 	return Outcome{Number: s.Number}, nil
 }
 
-// continueSubscription processes the next streams of a subscription that is being created or
-// deleted.
+// setWebhook changes the URL of a webhook. A wake that waits for a retry ends, so that the next one goes
+// to the new URL at once. A receiver that has a wake can finish it.
+func (d *decision) setWebhook(c SetWebhook) (Outcome, *Rejection) {
+	s, rej := d.editByID(c.ID)
+	switch {
+	case rej != nil:
+		return Outcome{}, rej
+	case s.Config.Kind != Webhook:
+		return Outcome{}, invalid("the subscription is of type pull-wake, so it has no webhook")
+	case s.Config.URL == c.URL:
+		return Outcome{Number: s.Number}, nil
+	}
+	s.FirstURL, s.Config.URL = cmp.Or(s.FirstURL, s.Config.URL), c.URL
+	if s.Phase == Retrying {
+		s.endWake()
+	}
+	s.resetFailures()
+	return Outcome{Number: s.Number}, nil
+}
+
+// continueSubscription processes the next streams of a subscription.
 func (d *decision) continueSubscription(c Continue) Outcome {
 	s := d.view.SubscriptionByNumber(c.Number)
 	switch {
@@ -127,6 +149,8 @@ func (d *decision) continueSubscription(c Continue) Outcome {
 		return d.removeLinks(s)
 	case s.Linking:
 		return d.linkExisting(d.edit(c.Number))
+	case s.Queue.IsWalking():
+		return d.walkLinks(d.edit(c.Number))
 	}
 	return Outcome{Number: c.Number}
 }
@@ -157,11 +181,11 @@ func (d *decision) linkExisting(s *Subscription) Outcome {
 			continue
 		}
 		if state := d.view.Stream(name); state != nil && state.Exists(d.now) {
-			d.linkAtTail(s, name, false)
+			d.addLink(s, name, false, s.FromStart)
 		}
 	}
 	if len(names) < streamsPerCommand {
-		s.Linking, s.LinkedUpTo = false, ""
+		s.Linking, s.LinkedUpTo, s.FromStart = false, "", false
 	}
-	return Outcome{Number: s.Number, More: s.Linking}
+	return Outcome{Number: s.Number, More: s.hasSteps()}
 }

@@ -12,8 +12,69 @@ type Rewind struct {
 	To     *stream.Offset `json:",omitempty"` // nil for the first offset that can be read
 }
 
-func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
+// RewindAll is a Rewind of all cursors to the start. Continue moves them. No wake begins until it has
+// moved the last one.
+//
+// Bound: one subscription.
+type RewindAll struct{ ID ID }
+
+// Skip moves a cursor forward without a worker. It ends the wake in flight, whose worker would go on
+// with the skipped data.
+//
+// Bound: that of an Ack with one cursor.
+type Skip struct {
+	ID ID
+	To Cursor
+}
+
+func (d *decision) rewindAll(c RewindAll) (Outcome, *Rejection) {
 	s, rej := d.editByID(c.ID)
+	if rej != nil {
+		return Outcome{}, rej
+	}
+	s.endWake()
+	s.Queue.State, s.Queue.WalkedUpTo = Rewinding, ""
+	return Outcome{Number: s.Number, More: true}, nil
+}
+
+// editCursors is editByID for a command that moves one cursor. A running RewindAll could undo the move.
+func (d *decision) editCursors(id ID) (*Subscription, *Rejection) {
+	s, rej := d.editByID(id)
+	if rej == nil && s.Queue.State == Rewinding {
+		return nil, &Rejection{Code: InvalidOffset, Detail: "the whole subscription is being rewound; try again later"}
+	}
+	return s, rej
+}
+
+func (d *decision) skip(c Skip) (Outcome, *Rejection) {
+	s, rej := d.editCursors(c.ID)
+	if rej != nil {
+		return Outcome{}, rej
+	}
+	l, linked := d.link(s.Number, c.To.Stream)
+	reason := "the subscription is not linked to it"
+	if linked {
+		reason = d.cursorError(l, c.To)
+	}
+	if reason != "" {
+		return Outcome{}, CursorNotMoved(c.To.Stream, reason)
+	}
+	l.Acked = c.To.Offset
+	if d.acknowledgesClose(s, l, c.To, true) {
+		l.AckedClose = d.view.Stream(c.To.Stream).Incarnation
+	}
+	d.setLink(s, c.To.Stream, l)
+	s.endWake()
+	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
+}
+
+// CursorNotMoved returns the rejection of a Rewind or a Skip.
+func CursorNotMoved(name stream.Name, reason string) *Rejection {
+	return &Rejection{Code: InvalidOffset, Detail: "the cursor of stream " + quote(string(name)) + " has not moved: " + reason}
+}
+
+func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
+	s, rej := d.editCursors(c.ID)
 	if rej != nil {
 		return Outcome{}, rej
 	}
@@ -31,8 +92,7 @@ func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
 		reason, l.Acked = d.rewindError(l, state, *c.To), *c.To
 	}
 	if reason != "" {
-		return Outcome{}, &Rejection{Code: InvalidOffset,
-			Detail: "the cursor of stream " + quote(string(c.Stream)) + " has not moved: " + reason}
+		return Outcome{}, CursorNotMoved(c.Stream, reason)
 	}
 	l.AckedClose = 0
 	d.setLink(s, c.Stream, l)

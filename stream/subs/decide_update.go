@@ -87,7 +87,13 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 	for _, l := range links {
 		remove := ended && !l.Link.Explicit
 		wasPending := l.Link.isPending(before.counted(l.Number, u.Before), u.Before)
-		d.recount(u.Name, l, wasPending, !remove && l.Link.isPending(ends, u.After))
+		isPending := !remove && l.Link.isPending(ends, u.After)
+		d.recount(u.Name, l, wasPending, isPending)
+		if ended && wasPending && isPending && l.Link.Turn != 0 { // A worker must learn of the new stream.
+			if s := d.edit(l.Number); s != nil {
+				d.requeue(s, u.Name)
+			}
+		}
 		if !remove && u.Closes() {
 			d.recordClose(u.Name, l)
 		}

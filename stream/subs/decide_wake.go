@@ -9,12 +9,13 @@ import (
 // startWake starts a wake, or changes nothing if none is due.
 func (d *decision) startWake(c StartWake) Outcome {
 	s := d.edit(c.Number)
-	if s == nil || s.WakeID != "" || s.Pending == 0 || max(s.NextAttempt, s.NotBefore) > d.now {
+	if s == nil || s.WakeID != "" || s.Pending == 0 || s.Queue.State == Rewinding || max(s.NextAttempt, s.NotBefore) > d.now {
 		return Outcome{Number: c.Number}
 	}
 	if s.Config.Kind == Webhook {
 		s.startWake(d.now, c.WakeID, Sending)
 		s.extendLease(d.now)
+		d.rotateQueue(s)
 	} else if !d.announce(s, c.WakeID) {
 		s.scheduleRetry(d.now, c.Jitter)
 		return Outcome{Number: c.Number}
@@ -77,6 +78,8 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 	case s.Holder != "":
 		return Outcome{}, &Rejection{Code: AlreadyClaimed, Holder: s.Holder, Generation: s.Generation,
 			Detail: "worker " + quote(s.Holder) + " has claimed the subscription; wait until its lease ends"}
+	case s.Queue.State == Rewinding:
+		return Outcome{}, &Rejection{Code: NoPendingWork, Detail: "the subscription is being rewound; wait for the next wake"}
 	case s.Pending == 0:
 		return Outcome{}, &Rejection{Code: NoPendingWork}
 	case s.WakeID == "" && s.NotBefore > d.now:
@@ -91,6 +94,7 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 	}
 	s.Phase, s.Holder = Claimed, c.Worker
 	s.extendLease(d.now)
+	d.rotateQueue(s)
 	return Outcome{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID, WakeStarted: true}, nil
 }
 
@@ -141,6 +145,7 @@ func (d *decision) retryDelivery(c RetryDelivery) (Outcome, *Rejection) {
 	}
 	s.Phase, s.NextAttempt = Sending, 0
 	s.extendLease(d.now)
+	d.rotateQueue(s)
 	return Outcome{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID, WakeStarted: true}, nil
 }
 

@@ -3,8 +3,8 @@
 //
 // A subscription is a durable position in one or more streams. A link connects it to one stream and
 // stores its cursor: the offset up to which a worker has processed the stream. A link is pending
-// while the stream has data after the cursor; [WakeOn] can add or substitute its close. If a
-// subscription has pending links and no worker, the leader starts a wake. The number of the wake is
+// while the stream has data after the cursor; [WakeOn] can add or substitute its close. Pending links wait in a [Queue].
+// If a subscription has pending links and no worker, the leader starts a wake. The number of the wake is
 // its generation. A webhook subscription sends the wake to a URL. A pull-wake subscription appends it
 // to a stream, from which a worker claims it. The worker holds a lease, acknowledges cursors, and ends
 // the wake:

@@ -138,11 +138,15 @@ func (d *decision) linkMatch(number uint64, name stream.Name, begin uint64, to E
 // linkByPattern adds the link to a stream that has changed from position begin on.
 func (d *decision) linkByPattern(s *Subscription, name stream.Name, state *stream.State, begin uint64, to Ends) {
 	l := Link{WakeOn: s.Config.WakeOn, Acked: state.OffsetAt(begin)}
+	if s.FromStart && state.Incarnation < s.Number { // No Continue has reached the stream yet.
+		l.Acked = state.EarliestOffset()
+	}
 	if to.Closed {
 		l = s.markClose(l)
 	}
-	d.countPending(s, name, false, l.isPending(to, state))
-	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Link: l})
+	isPending := l.isPending(to, state)
+	d.countPending(s, name, false, isPending)
+	d.putLink(s, name, l, isPending)
 }
 
 // recount updates the pending links of a subscription if the state of its link has changed.
@@ -152,5 +156,8 @@ func (d *decision) recount(name stream.Name, l StreamLink, before, after bool) {
 	}
 	if s := d.edit(l.Number); s != nil {
 		d.countPending(s, name, before, after)
+		if s.Queue.State != NoQueue {
+			d.putLink(s, name, l.Link, after)
+		}
 	}
 }

@@ -7,6 +7,7 @@ type Link struct {
 	Explicit bool          // requested by name; the pattern can match the stream as well
 	WakeOn   WakeOn        // of the subscription, so that an append needs only the link
 	Acked    stream.Offset // the cursor: data up to this offset is processed
+	Turn     uint64        // the place in the Queue; 0 for none
 
 	// These fields are 0 with OnAppend.
 	AckedClose   uint64 // the incarnation whose close is processed
@@ -22,11 +23,16 @@ func (l Link) isPending(e Ends, s *stream.State) bool {
 	if closed := l.WakeOn != OnAppend && e.Closed && l.AckedClose != s.Incarnation; closed || l.WakeOn == OnClose {
 		return closed
 	}
+	return e.of(l) > l.position(s)
+}
+
+// position returns the position of the cursor in a stream.
+func (l Link) position(s *stream.State) uint64 {
 	pos, at := s.Locate(l.Acked)
 	if at != stream.InStream { // the cursor is from an older incarnation
-		pos = 0
+		return 0
 	}
-	return e.of(l) > pos
+	return pos
 }
 
 // StreamLink is a link with the number of its subscription.
@@ -44,6 +50,7 @@ type LinkInfo struct {
 	Tail     stream.Offset // the zero offset if the stream does not exist
 	Closed   bool
 	Pending  bool
+	Trimmed  bool // data after the cursor was removed
 }
 
 // Info returns the link with the state of its stream. s is nil if the stream does not exist.
@@ -51,6 +58,7 @@ func (l Link) Info(name stream.Name, s *stream.State, f Feed) LinkInfo {
 	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s)}
 	if s != nil && !s.SoftDeleted {
 		info.Resume, info.Tail, info.Closed = l.resume(s), s.Tail(), s.Closed
+		info.Trimmed = s.IsTrimmed() && l.position(s) < s.Earliest
 	}
 	return info
 }
@@ -76,7 +84,10 @@ type StreamBody struct {
 	AckedOffset string `json:"acked_offset"`
 	TailOffset  string `json:"tail_offset"`
 	HasPending  bool   `json:"has_pending"`
-	Closed      bool   `json:"closed,omitempty"` // an extension of the protocol
+
+	// Extensions of the protocol.
+	Closed  bool `json:"closed,omitempty"`
+	Trimmed bool `json:"trimmed,omitempty"`
 }
 
 // Body returns the JSON form of the link.
@@ -84,6 +95,7 @@ func (l LinkInfo) Body() StreamBody {
 	return StreamBody{
 		Path: string(l.Name), LinkType: l.Type(),
 		AckedOffset: l.Resume.String(), TailOffset: l.Tail.String(), HasPending: l.Pending, Closed: l.Closed,
+		Trimmed: l.Trimmed,
 	}
 }
 

@@ -12,11 +12,11 @@ const (
 	linkFixedBytes         = 32
 )
 
-// UsedBytes returns the size of a subscription without its links; see stream.Usage. It never changes.
+// UsedBytes returns the size of a subscription without its links; see stream.Usage. Only SetWebhook changes it.
 func (s *Subscription) UsedBytes() uint64 {
 	c := &s.Config
 	return uint64(subscriptionFixedBytes + len(s.ID) + len(s.BaseURL) + len(s.Owner) +
-		len(c.Pattern) + len(c.URL) + len(c.WakeStream) + len(c.Description))
+		len(c.Pattern) + len(c.URL) + len(s.FirstURL) + len(c.WakeStream) + len(c.Description))
 }
 
 // LinkBytes returns the size of the links to streams; see stream.Usage. A link stores the name twice.

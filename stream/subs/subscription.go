@@ -1,6 +1,7 @@
 package subs
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -25,7 +26,8 @@ type Subscription struct {
 	ID        ID
 	Number    uint64 // allocated by Create and never reused
 	Config    Config // without Streams, which are stored as links
-	Hash      string // hash of the complete configuration
+	Hash      string // hash of the complete configuration at the creation
+	FirstURL  string `json:",omitempty"` // the URL in Hash, if SetWebhook has changed it
 	BaseURL   string // base URL of the streams that the creator used
 	CreatedAt stream.Time
 	Owner     string `json:",omitempty"` // the client that created it, if a quota applied
@@ -43,9 +45,11 @@ type Subscription struct {
 	Pending      uint64      `json:",omitempty"` // number of links with data after their cursor
 	PendingSince stream.Time `json:",omitempty"`
 	Trigger      stream.Name `json:",omitempty"` // the stream that became pending last
+	Queue        Queue       `json:",omitzero"`
 
 	Linking    bool        `json:",omitempty"` // existing streams are still being linked by pattern
 	LinkedUpTo stream.Name `json:",omitempty"` // the last stream that was checked for this
+	FromStart  bool        `json:",omitempty"` // while Linking: the existing streams are linked at their start
 	Deleted    bool        `json:",omitempty"` // the links are still being removed
 }
 
@@ -56,6 +60,26 @@ func (s *Subscription) Pattern() (p Pattern, ok bool) {
 	}
 	p, rej := ParsePattern(s.Config.Pattern)
 	return p, rej == nil
+}
+
+// hasConfig reports whether c is the configuration of the subscription. The hash cannot follow a new
+// URL, because it also covers the streams of the creation.
+func (s *Subscription) hasConfig(c Config) bool {
+	isSameURL := c.URL == s.Config.URL
+	c.URL = cmp.Or(s.FirstURL, c.URL)
+	return isSameURL && c.Hash() == s.Hash
+}
+
+// hasSteps reports whether the subscription needs a Continue.
+func (s *Subscription) hasSteps() bool { return s.Deleted || s.Linking || s.Queue.IsWalking() }
+
+// LagsSince returns the time since which the subscription has pending links, or 0 if it has none. The
+// wait for a minimum interval is intended, so the time can be in the future.
+func (s *Subscription) LagsSince() stream.Time {
+	if s.Pending > 0 && s.WakeID == "" {
+		return max(s.PendingSince, s.NotBefore)
+	}
+	return s.PendingSince
 }
 
 // Status returns the status of §6.3.
@@ -93,7 +117,7 @@ const (
 // only the end of the lease is due, because the node that started the delivery reports its result.
 func (s *Subscription) NextTask() (task Task, at stream.Time) {
 	switch {
-	case s.Deleted || s.Linking:
+	case s.hasSteps():
 		return TaskContinue, 0
 	case s.WakeID == "":
 		if s.Pending > 0 {
@@ -175,7 +199,7 @@ func (s *Subscription) addPending(now stream.Time, name stream.Name) {
 func (s *Subscription) removePending() {
 	s.Pending--
 	if s.Pending == 0 {
-		s.PendingSince, s.Trigger = 0, ""
+		s.PendingSince, s.Trigger, s.Queue.Head = 0, "", s.Queue.Last
 	}
 }
 

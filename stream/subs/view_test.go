@@ -105,6 +105,16 @@ func (w *testView) LinkedStreams(number uint64, after stream.Name, limit int) (n
 	return names
 }
 
+func (w *testView) Queue(number, after, upTo uint64, limit int) (entries []QueueEntry) {
+	for name := range w.links {
+		if l, _ := w.Link(number, name); after < l.Turn && l.Turn <= upTo {
+			entries = append(entries, QueueEntry{l.Turn, name})
+		}
+	}
+	slices.SortFunc(entries, func(a, b QueueEntry) int { return cmp.Compare(a.Turn, b.Turn) })
+	return entries[:min(limit, len(entries))]
+}
+
 func (w *testView) StreamsAfter(prefix string, after stream.Name, limit int) (names []stream.Name) {
 	for _, name := range slices.Sorted(maps.Keys(w.streams)) {
 		if name > after && strings.HasPrefix(string(name), prefix) && len(names) < limit {
@@ -180,7 +190,7 @@ func (w *testView) apply(c *Change) {
 	w.check()
 }
 
-// check compares the number of pending links of each subscription with its links.
+// check compares the number of pending links and the queue of each subscription with its links.
 func (w *testView) check() {
 	w.t.Helper()
 	for number, s := range w.subs {
@@ -189,8 +199,13 @@ func (w *testView) check() {
 		}
 		var pending uint64
 		for name := range w.links {
-			if l, ok := w.Link(number, name); ok && l.isPending(w.feeds[name].counted(number, w.streams[name]), w.streams[name]) {
+			l, ok := w.Link(number, name)
+			isPending := ok && l.isPending(w.feeds[name].counted(number, w.streams[name]), w.streams[name])
+			if isPending {
 				pending++
+			}
+			if isQueued := l.Turn > s.Queue.Head; isQueued != isPending {
+				w.t.Fatalf("subscription %s has the queue %+v, and the link %+v to %s is pending: %t", s.ID, s.Queue, l, name, isPending)
 			}
 		}
 		if s.Pending != pending {

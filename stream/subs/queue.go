@@ -1,0 +1,125 @@
+package subs
+
+import (
+	"math"
+
+	"mainstem/stream"
+)
+
+// Queue orders the pending links of a subscription, so that a wake reads no other links. Each
+// pending link has a turn, which is its place in the queue. A turn is never used twice.
+type Queue struct {
+	State      QueueState
+	WalkedUpTo stream.Name `json:",omitempty"` // the last link that Filling or Rewinding has visited
+
+	// No link has a turn up to Head. Reads begin after it, and so do not pass the removed entries.
+	Head   uint64 `json:",omitempty"`
+	Listed uint64 `json:",omitempty"` // the last wake has listed the links up to this turn
+	Last   uint64 `json:",omitempty"` // the last turn that a link got
+}
+
+// QueueState is stored: only add states at the end.
+type QueueState uint8
+
+const (
+	NoQueue   QueueState = iota // no command at stream.QueueFeatureLevel has used the subscription
+	Filling                     // Continue adds the links that were pending before the queue existed
+	Rewinding                   // Continue moves all cursors to the start; no wake begins
+	Ready
+)
+
+// QueueEntry is a pending link in a Queue.
+type QueueEntry struct {
+	Turn uint64
+	Name stream.Name
+}
+
+// IsWalking reports whether Continue visits the links.
+func (q *Queue) IsWalking() bool { return q.State == Filling || q.State == Rewinding }
+
+// IsComplete reports whether the queue can replace a search of all links.
+func (q *Queue) IsComplete() bool { return q.State == Rewinding || q.State == Ready }
+
+// place returns a link with a turn if it is pending, and otherwise without one.
+func (q *Queue) place(l Link, isPending bool) Link {
+	switch {
+	case !isPending:
+		l.Turn = 0
+	case l.Turn == 0 && q.State != NoQueue:
+		q.Last++
+		l.Turn = q.Last
+	}
+	return l
+}
+
+// beginQueue gives a subscription its queue as soon as all members support it.
+func (d *decision) beginQueue(s *Subscription) {
+	switch {
+	case s.Queue.State != NoQueue || d.view.FeatureLevel() < stream.QueueFeatureLevel:
+	case s.Pending > 0:
+		s.Queue.State = Filling
+	default:
+		s.Queue.State = Ready
+	}
+}
+
+// requeue moves a link to the end of the queue if it has a turn.
+func (d *decision) requeue(s *Subscription, name stream.Name) {
+	if l, ok := d.link(s.Number, name); ok && l.Turn != 0 {
+		l.Turn = 0
+		d.putLink(s, name, l, true)
+	}
+}
+
+// rotateQueue is called before a wake lists the first StreamsMax links. It moves the links to the end
+// that the previous wake has listed in vain, so that streams that always fail keep no others out.
+func (d *decision) rotateQueue(s *Subscription) {
+	q := &s.Queue
+	if q.State != Ready {
+		return
+	}
+	waiting, last := []QueueEntry(nil), q.Last
+	if s.Pending > StreamsMax {
+		waiting = d.view.Queue(s.Number, max(q.Head, q.Listed), last, StreamsMax)
+	}
+	for _, e := range d.view.Queue(s.Number, q.Head, q.Listed, StreamsMax) {
+		d.requeue(s, e.Name)
+	}
+	q.Head = max(q.Head, q.Listed)
+	switch {
+	case s.Pending <= StreamsMax:
+		q.Listed = q.Last
+	case len(waiting) == StreamsMax:
+		q.Listed = waiting[StreamsMax-1].Turn
+	default: // The moved links fill the list.
+		q.Listed = last + uint64(StreamsMax-len(waiting))
+	}
+}
+
+// advanceHead lets the head follow a worker that keeps its wake. Call it before links change.
+func (d *decision) advanceHead(s *Subscription) {
+	for _, first := range d.view.Queue(s.Number, s.Queue.Head, math.MaxUint64, 1) {
+		s.Queue.Head = first.Turn - 1
+	}
+}
+
+// walkLinks visits the next links of a subscription that is Filling or Rewinding.
+func (d *decision) walkLinks(s *Subscription) Outcome {
+	q := &s.Queue
+	names := d.view.LinkedStreams(s.Number, q.WalkedUpTo, streamsPerCommand)
+	for _, name := range names {
+		q.WalkedUpTo = name
+		before, _ := d.link(s.Number, name)
+		l := before
+		if state := d.view.Stream(name); q.State == Rewinding && state != nil && !state.SoftDeleted {
+			l.Acked, l.AckedClose = state.EarliestOffset(), 0
+		}
+		if l != before || l.Turn == 0 && d.isPending(s.Number, name, l) {
+			d.setLink(s, name, l)
+		}
+	}
+	if len(names) < streamsPerCommand {
+		q.State, q.WalkedUpTo = Ready, ""
+	}
+	return Outcome{Number: s.Number, More: q.IsWalking()}
+}
