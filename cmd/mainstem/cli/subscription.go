@@ -26,14 +26,14 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "subscription",
 		Short: "Create, inspect and delete subscriptions",
-		Long: "Create, inspect and delete subscriptions, and move their cursors back.\n\n" +
+		Long: "Create, inspect and delete subscriptions, and move their cursors.\n\n" +
 			adminTokenHelp,
 	}
 	s.addFlags(cmd)
 	cmd.PersistentFlags().StringVar(&s.basePath, "stream-base-path", streamPath,
 		"`PATH` of the streams on the server")
 	cmd.AddCommand(
-		s.createCommand(), s.rewindCommand(),
+		s.createCommand(), s.rewindCommand(), s.skipCommand(), s.setWebhookCommand(),
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },

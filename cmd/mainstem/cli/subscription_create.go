@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -13,9 +12,9 @@ import (
 
 // subscriptionCreation holds the flags of `mainstem subscription create`.
 type subscriptionCreation struct {
-	pattern, webhook, wakeStream, description string
-	streams, wakeOn                           []string
-	minInterval, lease                        time.Duration
+	pattern, webhook, wakeStream, description, from string
+	streams, wakeOn                                 []string
+	minInterval, lease                              time.Duration
 }
 
 func (s *subscriptionCommands) createCommand() *cobra.Command {
@@ -23,8 +22,8 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create ID", Short: "Create a subscription", Args: argCount(1, 1), SuggestFor: []string{"add", "new"},
 		Long: "Create a subscription that calls a webhook, or that appends events for workers to a wake stream. " +
-			"It reports later changes of its streams. The command also succeeds if the subscription exists with the " +
-			"same configuration.",
+			"It reports later changes of its streams, and with --from start also their existing data. The command also succeeds " +
+			"if the subscription exists with the same configuration.",
 		Example: "  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
 			"    --webhook https://example.com/hook\n" +
 			"  mainstem subscription create jobs --pattern 'jobs/*' --wake-stream wake/jobs \\\n" +
@@ -45,6 +44,7 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	f.StringSliceVar(&c.wakeOn, "wake-on", []string{"append"}, "`EVENTS` that cause a wake: append, close, or append,close")
 	f.DurationVar(&c.minInterval, "min-interval", 0, "minimum `DURATION` between the starts of two wakes, up to 24h")
 	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "`DURATION` in which a worker must acknowledge a wake, from 1s to 10m")
+	f.StringVar(&c.from, "from", "now", "`POSITION` at which the existing streams begin: now or start")
 	f.StringVar(&c.description, "description", "", "`TEXT` for operators")
 	return cmd
 }
@@ -59,6 +59,8 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 		return nil, errors.New("use either --webhook or --wake-stream")
 	case rejection != nil:
 		return nil, errors.New("--wake-on: use append, close, or append,close")
+	case c.from != "now" && c.from != "start":
+		return nil, errors.New("--from: use now or start")
 	case c.minInterval < 0 || c.minInterval > subs.MinIntervalMax:
 		return nil, errors.New("--min-interval: use a duration from 0 to 24h")
 	case c.lease < subs.LeaseTTLMin || c.lease > subs.LeaseTTLMax:
@@ -66,29 +68,9 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 	}
 	body := map[string]any{"type": subs.PullWake.String(), "pattern": c.pattern, "streams": c.streams,
 		"wake_stream": c.wakeStream, "wake_on": wakeOn.Events(), "min_interval_ms": c.minInterval.Milliseconds(),
-		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description}
+		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description, "from": c.from}
 	if c.webhook != "" {
 		body["type"], body["webhook"] = subs.Webhook.String(), map[string]string{"url": c.webhook}
 	}
 	return body, nil
-}
-
-func (s *subscriptionCommands) rewindCommand() *cobra.Command {
-	var offset string
-	cmd := &cobra.Command{
-		Use: "rewind ID STREAM", Short: "Move a cursor back, to deliver data again", Args: argCount(2, 2),
-		SuggestFor: []string{"replay", "reset", "seek"},
-		Long: "Move the cursor of a stream back. The next wake reports the data after the offset again, and also " +
-			"the close. A wake in flight ends, so its worker cannot acknowledge it.",
-		Example: "  mainstem subscription rewind answers runs/42",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			body := map[string]string{"stream": args[1], "offset": offset}
-			if _, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/rewind", body); err != nil {
-				return err
-			}
-			return s.printDone(fmt.Sprintf("moved the cursor of %s back", args[1]))
-		},
-	}
-	cmd.Flags().StringVar(&offset, "offset", "-1", "new `OFFSET` of the cursor; -1 for the start of the stream")
-	return cmd
 }
