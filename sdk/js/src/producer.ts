@@ -248,7 +248,7 @@ export class Producer {
     if (error && !isRefusal(append, error)) return this.fail(error)
     if (hasOwnProducer(append)) return
     if (!error) return void this.#seq++
-    // A delayed try of the refused append can still be stored. The next append with its number would count as a duplicate.
+    // A delayed try of the refused append can still be stored. The next one with its number would be a duplicate.
     this.#epoch = this.#options.nextEpoch()
     this.#seq = 0
   }

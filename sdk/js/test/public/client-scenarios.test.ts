@@ -58,7 +58,7 @@ class Scene {
   async proxy(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method } = request
     const body = (await text(request)) || undefined
-    const headers = { ...request.headers, connection: "keep-alive" } as Record<string, string>
+    const headers = request.headers as Record<string, string>
     const url = urls[0]! + request.url!
     const send = async () => {
       const reply = await fetch(url, { method, headers, body, redirect: "manual" })
