@@ -83,7 +83,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
 				return nil, rejection
 			}
 		}
-		p, err := a.verify(r.Context(), c.token)
+		p, err := a.verifyOnce(r, c.token)
 		switch {
 		case errors.Is(err, errOtherKind):
 			continue
@@ -120,8 +120,8 @@ func (a *Authenticator) Authenticate(r *http.Request) (*Principal, *Rejection) {
 func Identify(ctx context.Context, a *Authenticator, r *http.Request) *Principal {
 	credentials, _ := credentialsOf(r, a.cookie(), true) // A malformed request has none.
 	for _, c := range credentials {
-		if p, err := a.verify(ctx, c.token); err == nil {
-			return p
+		if accepted, err := a.verify(ctx, c.token); err == nil {
+			return accepted.principal
 		}
 	}
 	return nil
@@ -136,18 +136,18 @@ func (a *Authenticator) cookie() string {
 }
 
 // verify checks a token with each method except the authorisation service.
-func (a *Authenticator) verify(ctx context.Context, token string) (*Principal, error) {
+func (a *Authenticator) verify(ctx context.Context, token string) (acceptedToken, error) {
 	if a.AdminToken != nil {
 		for _, valid := range a.AdminToken.Valid() {
 			if equalSecrets(token, valid) {
-				return adminTokenPrincipal, nil
+				return acceptedToken{principal: adminTokenPrincipal}, nil
 			}
 		}
 	}
 	if a.APIKeys != nil {
 		if p, err := a.APIKeys.verify(token); !errors.Is(err, errOtherKind) {
 			a.unknownKeys.succeed()
-			return p, err
+			return accept(p, a.APIKeys.cfg.Now, &a.unknownKeys), err
 		}
 		if strings.HasPrefix(token, apiKeyPrefix) {
 			a.unknownKeys.fail("they are not in auth.api_keys_path", token, 1)
@@ -156,15 +156,20 @@ func (a *Authenticator) verify(ctx context.Context, token string) (*Principal, e
 	if a.SignedURLs != nil {
 		if p, err := a.SignedURLs.verify(token); !errors.Is(err, errOtherKind) {
 			a.urls.record(token, err)
-			return p, err
+			return accept(p, a.SignedURLs.cfg.Now, &a.urls), err
 		}
 	}
 	if a.JWTs != nil {
+		keysExpire := a.JWTs.keys.expires()
 		p, err := a.JWTs.verify(ctx, token)
 		a.jwts.record(token, err)
-		return p, err
+		accepted := accept(p, a.JWTs.cfg.Now, &a.jwts)
+		if !keysExpire.IsZero() && keysExpire.Before(accepted.until) {
+			accepted.until = keysExpire
+		}
+		return accepted, err
 	}
-	return nil, errOtherKind
+	return acceptedToken{}, errOtherKind
 }
 
 var adminTokenPrincipal = &Principal{Name: "the admin token", ClientID: "operator", permissions: onAllStreams(setOf(Admin))}

@@ -114,9 +114,7 @@ func (e signedError) Unwrap() error { return e.error }
 func (f *tokenFailures) record(token string, err error) {
 	switch e := tokenErrorOf(err); {
 	case err == nil:
-		f.refused.succeed()
-		f.expired.succeed()
-		f.unknown.succeed()
+		f.succeed()
 	case errors.Is(err, errExpired):
 		f.expired.fail(e.text, token, expiredTokensMin)
 	case e == nil:
@@ -125,6 +123,12 @@ func (f *tokenFailures) record(token string, err error) {
 	default:
 		f.unknown.fail(e.text, token, 1)
 	}
+}
+
+func (f *tokenFailures) succeed() {
+	f.refused.succeed()
+	f.expired.succeed()
+	f.unknown.succeed()
 }
 
 // TokenError is the Cause of the Rejection of a JWT or a signed URL. Its text describes several tokens, and contains

@@ -20,13 +20,14 @@ const (
 type verifiedToken struct {
 	principal *Principal
 	at        time.Time
+	revision  uint64 // of the keys
 }
 
 // verify returns the principal of a token. It checks the signature of one token at most once per
 // verifiedTokenLifetime. The check takes longer than most requests, and precedes all limits of the client.
 func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
-	key, now := sha256.Sum256([]byte(token)), j.cfg.Now()
-	if v, ok := j.verified.Get(key); ok && now.Sub(v.at).Abs() < verifiedTokenLifetime &&
+	key, now, revision := sha256.Sum256([]byte(token)), j.cfg.Now(), j.keys.revision.Load()
+	if v, ok := j.verified.Get(key); ok && v.revision == revision && now.Sub(v.at).Abs() < verifiedTokenLifetime &&
 		now.Before(v.principal.expires) && !v.principal.Revoked() {
 		return v.principal, nil
 	}
@@ -35,7 +36,7 @@ func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
 		if p.ClientID == "" {
 			p.tokenHash = binary.BigEndian.Uint64(key[:])
 		}
-		j.verified.Add(key, verifiedToken{p, now}, lru.EntryBytes+int64(len(token)))
+		j.verified.Add(key, verifiedToken{p, now, revision}, lru.EntryBytes+int64(len(token)))
 	}
 	return p, err
 }

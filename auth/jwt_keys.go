@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -99,6 +100,14 @@ func (s *jwtKeys) find(
 		return nil, errKeyID
 	}
 	return nil, errSignature
+}
+
+// expires returns the time at which the fetched keys become invalid without a further fetch, or zero if none are fetched.
+func (s *jwtKeys) expires() time.Time {
+	if s.fetched == nil {
+		return time.Time{}
+	}
+	return s.fetched.latest.Load().succeeded.Add(fetchedAgeMax)
 }
 
 // contains reports whether a key is still accepted. It does not wait for a fetch.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mainstem/auth"
 	"mainstem/cluster"
 	"mainstem/cluster/gossip"
 	"mainstem/httpapi"
@@ -179,9 +181,11 @@ func httpServer(c settings.Server, h http.Handler, conns *connlimit.Listener, lo
 		MaxHeaderBytes:    int(c.HeaderBytesMax),
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: admit.StreamWindowBytes,
 			MaxReceiveBufferPerConnection: admit.ConnectionWindowBytes},
-		ConnState:   conns.Track,
-		ConnContext: conns.ConnContext,
-		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
+		ConnState: conns.Track,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return conns.ConnContext(auth.WithConnection(ctx), c)
+		},
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
 	}
 }
 
