@@ -31,7 +31,7 @@ func needsPatch(c *request.Context) ([]request.Permission, error) {
 }
 
 func needsAppend(c *request.Context) ([]request.Permission, error) {
-	closes, err := parseClosed(c.Request().Header)
+	closes, err := parseClosed(c.Fields())
 	if err != nil {
 		return nil, err
 	}

@@ -21,65 +21,78 @@ import (
 // seqBytesMax limits the length of Stream-Seq, because the last value is stored with the stream.
 const seqBytesMax = 1024
 
-// append responds to POST of a stream (§5.2, §5.2.1, §5.3). docs/ARCHITECTURE.md describes the way
-// of an append to the readers on all nodes.
+// appendRequest is one append of an authenticated client, however it has arrived.
+type appendRequest struct {
+	cmd         stream.Append // without Body
+	data        []byte        // performAppend can change it, and one more byte within its capacity
+	by          replica.Writer
+	wantsTicket bool
+}
+
+// appendResult is the result of a successful append.
+type appendResult struct {
+	stream.Outcome
+	status int
+	lease  *uint64 // in seconds; nil if the response states none
+	ticket string  // "" for none
+}
+
+// performAppend appends to a stream (§5.2, §5.2.1, §5.3), for a single request and for a part of a shared one.
+// docs/ARCHITECTURE.md describes the way of an append to the readers on all nodes.
+func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendResult, err error) {
+	cmd := &a.cmd
+	if err := setAppendBody(ctx, a.by.Permit, cmd, a.data); err != nil {
+		s.replica.Withdraw(a.by)
+		return r, err
+	}
+	if r.Outcome, err = s.replica.Write(ctx, a.by, cmd.Name, *cmd); err != nil {
+		return r, err
+	}
+	r.status = http.StatusNoContent
+	if cmd.Producer != nil && !cmd.Body.Empty() {
+		if r.Producer != nil && !r.Duplicate { // For a producer, 204 means a duplicate (§5.2.1).
+			r.status = http.StatusOK
+		}
+		if a.wantsTicket {
+			r.ticket = s.newTicket(appendSubject(cmd.Name, cmd.Producer.ID), ticketLifetime)
+		}
+	}
+	r.lease = s.effectiveLease(ctx, cmd.Name, cmd.Lease, r.Closed, r.Duplicate)
+	return r, nil
+}
+
+// append responds to POST of a stream.
 func (s *Server) append(c *request.Context) error {
 	defer c.RecycleBody()
-	var cmd stream.Append // uses the buffer of the body
-	if err := s.parseAppend(c, &cmd); err != nil {
+	var a appendRequest // uses the buffer of the body
+	if err := s.parseAppend(c, &a); err != nil {
 		return err
 	}
-	by, err := appenderOf(c)
+	result, err := s.performAppend(c.Ctx(), &a)
 	if err != nil {
 		return err
 	}
-	out, err := s.replica.Write(c.Ctx(), by, cmd.Name, cmd)
-	if err != nil {
-		return err
-	}
-	h := c.Response().Header()
-	header.SetTail(h, &out)
-	s.issueTicket(c, &cmd)
-	if out.Closed {
-		h[header.Closed] = header.True
-	}
-	if cmd.Lease != nil {
-		s.setEffectiveLease(c, cmd.Name, cmd.Lease, out.Closed, out.Duplicate)
-	}
-	if p := out.Producer; p != nil {
-		h[header.ProducerEpoch] = []string{strconv.FormatUint(p.Epoch, 10)}
-		h[header.ProducerSeq] = []string{strconv.FormatUint(p.LastSeq, 10)}
-	}
-	status := appendStatus(&cmd, &out)
-	if status == http.StatusOK {
-		h[header.ContentLength] = header.Zero // The fast path takes a connection over only after an empty response.
-	}
-	c.Response().WriteHeader(status)
+	result.addTo(c.Lines())
+	c.WriteEmpty(result.status)
 	return nil
 }
 
-// appendStatus returns the status of a successful append. For a producer, 204 means a duplicate (§5.2.1).
-func appendStatus(cmd *stream.Append, out *stream.Outcome) int {
-	if out.Producer != nil && !out.Duplicate && !cmd.Body.Empty() {
-		return http.StatusOK
+func (r *appendResult) addTo(lines *header.Lines) {
+	lines.AddTail(&r.Outcome)
+	if p := r.Producer; p != nil {
+		lines.AddNumber(header.ProducerEpoch, p.Epoch)
+		lines.AddNumber(header.ProducerSeq, p.LastSeq)
 	}
-	return http.StatusNoContent
+	if r.lease != nil {
+		lines.AddNumber(header.Lease, *r.lease)
+	}
+	if r.ticket != "" {
+		lines.Add(header.Ticket, r.ticket)
+	}
 }
 
 // writerOf returns the sender of a write.
 func writerOf(c *request.Context) replica.Writer { return replica.Writer{Client: c, Permit: &c.Permit} }
-
-// appenderOf is writerOf with the headers that change the way of an append.
-func appenderOf(c *request.Context) (by replica.Writer, err error) {
-	h := c.Request().Header
-	by = writerOf(c)
-	by.NeedsStream = h.Get(header.IfMatch) == "*"
-	if values := h[header.Timing]; len(values) == 1 && strings.EqualFold(values[0], "true") {
-		by.Timing = serverTiming(c.Response().Header())
-	}
-	by.IgnoresRules, err = ignoresRules(h)
-	return by, err
-}
 
 // serverTiming returns a function that sets Server-Timing to the stages of the last proposal.
 func serverTiming(h http.Header) func(stage string, took time.Duration) {
@@ -92,8 +105,32 @@ func serverTiming(h http.Header) func(stage string, took time.Duration) {
 	}
 }
 
-func (s *Server) parseAppend(c *request.Context, cmd *stream.Append) (err error) {
-	h := c.Request().Header
+// parseAppend parses the headers that have a meaning without a body first, so that their errors need no upload.
+func (s *Server) parseAppend(c *request.Context, a *appendRequest) (err error) {
+	if err := s.parseAppendCommand(c, &a.cmd); err != nil {
+		return err
+	}
+	if a.data, err = c.ReadBody(); err != nil {
+		return err
+	}
+	h := c.Fields()
+	if len(a.data) > 0 { // §5.3: Without data, Content-Type is ignored.
+		if a.cmd.ContentType, err = parseContentType(h); err != nil {
+			return err
+		}
+	}
+	a.wantsTicket = h.First(header.TicketField) == "new" && canShare(c)
+	a.by = writerOf(c)
+	a.by.NeedsStream = h.First(header.IfMatchField) == "*"
+	if values := h[header.TimingField]; len(values) == 1 && strings.EqualFold(values[0], "true") {
+		a.by.Timing = serverTiming(c.Response().Header())
+	}
+	a.by.IgnoresRules, err = ignoresRules(h)
+	return err
+}
+
+func (s *Server) parseAppendCommand(c *request.Context, cmd *stream.Append) (err error) {
+	h := c.Fields()
 	if cmd.Name, err = c.StreamName(); err != nil {
 		return err
 	}
@@ -118,37 +155,15 @@ func (s *Server) parseAppend(c *request.Context, cmd *stream.Append) (err error)
 	if cmd.Labels, err = header.ParseLabels(h); err != nil {
 		return err
 	}
-	if cmd.Lease, err = s.parseLease(c, cmd.Name); err != nil {
-		return err
-	}
-	data, err := c.ReadBody()
-	if err != nil {
-		return err
-	}
-	if len(data) == 0 {
-		if !cmd.Close && cmd.Lease == nil {
-			return emptyBody(cmd)
-		}
-		if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
-			cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so Write must evaluate it for them.
-		}
-		return nil // §5.3: Without data, Content-Type is ignored.
-	}
-	if cmd.ContentType, err = parseContentType(h); err != nil {
-		return err
-	}
-	return setAppendBody(c.Ctx(), &c.Permit, cmd, data)
+	cmd.Lease, err = s.parseLease(c, cmd.Name)
+	return err
 }
 
-func emptyBody(cmd *stream.Append) error {
-	if cmd.Labels != "" {
-		return &stream.Rejection{Code: stream.EmptyBody, Detail: "the body is empty; to change only labels, send PATCH"}
-	}
-	return &stream.Rejection{Code: stream.EmptyBody}
-}
-
-// setAppendBody frames data for the content type of an append.
+// setAppendBody frames data for the content type of an append. Only a close and a heartbeat need no data.
 func setAppendBody(ctx context.Context, permit *admit.Permit, cmd *stream.Append, data []byte) (err error) {
+	if len(data) == 0 {
+		return acceptEmptyBody(cmd)
+	}
 	if cmd.ContentType == "" {
 		return &stream.Rejection{Code: stream.MissingContentType}
 	}
@@ -161,7 +176,21 @@ func setAppendBody(ctx context.Context, permit *admit.Permit, cmd *stream.Append
 	return nil
 }
 
-// frameInShare is frameBody within the share of the client, if the body takes long. permit can be nil.
+func acceptEmptyBody(cmd *stream.Append) error {
+	switch {
+	case cmd.Close || cmd.Lease != nil:
+	case cmd.Labels != "":
+		return &stream.Rejection{Code: stream.EmptyBody, Detail: "the body is empty; to change only labels, send PATCH"}
+	default:
+		return &stream.Rejection{Code: stream.EmptyBody}
+	}
+	if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
+		cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so Write must evaluate it for them.
+	}
+	return nil
+}
+
+// frameInShare is frameBody within the share of the client, if the body takes long.
 func frameInShare(ctx context.Context, permit *admit.Permit, t stream.ContentType, body []byte) (stream.Payload, error) {
 	if len(body) <= admit.BulkBytes || !t.JSON() {
 		return frameBody(t, body)
@@ -186,24 +215,24 @@ func frameBody(t stream.ContentType, body []byte) (stream.Payload, error) {
 	return p, err
 }
 
-func parseSeq(h http.Header) (string, error) {
-	value, _, err := header.Single(h, header.Seq)
+func parseSeq(h *header.Fields) (string, error) {
+	value, _, err := h.Single(header.SeqField)
 	if err == nil && len(value) > seqBytesMax {
 		err = problem.Invalid(header.Seq, "is longer than 1024 bytes", "send a shorter value")
 	}
 	return value, err
 }
 
-func parseProducer(h http.Header) (*stream.Producer, error) {
-	id, err := header.Optional(h, header.ProducerID)
+func parseProducer(h *header.Fields) (*stream.Producer, error) {
+	id, err := h.Optional(header.ProducerIDField)
 	if err != nil {
 		return nil, err
 	}
-	epoch, err := header.Optional(h, header.ProducerEpoch)
+	epoch, err := h.Optional(header.ProducerEpochField)
 	if err != nil {
 		return nil, err
 	}
-	seq, err := header.Optional(h, header.ProducerSeq)
+	seq, err := h.Optional(header.ProducerSeqField)
 	if err != nil {
 		return nil, err
 	}
@@ -211,8 +240,8 @@ func parseProducer(h http.Header) (*stream.Producer, error) {
 }
 
 // parseCheckpoint returns the value of Stream-Checkpoint, or "" if there is none.
-func parseCheckpoint(h http.Header) (string, error) {
-	name, ok, err := header.Single(h, header.Checkpoint)
+func parseCheckpoint(h *header.Fields) (string, error) {
+	name, ok, err := h.Single(header.CheckpointField)
 	if ok {
 		err = stream.CheckCheckpointName(name)
 	}

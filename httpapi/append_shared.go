@@ -22,7 +22,7 @@ import (
 )
 
 // A shared request carries appends for many streams. Each part runs on its own goroutine through the limits and through
-// replica.Write, like a single append. docs/design/http.md has the reasons.
+// performAppend, like a single append. docs/design/http.md has the reasons.
 
 const (
 	pathAppends    = "/v1/appends"
@@ -117,13 +117,12 @@ func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult
 	s, p, hasWritten := r.server, &one[0], false
 	part := request.Part{Stream: p.Stream, BodyBytes: len(p.Body), IsFirst: isFirst, Keeper: keptParts{r, one}}
 	served := r.ServePart(part, func(ctx context.Context, permit *admit.Permit) (int, error) {
-		cmd, err := r.parse(p)
-		if err != nil {
+		a := appendRequest{by: replica.Writer{Client: r.Context, Permit: permit, IgnoresRules: true, IsAnnounced: true}}
+		if err := r.parse(p, &a); err != nil {
 			return 0, err
 		}
 		hasWritten = true
-		by := replica.Writer{Client: r.Context, Permit: permit, IgnoresRules: true, IsAnnounced: true}
-		out, err := s.replica.Write(ctx, by, cmd.Name, cmd)
+		out, err := s.performAppend(ctx, &a)
 		switch rejection, _ := err.(*stream.Rejection); {
 		case err == nil:
 			result.NextOffset = out.Next.String()
@@ -133,10 +132,10 @@ func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult
 		case rejection == nil:
 		case rejection.Code == stream.Closed:
 			result.NextOffset = rejection.Next.String()
-		case rejection.Code == stream.NotFound && cmd.If != nil:
+		case rejection.Code == stream.NotFound && a.cmd.If != nil:
 			err = request.ErrIncarnationGone
 		}
-		return appendStatus(&cmd, &out), err
+		return out.status, err
 	})
 	if !hasWritten {
 		s.replica.Announce(-1) // The appends of other clients must not wait for it.
@@ -171,26 +170,22 @@ func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnati
 	return cmd, incarnation, err
 }
 
-func (r *sharedRequest) parse(p *appendPart) (stream.Append, error) {
-	cmd, incarnation, err := r.parseSender(p)
-	if err != nil {
-		return cmd, err
+func (r *sharedRequest) parse(p *appendPart, a *appendRequest) (err error) {
+	var incarnation uint64
+	if a.cmd, incarnation, err = r.parseSender(p); err != nil {
+		return err
 	}
-	cmd.If = optionalCondition(stream.Condition{Incarnation: incarnation})
+	a.cmd.If = optionalCondition(stream.Condition{Incarnation: incarnation})
 	if p.Labels != "" {
-		if cmd.Labels, err = stream.ParseLabels(p.Labels); err != nil {
-			return cmd, err
+		if a.cmd.Labels, err = stream.ParseLabels(p.Labels); err != nil {
+			return err
 		}
 	}
-	if p.Body == "" {
-		return cmd, emptyBody(&cmd)
+	if p.Body != "" {
+		a.data = append(make([]byte, 0, len(p.Body)+1), p.Body...) // with room for the comma after a JSON message
+		a.cmd.ContentType, err = stream.ParseContentType(cmp.Or(p.ContentType, header.JSON[0]))
 	}
-	if cmd.ContentType, err = stream.ParseContentType(cmp.Or(p.ContentType, header.JSON[0])); err != nil {
-		return cmd, err
-	}
-	data := append(make([]byte, 0, len(p.Body)+1), p.Body...) // with room for the comma after a JSON message
-	err = setAppendBody(r.Ctx(), nil, &cmd, data)
-	return cmd, err
+	return err
 }
 
 // growStack gives a new goroutine the stack that an append needs. A stack that grows during the append is copied

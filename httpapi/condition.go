@@ -36,7 +36,7 @@ func optionalCondition(c stream.Condition) *stream.Condition {
 
 // parseAppendCondition sets the condition of an append. An offset and * need no stream.Condition, so they are
 // atomic at each feature level: an append to a missing stream fails anyway, unless a rule lets it create one.
-// parseAppend handles the offset of a heartbeat.
+// performAppend handles the offset of a heartbeat.
 func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) error {
 	c, err := s.parseCondition(r, cmd.Name)
 	if c.Match.Kind == stream.OffsetTag {
@@ -55,18 +55,18 @@ func (s *Server) parseAppendCondition(r *request.Context, cmd *stream.Append) er
 // A command has one tag for each header. Of a list, the tag that matches the current state decides. The others
 // describe earlier states or other streams, so they cannot become true before the command is applied.
 func (s *Server) parseCondition(c *request.Context, name stream.Name) (condition stream.Condition, err error) {
-	r := c.Request()
-	if condition.Incarnation, err = parseIncarnation(r.Header); err != nil {
+	r, h := c.Request(), c.Fields()
+	if condition.Incarnation, err = parseIncarnation(h); err != nil {
 		return condition, err
 	}
-	match, err := parseRequiredStates(r.Header)
+	match, err := parseRequiredStates(h)
 	if err != nil {
 		return condition, err
 	}
 	var noneMatch []stream.Tag
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !isRead { // For a read, If-None-Match selects between 200 and 304.
-		if noneMatch, err = parseTags(r.Header, header.IfNoneMatch); err != nil {
+		if noneMatch, err = parseTags(h, header.IfNoneMatchField); err != nil {
 			return condition, err
 		}
 	}
@@ -108,8 +108,8 @@ func decidingTag(tags []stream.Tag, current *stream.Info) stream.Tag {
 	return tags[0]
 }
 
-func parseIncarnation(h http.Header) (uint64, error) {
-	value, ok, err := header.Single(h, header.Incarnation)
+func parseIncarnation(h *header.Fields) (uint64, error) {
+	value, ok, err := h.Single(header.IncarnationField)
 	if !ok {
 		return 0, err
 	}
@@ -128,15 +128,15 @@ func parseIncarnationValue(value string) (uint64, error) {
 var noState = stream.Tag{Kind: stream.EntityTag}
 
 // parseRequiredStates returns the tags that If-Match and Stream-Expected-Offset permit, or nil without these headers.
-func parseRequiredStates(h http.Header) ([]stream.Tag, error) {
-	tags, err := parseTags(h, header.IfMatch)
+func parseRequiredStates(h *header.Fields) ([]stream.Tag, error) {
+	tags, err := parseTags(h, header.IfMatchField)
 	if err != nil {
 		return nil, err
 	}
-	if len(tags) == 0 && len(h[header.IfMatch]) > 0 {
+	if len(tags) == 0 && len(h[header.IfMatchField]) > 0 {
 		tags = []stream.Tag{noState}
 	}
-	value, ok, err := header.Single(h, header.ExpectedOffset)
+	value, ok, err := h.Single(header.ExpectedOffsetField)
 	if !ok {
 		return tags, err
 	}
@@ -160,13 +160,16 @@ func parseRequiredStates(h http.Header) ([]stream.Tag, error) {
 //
 // Unlike RFC 9110 §13.1.1, it accepts a weak ETag in If-Match: only the bytes of a compressed read can vary, and its
 // tag states the stream exactly. A browser cannot ask for another one.
-func parseTags(h http.Header, name string) (tags []stream.Tag, err error) {
-	list := strings.Join(h[name], ",")
+func parseTags(h *header.Fields, field header.Field) (tags []stream.Tag, err error) {
+	if len(h[field]) == 0 {
+		return nil, nil
+	}
+	list := strings.Join(h[field], ",")
 	if list == "*" {
 		return []stream.Tag{{Kind: stream.AnyTag}}, nil
 	}
-	if list == "" && len(h[name]) > 0 && name == header.IfMatch { // probably an unset variable
-		return nil, problem.Invalid(name, "is empty", "send a value, or omit the header")
+	if list == "" && field == header.IfMatchField { // probably an unset variable
+		return nil, problem.Invalid(field.String(), "is empty", "send a value, or omit the header")
 	}
 	for {
 		list = strings.TrimLeft(list, " \t,")
@@ -175,10 +178,10 @@ func parseTags(h http.Header, name string) (tags []stream.Tag, err error) {
 		}
 		text, isWeak, rest, ok := cutTag(list)
 		if !ok {
-			return nil, problem.Invalid(name, "is not a list of tags in quotes", `send an offset of this stream in quotes, such as `+
+			return nil, problem.Invalid(field.String(), "is not a list of tags in quotes", `send an offset of this stream in quotes, such as `+
 				`"0000000000000001_0000000000000042", "-1" for an empty stream, the ETag that HEAD returns, or *`)
 		}
-		if tag, ok := parseOffsetTag(text); ok && (!isWeak || name == header.IfNoneMatch) {
+		if tag, ok := parseOffsetTag(text); ok && (!isWeak || field == header.IfNoneMatchField) {
 			tags = append(tags, tag)
 		} else if tag, ok := parseETag(text); ok {
 			tags = append(tags, tag)

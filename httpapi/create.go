@@ -23,13 +23,10 @@ func (s *Server) create(c *request.Context) error {
 	}
 	h := c.Response().Header()
 	h[header.ContentType] = []string{string(out.ContentType)}
-	header.SetTail(h, &out)
+	c.Lines().AddTail(&out)
 	header.SetIncarnation(h, out.Incarnation)
-	if out.Closed {
-		h[header.Closed] = header.True
-	}
-	if cmd.Lease != nil {
-		s.setEffectiveLease(c, cmd.Name, cmd.Lease, out.Closed, !out.Created)
+	if seconds := s.effectiveLease(c.Ctx(), cmd.Name, cmd.Lease, out.Closed, !out.Created); seconds != nil {
+		c.Lines().AddNumber(header.Lease, *seconds)
 	}
 	status := http.StatusOK
 	if out.Created {
@@ -41,40 +38,40 @@ func (s *Server) create(c *request.Context) error {
 }
 
 func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream.Create, err error) {
-	h := c.Request().Header
+	h, fields := c.Request().Header, c.Fields()
 	if cmd.Name, cmd.If, err = s.streamAndCondition(c); err != nil {
 		return cmd, err
 	}
 	if err := s.replica.CheckNewName(cmd.Name); err != nil {
 		return cmd, err
 	}
-	if cmd.ContentType, err = parseContentType(h); err != nil {
+	if cmd.ContentType, err = parseContentType(fields); err != nil {
 		return cmd, err
 	}
 	p, err := parsePolicy(h)
 	if err != nil {
 		return cmd, err
 	}
-	if by.IgnoresRules, err = ignoresRules(h); err != nil {
+	if by.IgnoresRules, err = ignoresRules(fields); err != nil {
 		return cmd, err
 	}
 	cmd.Lifetime, cmd.TTLAfterClose, cmd.Retention = p.Lifetime, p.TTLAfterClose, p.Retention
 	if cmd.Compact, err = parseCompact(h); err != nil {
 		return cmd, err
 	}
-	if cmd.Closed, err = parseClosed(h); err != nil {
+	if cmd.Closed, err = parseClosed(fields); err != nil {
 		return cmd, err
 	}
-	if cmd.CloseReason, err = header.ParseCloseReason(h, cmd.Closed); err != nil {
+	if cmd.CloseReason, err = header.ParseCloseReason(fields, cmd.Closed); err != nil {
 		return cmd, err
 	}
 	if cmd.Fork, err = s.forkOf(c); err != nil {
 		return cmd, err
 	}
-	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {
+	if cmd.Checkpoint, err = parseCheckpoint(fields); err != nil {
 		return cmd, err
 	}
-	if cmd.Labels, err = header.ParseLabels(h); err != nil {
+	if cmd.Labels, err = header.ParseLabels(fields); err != nil {
 		return cmd, err
 	}
 	if cmd.Lease, err = s.parseLease(c, cmd.Name); err != nil {
@@ -98,8 +95,8 @@ func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream
 	return cmd, err
 }
 
-func parseContentType(h http.Header) (stream.ContentType, error) {
-	value, err := header.Optional(h, header.ContentType)
+func parseContentType(h *header.Fields) (stream.ContentType, error) {
+	value, err := h.Optional(header.ContentTypeField)
 	if err != nil || value == nil {
 		return "", err
 	}
@@ -140,7 +137,7 @@ func parseCompact(h http.Header) (bool, error) {
 
 // parseClosed reports whether Stream-Closed is true. Any other value is the same as no header
 // (§4.1).
-func parseClosed(h http.Header) (bool, error) {
-	value, err := header.Optional(h, header.Closed)
+func parseClosed(h *header.Fields) (bool, error) {
+	value, err := h.Optional(header.ClosedField)
 	return value != nil && strings.EqualFold(*value, "true"), err
 }

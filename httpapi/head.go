@@ -46,7 +46,7 @@ func (s *Server) head(c *request.Context) error {
 	}
 	setRetentionHeaders(h, &info)
 	if info.LeaseSeconds > 0 {
-		setLeaseHeader(h, info.LeaseSeconds)
+		c.Lines().AddNumber(header.Lease, info.LeaseSeconds)
 	}
 	if info.Closed {
 		header.SetClosed(h, info.CloseReason)

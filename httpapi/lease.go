@@ -2,8 +2,7 @@ package httpapi
 
 import (
 	"cmp"
-	"net/http"
-	"strconv"
+	"context"
 
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/problem"
@@ -14,12 +13,12 @@ import (
 // parseLease parses Stream-Lease and Stream-Will. It returns nil if both are absent. stream.Decide
 // enforces RenewOnly, because only the state in the log shows whether a request starts a lease.
 func (s *Server) parseLease(c *request.Context, name stream.Name) (*stream.LeaseRequest, error) {
-	h := c.Request().Header
-	seconds, err := header.Optional(h, header.Lease)
+	h := c.Fields()
+	seconds, err := h.Optional(header.LeaseField)
 	if err != nil {
 		return nil, err
 	}
-	will, err := header.Optional(h, header.Will)
+	will, err := h.Optional(header.WillField)
 	if err != nil {
 		return nil, err
 	}
@@ -35,37 +34,33 @@ func (s *Server) parseLease(c *request.Context, name stream.Name) (*stream.Lease
 	return lease, err
 }
 
-func setLeaseHeader(h http.Header, seconds uint64) {
-	h[header.Lease] = []string{strconv.FormatUint(seconds, 10)}
-}
-
-// setEffectiveLease sets Stream-Lease to the duration that the stream has after a successful request.
-// A repeated request does not change the lease, so the duration comes from the database. The header is
-// omitted if that read fails, because the request itself has succeeded.
-func (s *Server) setEffectiveLease(c *request.Context, name stream.Name, requested *stream.LeaseRequest, closed, repeated bool) {
-	seconds := requested.Seconds
+// effectiveLease returns the duration of the lease that a stream has after a successful request. A repeated request does not
+// change the lease, so the duration comes from the database. The result is nil if the request has no lease, or if that read
+// fails, because the request itself has succeeded.
+func (s *Server) effectiveLease(ctx context.Context, name stream.Name, requested *stream.LeaseRequest, closed, repeated bool) *uint64 {
 	switch {
+	case requested == nil:
+		return nil
 	case closed:
-		seconds = 0
-	case repeated:
-		if s.replica.WaitUntilCurrent(c.Ctx()) != nil {
-			return
-		}
-		info, _, err := s.replica.Info(name)
-		if err != nil {
-			return
-		}
-		seconds = info.LeaseSeconds
+		return new(uint64)
+	case !repeated:
+		return &requested.Seconds
+	case s.replica.WaitUntilCurrent(ctx) != nil:
+		return nil
 	}
-	setLeaseHeader(c.Response().Header(), seconds)
+	info, _, err := s.replica.Info(name)
+	if err != nil {
+		return nil
+	}
+	return new(info.LeaseSeconds)
 }
 
 // keepLease renews the lease of a stream for an append that is slow, or that a limit has refused. Such a request shows
 // that the writer is alive.
 func (s *Server) keepLease(c *request.Context) {
 	name, nameErr := c.StreamName()
-	incarnation, incarnationErr := parseIncarnation(c.Request().Header)
-	producer, producerErr := parseProducer(c.Request().Header)
+	incarnation, incarnationErr := parseIncarnation(c.Fields())
+	producer, producerErr := parseProducer(c.Fields())
 	if cmp.Or(nameErr, incarnationErr, producerErr) == nil {
 		s.replica.KeepLease(name, incarnation, producer)
 	}

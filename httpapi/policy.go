@@ -41,7 +41,7 @@ func (s *Server) setLabels(c *request.Context, name stream.Name, condition *stre
 		return problem.Invalid(header.Labels, "was sent with a lifetime, a retention, Stream-Erase or Stream-Earliest-Offset",
 			"send two requests")
 	}
-	labels, err := header.ParseLabels(h)
+	labels, err := header.ParseLabels(c.Fields())
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (r *readRequest) refuseSSE() error {
 
 // waitsForCreation reports whether a rule lets the reader of a missing stream wait for it.
 func (r *readRequest) waitsForCreation() (bool, error) {
-	ignores, err := ignoresRules(r.Request().Header)
+	ignores, err := ignoresRules(r.Fields())
 	return !ignores && err == nil && r.server.replica.WaitsForCreation(r.query.Name), err
 }
 

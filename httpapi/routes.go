@@ -39,7 +39,8 @@ func (s *Server) registerRoutes() {
 	const get, head, post = http.MethodGet, http.MethodHead, http.MethodPost
 	streams := s.base + "*"
 	s.route(streams, request.Route{Operation: request.Create, Needs: s.needsCreate, Handle: s.create}, http.MethodPut)
-	s.route(streams, request.Route{Operation: request.Append, Needs: needsAppend, Handle: s.append, KeepAlive: s.keepLease}, post)
+	s.appendRoute = request.Route{Operation: request.Append, Needs: needsAppend, Handle: s.append, KeepAlive: s.keepLease}
+	s.route(streams, s.appendRoute, post)
 	read := request.Route{Operation: request.Read, Needs: needsRead, Handle: s.read}
 	s.route(streams, read, get)
 	s.route(streams, request.Route{Operation: request.Head, Needs: needsRead, Handle: s.head}, head)

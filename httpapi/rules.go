@@ -3,7 +3,6 @@ package httpapi
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -73,8 +72,8 @@ func compileRules(given []StreamRule) (rules []replica.Rule, err error) {
 }
 
 // ignoresRules reports whether a request has Stream-Rules: none.
-func ignoresRules(h http.Header) (bool, error) {
-	value, ok, err := header.Single(h, header.Rules)
+func ignoresRules(h *header.Fields) (bool, error) {
+	value, ok, err := h.Single(header.RulesField)
 	if ok && !strings.EqualFold(value, header.None) {
 		err = problem.Invalid(header.Rules, "is invalid", "send none to ignore the rules of the server, or omit the header")
 	}

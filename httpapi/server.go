@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,11 +26,12 @@ type Server struct {
 	extensions []string // the value of Stream-Extensions
 	cluster    Cluster
 
-	echo     *echo.Echo
-	limits   *admit.Limits
-	replica  *replica.Replica
-	requests *request.Pipeline
-	readers  *live.Readers
+	echo        *echo.Echo
+	appendRoute request.Route
+	limits      *admit.Limits
+	replica     *replica.Replica
+	requests    *request.Pipeline
+	readers     *live.Readers
 
 	compressors compressors
 	compressed  *compressedBodies
@@ -89,7 +91,18 @@ func takeOverOf(conns AsyncConns) func(http.ResponseWriter, func()) (live.AsyncC
 
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.echo.ServeHTTP(w, s.canonicalRequest(r))
+	r = s.canonicalRequest(r)
+	if s.isPlainAppend(r) {
+		s.requests.Serve(w, r, &s.appendRoute)
+		return
+	}
+	s.echo.ServeHTTP(w, r)
+}
+
+// isPlainAppend reports whether the route of a request is certain without the router.
+func (s *Server) isPlainAppend(r *http.Request) bool {
+	name, isBelowBase := strings.CutPrefix(r.URL.Path, s.base)
+	return r.Method == http.MethodPost && r.URL.RawPath == "" && isBelowBase && !strings.HasPrefix(name, request.ReservedName)
 }
 
 // Run does the background work of the server until ctx ends: it renews the TTL of streams that are

@@ -54,23 +54,19 @@ func ticketOf(key []byte, expiry, subject string) string {
 	return expiry + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:16])
 }
 
-func (s *Server) setTicket(c *request.Context, subject string, lifetime time.Duration) {
-	expiry := strconv.FormatInt(s.cfg.Now().Add(lifetime).UnixMilli(), 36)
-	c.Response().Header().Set(header.Ticket, ticketOf(s.ticketKey(), expiry, subject))
+func (s *Server) newTicket(subject string, lifetime time.Duration) string {
+	return ticketOf(s.ticketKey(), strconv.FormatInt(s.cfg.Now().Add(lifetime).UnixMilli(), 36), subject)
 }
 
-// issueTicket adds a ticket to the response to a successful append, if the client has asked for one.
-func (s *Server) issueTicket(c *request.Context, cmd *stream.Append) {
-	if c.Request().Header.Get(header.Ticket) == "new" && cmd.Producer != nil && !cmd.Body.Empty() && canShare(c) {
-		s.setTicket(c, appendSubject(cmd.Name, cmd.Producer.ID), ticketLifetime)
-	}
+func (s *Server) setReadTicket(c *request.Context, subject string) {
+	c.Response().Header().Set(header.Ticket, s.newTicket(subject, readTicketLifetime))
 }
 
 // issueTicket adds a ticket to a response with a chunk, if the client has asked for one. Reads ask with a parameter,
 // because caches tell URLs apart, and a proxy can refuse a new header in its response to a preflight.
 func (r *readRequest) issueTicket() {
 	if r.query.wantsTicket && !r.query.isPage() {
-		r.server.setTicket(r.Context, readSubject(r.query.Name), readTicketLifetime)
+		r.server.setReadTicket(r.Context, readSubject(r.query.Name))
 		r.Response().Header()[header.CacheControl] = header.NoStore
 	}
 }
@@ -79,7 +75,7 @@ func (r *readRequest) issueTicket() {
 func (s *Server) withFolderTicket(list request.Handler) request.Handler {
 	return func(c *request.Context) error {
 		if query := c.Request().URL.Query(); c.Request().Method == http.MethodGet && wantsFolderTicket(query) {
-			s.setTicket(c, folderSubject(query), readTicketLifetime)
+			s.setReadTicket(c, folderSubject(query))
 		}
 		err := list(c)
 		if err != nil {

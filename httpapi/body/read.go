@@ -2,6 +2,7 @@
 package body
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -39,6 +40,9 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if r.ContentLength > rd.BytesMax && !isGzip {
 		return Body{}, problem.TooLarge(rd.BytesMax)
 	}
+	if received, ok := r.Body.(*Received); ok && !isGzip {
+		return received.claim(r, permit)
+	}
 	timed, canStall := r.Body.(*timedBody)
 	if canStall {
 		permit.RequestMemory.BeginTransfer(timed)
@@ -64,6 +68,31 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 		return b, err
 	}
 	return rd.join(b), nil
+}
+
+// Received is a body that is already in memory. Reader.Read returns it without a copy.
+type Received struct {
+	bytes.Reader
+	data []byte
+}
+
+// Reset replaces the body. Its user can change data, and the rest of its capacity.
+func (b *Received) Reset(data []byte) {
+	b.data = data
+	b.Reader.Reset(data)
+}
+
+// Close implements io.Closer.
+func (*Received) Close() error { return nil }
+
+func (b *Received) claim(r *http.Request, permit *admit.Permit) (Body, error) {
+	if err := permit.GrowBody(r.Context(), int64(len(b.data)), 0); err != nil {
+		return Body{}, err
+	}
+	if permit.EndBody(0) && stall.HasLeft(r) {
+		return Body{}, problem.BodyIncomplete
+	}
+	return Body{Data: b.data}, nil
 }
 
 // windowOf returns how many unread bytes the connection of a request accepts with HTTP/2, or else 0.

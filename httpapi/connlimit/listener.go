@@ -290,11 +290,13 @@ type conn struct {
 
 // connOf returns the conn below a connection of net/http, or nil.
 func connOf(nc net.Conn) *conn {
-	if wrapper, ok := nc.(interface{ NetConn() net.Conn }); ok { // of TLS or of the fast path
-		nc = wrapper.NetConn()
+	switch c := nc.(type) {
+	case *conn:
+		return c
+	case interface{ NetConn() net.Conn }: // of TLS or of the fast path
+		return connOf(c.NetConn())
 	}
-	tracked, _ := nc.(*conn)
-	return tracked
+	return nil
 }
 
 // Excess implements admit.Connection.

@@ -43,12 +43,14 @@ type conn struct {
 // newConn returns a conn. last is the last request that net/http has served on the socket.
 func newConn(s *Server, socket socket, input []byte, last *http.Request) *conn {
 	template := http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		RemoteAddr: socket.RemoteAddr().String()}
-	return &conn{
+		RemoteAddr: socket.RemoteAddr().String(), TLS: last.TLS}
+	c := &conn{
 		server: s, socket: socket, input: append(make([]byte, 0, requestBytesMax), input...),
 		template: template.WithContext(context.WithoutCancel(last.Context())),
 		request:  request{header: http.Header{}}, response: response{header: http.Header{}},
 	}
+	c.request.fields = &c.response.direct.Request
+	return c
 }
 
 // serve serves requests until it closes the connection or hands it back.
@@ -139,7 +141,7 @@ func (c *conn) respond() (keepAlive bool) {
 func (c *conn) receive() bool {
 	n, err := c.socket.Read(c.input[len(c.input):cap(c.input)])
 	c.input = c.input[:len(c.input)+n]
-	return err == nil
+	return err == nil || n > 0 // TLS can return the last input together with the end.
 }
 
 func (c *conn) discard(n int) { c.input = c.input[:copy(c.input, c.input[n:])] }
@@ -154,7 +156,7 @@ func (c *conn) setState(state http.ConnState) {
 func (c *conn) handBack() {
 	c.server.remove(c)
 	_ = c.socket.SetReadDeadline(time.Time{}) // If this call fails, the first read of net/http also fails.
-	l := &singleListener{conn: &returnedConn{socket: c.socket, unread: c.input}}
+	l := &singleListener{conn: returned(c.socket, c.input)}
 	_ = c.server.standard.Serve(l) // It returns after it has started a goroutine for the connection.
 	if !l.accepted {               // net/http has stopped.
 		c.close()

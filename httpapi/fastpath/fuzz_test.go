@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"mainstem/httpapi/header"
 )
 
 // examples returns simple requests, and requests that differ from a simple one in one detail.
@@ -20,7 +22,7 @@ func examples() []string {
 		all = append(all, post(path, "", "body"))
 	}
 	for _, field := range []string{"a-b_c:\t d \t", "A:", "A: \xff", "A: 1\r\na: 2", "A: 1\r\n 2", "A : 1", ": 1", "A",
-		"A: 1\nB: 2", "A: 1\r", "A: \x00", "Host: other", "Content-Length: 1", "Content-Length: 5", "Pragma: no-cache",
+		"A: 1\nB: 2", "stream-seq: 2", "Stream-Seq: 1", "A: 1", "A: 1\r", "A: \x00", "Host: other", "Content-Length: 1", "Content-Length: 5", "Pragma: no-cache",
 		"transfer-encoding: chunked", "Expect: 100-continue", "Expect: x", "Connection: close", "Trailer: A",
 		"Connection: keep-alive", "Connection: keep-alive, close", "Upgrade: h2c", "Pragma: x",
 		"Pragma: no-cache\r\nCache-Control: no-store", "Cache-Control:\r\nPragma: no-cache"} {
@@ -44,8 +46,9 @@ func FuzzParserEqualsNetHTTP(f *testing.F) {
 		f.Add(text + "next")
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		got := request{header: http.Header{}}
+		got := request{header: http.Header{}, fields: new(header.Fields)}
 		got.Method, got.Proto, got.ProtoMajor, got.ProtoMinor = "POST", "HTTP/1.1", 1, 1
+		got.parse([]byte(post("/a", "Stream-Seq: 1\r\nA: 1\r\n", "body")), requestBytesMax) // Its lines must have no effect.
 		result := got.parse([]byte(text), requestBytesMax)
 		if result == incomplete && len(text) >= requestBytesMax {
 			t.Fatal("the parser waits for input with a full buffer")
@@ -60,6 +63,10 @@ func FuzzParserEqualsNetHTTP(f *testing.F) {
 		gotBody, _ := io.ReadAll(got.Body)
 		wantBody, _ := io.ReadAll(want.Body)
 		rest, _ := io.ReadAll(in)
+		var fields header.Fields
+		if fields.Set(want.Header); !reflect.DeepEqual(*got.fields, fields) {
+			t.Fatalf("got the fields %q, want %q", *got.fields, fields)
+		}
 		got.Body, want.Body = nil, nil
 		if !reflect.DeepEqual(&got.Request, want) || string(gotBody) != string(wantBody) || text[got.size:] != string(rest) {
 			t.Fatalf("got %+v with %q, want %+v with %q before %q", got.Request, gotBody, *want, wantBody, rest)

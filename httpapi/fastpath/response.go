@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"mainstem/httpapi/header"
 )
 
 // response is an http.ResponseWriter that collects a response in memory. It supports neither informational responses
 // nor trailers, and it does not guess a content type.
 type response struct {
+	direct     header.Direct
 	header     http.Header
 	status     int    // 0 before WriteHeader
 	closesConn bool   // The handler wants to close the connection.
@@ -24,20 +27,34 @@ type response struct {
 
 func (w *response) reset() {
 	clear(w.header)
-	w.status, w.body = 0, nil
+	w.status, w.body, w.direct.Response = 0, nil, w.direct.Response[:0]
 }
 
 // Header implements http.ResponseWriter.
-func (w *response) Header() http.Header { return w.header }
+func (w *response) Header() http.Header {
+	w.direct.Response.MoveTo(w.header)
+	return w.header
+}
+
+// Direct lets a handler read and write headers without maps.
+func (w *response) Direct() *header.Direct { return &w.direct }
 
 // WriteHeader implements http.ResponseWriter.
 func (w *response) WriteHeader(status int) {
 	if w.status != 0 {
 		return
 	}
-	w.status, w.closesConn = status, w.header.Get("Connection") == "close"
+	w.status, w.closesConn = status, false
 	w.encoded = strconv.AppendInt(append(w.encoded[:0], "HTTP/1.1 "...), int64(status), 10)
 	w.add(" ", http.StatusText(status))
+	w.encoded = append(w.encoded, w.direct.Response...)
+	if len(w.header) > 0 {
+		w.addMap()
+	}
+}
+
+func (w *response) addMap() {
+	w.closesConn = w.header.Get("Connection") == "close"
 	for name, values := range w.header {
 		if name == "Content-Length" || name == "Date" || !httpguts.ValidHeaderFieldName(name) { // finish adds these two.
 			continue

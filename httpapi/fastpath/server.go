@@ -70,10 +70,12 @@ func (s *Server) Requests() uint64 { return s.requests.Load() }
 func (s *Server) countSuccesses(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		successes, isSocket := r.Context().Value(successesKey{}).(*int)
-		if !isSocket || !s.isCandidate(r) {
-			if isSocket {
-				*successes = 0
-			}
+		if !isSocket || r.ProtoMajor != 1 { // The requests of an HTTP/2 connection run concurrently.
+			next.ServeHTTP(w, r)
+			return
+		}
+		if !s.isCandidate(r) {
+			*successes = 0
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -131,8 +133,9 @@ func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	input, _ := buffered.Peek(buffered.Reader.Buffered()) // It cannot fail for buffered bytes.
-	if returned, ok := hijacked.(*returnedConn); ok {
-		hijacked, input = returned.socket, slices.Concat(input, returned.unread)
+	if c, ok := hijacked.(interface{ original() (socket, []byte) }); ok {
+		original, unread := c.original()
+		hijacked, input = original, slices.Concat(input, unread)
 	}
 	if c := newConn(s, hijacked.(socket), input, r); !s.start(c) {
 		c.close()

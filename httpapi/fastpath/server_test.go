@@ -116,7 +116,7 @@ func TestShutdownWaitsForResponsesUntilItsContextEnds(t *testing.T) {
 	}
 }
 
-func TestARequestNeedsOneAllocation(t *testing.T) {
+func TestARepeatedRequestNeedsNoAllocation(t *testing.T) {
 	in, out := []byte(post("/a", "Content-Type: application/json\r\n", "{}")), make([]byte, 1024)
 	content := make([]byte, 16)
 	c, _ := connect(t, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -130,7 +130,7 @@ func TestARequestNeedsOneAllocation(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if got > 1 {
-		t.Fatalf("got %v allocations, want 1 for the text of the header", got)
+	if got > 0 {
+		t.Fatalf("got %v allocations, want none", got)
 	}
 }

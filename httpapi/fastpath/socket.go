@@ -1,14 +1,14 @@
 package fastpath
 
 import (
+	"crypto/tls"
 	"net"
 	"syscall"
 )
 
-// socket has the methods of a TCP connection that net/http and handlers use. A TLS connection is not a socket.
+// socket is a connection of net/http, with or without TLS.
 type socket interface {
 	net.Conn
-	syscall.Conn
 	CloseWrite() error
 }
 
@@ -17,6 +17,34 @@ type returnedConn struct {
 	socket
 	unread []byte
 }
+
+// returnedTCP and returnedTLS add the methods that net/http and handlers expect of each kind of connection.
+type (
+	returnedTCP struct {
+		*returnedConn
+		syscall.Conn
+	}
+	returnedTLS struct{ *returnedConn }
+)
+
+func returned(s socket, unread []byte) net.Conn {
+	c := &returnedConn{s, unread}
+	switch s := s.(type) {
+	case *tls.Conn:
+		return returnedTLS{c}
+	case syscall.Conn:
+		return returnedTCP{c, s}
+	}
+	return c
+}
+
+// ConnectionState lets net/http set the field TLS of requests.
+func (c returnedTLS) ConnectionState() tls.ConnectionState {
+	return c.socket.(*tls.Conn).ConnectionState()
+}
+
+// original returns the socket of a connection that net/http has got back, with the input that it has not read.
+func (c *returnedConn) original() (socket, []byte) { return c.socket, c.unread }
 
 // NetConn returns the original connection, like the method of tls.Conn.
 func (c *returnedConn) NetConn() net.Conn { return c.socket }

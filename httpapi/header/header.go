@@ -117,7 +117,10 @@ var (
 // Single returns the value of a header that must not be repeated or empty. ok is false if
 // there is none.
 func Single(h http.Header, name string) (value string, ok bool, err error) {
-	values := h[name]
+	return single(name, h[name])
+}
+
+func single(name string, values []string) (value string, ok bool, err error) {
 	switch {
 	case len(values) == 0:
 		return "", false, nil
@@ -131,8 +134,9 @@ func Single(h http.Header, name string) (value string, ok bool, err error) {
 
 // Optional returns the value of a header that must not be repeated, or nil if there is none.
 // It is for parsers that decide about empty values themselves.
-func Optional(h http.Header, name string) (*string, error) {
-	values := h[name]
+func Optional(h http.Header, name string) (*string, error) { return optional(name, h[name]) }
+
+func optional(name string, values []string) (*string, error) {
 	switch len(values) {
 	case 0:
 		return nil, nil
@@ -143,8 +147,8 @@ func Optional(h http.Header, name string) (*string, error) {
 }
 
 // ParseLabels returns the change in Stream-Labels, or "" if there is none.
-func ParseLabels(h http.Header) (stream.Labels, error) {
-	query, ok, err := Single(h, Labels)
+func ParseLabels(h *Fields) (stream.Labels, error) {
+	query, ok, err := h.Single(LabelsField)
 	if !ok {
 		return "", err
 	}
@@ -153,8 +157,8 @@ func ParseLabels(h http.Header) (stream.Labels, error) {
 
 // ParseCloseReason returns the reason that a request states in Stream-Close-Reason and Stream-Close-Cause. It is
 // stream.NoCloseReason for an ordinary close, which all feature levels support.
-func ParseCloseReason(h http.Header, closes bool) (stream.CloseReason, error) {
-	text, ok, err := Single(h, CloseReason)
+func ParseCloseReason(h *Fields, closes bool) (stream.CloseReason, error) {
+	text, ok, err := h.Single(CloseReasonField)
 	switch {
 	case !ok:
 	case !closes:
@@ -164,15 +168,15 @@ func ParseCloseReason(h http.Header, closes bool) (stream.CloseReason, error) {
 	case text != stream.ClosedByRequest.String():
 		err = problem.Invalid(CloseReason, "has an unknown value", "send request or lease_expired")
 	}
-	if err == nil && len(h[CloseCause]) > 0 {
+	if err == nil && len(h[CloseCauseField]) > 0 {
 		err = problem.Invalid(CloseCause, "was sent without its reason", "add Stream-Close-Reason: lease_expired, or omit the header")
 	}
 	return stream.NoCloseReason, err
 }
 
 // parseCloseCause returns a failure by default, because only the copy of a stream states another cause.
-func parseCloseCause(h http.Header) (stream.CloseReason, error) {
-	cause, ok, err := Single(h, CloseCause)
+func parseCloseCause(h *Fields) (stream.CloseReason, error) {
+	cause, ok, err := h.Single(CloseCauseField)
 	if !ok {
 		return stream.ClosedByFailure, err
 	}
@@ -219,19 +223,6 @@ func SetEarliestOffset(h http.Header, earliest stream.Offset) {
 func SetIndex(h http.Header, name string, index stream.Index) {
 	if index.IsSet() {
 		h[name] = []string{index.String()}
-	}
-}
-
-// SetTail sets the offset and the number after a write. The values share their memory, because
-// allocations are a large part of the cost of a small append.
-func SetTail(h http.Header, out *stream.Outcome) {
-	var buf [64]byte
-	b := out.Next.AppendTo(buf[:0])
-	n := len(b)
-	text := string(out.NextIndex.AppendTo(b))
-	values := []string{text[:n], text[n:]}
-	if h[NextOffset] = values[:1:1]; out.NextIndex.IsSet() {
-		h[NextIndex] = values[1:]
 	}
 }
 

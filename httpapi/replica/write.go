@@ -55,9 +55,7 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 	room := make(reservation, 0, 4)
 	defer func() {
 		room.release()
-		if w.IsAnnounced {
-			r.Announce(-1) // The appends of other clients must not wait for this one.
-		}
+		r.Withdraw(w.Writer)
 	}()
 
 	// The rule gives a new stream its defaults, and can let an append create the stream.
@@ -102,6 +100,13 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 
 // Announce is Consensus.Announce.
 func (r *Replica) Announce(n int) { r.cfg.Consensus.Announce(n) }
+
+// Withdraw takes back the announcement of a write that proposes nothing, so that the appends of other clients do not wait for it.
+func (r *Replica) Withdraw(by Writer) {
+	if by.IsAnnounced {
+		r.Announce(-1)
+	}
+}
 
 // Submit proposes a command to which no rule and no quota applies. Its errors are those of Write.
 func (r *Replica) Submit(ctx context.Context, cmd stream.Command) (stream.Outcome, error) {

@@ -70,12 +70,13 @@ func (r Permission) refusal(p *auth.Principal) error {
 		p.Name, r.Action, cmp.Or(r.Target, "this request"), why))
 }
 
-// OnStream returns the permissions for actions on the stream in the path.
+// OnStream returns the permissions for actions on the stream in the path. The next call replaces them.
 func (c *Context) OnStream(actions ...auth.Action) (list []Permission, err error) {
 	name, err := c.StreamName()
 	if err != nil {
 		return nil, err
 	}
+	list = c.needed[:0]
 	for _, a := range actions {
 		list = append(list, Permission{Action: a, Stream: name})
 	}

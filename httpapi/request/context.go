@@ -35,7 +35,9 @@ type Context struct {
 	body     body.Body
 
 	name   stream.Name
+	fields *header.Fields // nil before the first call of Fields
 	parsed any
+	needed [2]Permission // the memory for OnStream
 
 	change      string // the result of Route.Audit
 	changeAttrs []any
@@ -54,7 +56,12 @@ func (p *Pipeline) newContext(r *http.Request, op Operation) *Context {
 
 func (c *Context) recycle() {
 	p := c.pipeline
+	own := c.response.own
+	if own != nil {
+		*own = header.Direct{Response: own.Response[:0]}
+	}
 	*c = Context{}
+	c.response.own = own
 	p.contexts.Put(c)
 }
 
@@ -66,6 +73,21 @@ func (c *Context) Ctx() context.Context { return c.request.Context() }
 
 // Response returns the response.
 func (c *Context) Response() *Response { return &c.response }
+
+// Fields returns the headers that an append can have. An authorisation service can change them during the authentication, so
+// the first call must come after it.
+func (c *Context) Fields() *header.Fields {
+	if c.fields == nil {
+		c.fields = &c.response.headers().Request
+		if c.response.direct == nil || c.Principal != nil && c.Principal.RequestOnly() {
+			c.fields.Set(c.request.Header)
+		}
+	}
+	return c.fields
+}
+
+// Lines returns headers that the response gets besides those of its map.
+func (c *Context) Lines() *header.Lines { return &c.response.headers().Response }
 
 // Detach is for a handler whose response continues after it has returned. It must call Finish of the result.
 func (c *Context) Detach() Record {
@@ -88,8 +110,11 @@ func (c *Context) StreamName() (name stream.Name, err error) {
 
 // path returns the escaped path of the request, or that of the stream of a part.
 func (c *Context) path() string {
-	if c.route == nil {
+	switch {
+	case c.route == nil:
 		return c.pipeline.cfg.Base + c.part.Stream
+	case c.response.direct != nil: // Its paths need no escapes.
+		return c.request.URL.Path
 	}
 	return c.request.URL.EscapedPath()
 }

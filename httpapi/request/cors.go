@@ -21,22 +21,22 @@ var (
 // setCommonHeaders sets the headers of all responses (§12.7 and CORS). It runs before the handler,
 // so that error responses have them too.
 func (c *Context) setCommonHeaders() {
-	r, h := c.request, c.Response().Header()
-	h["X-Content-Type-Options"] = valNosniff
-	h["Cross-Origin-Resource-Policy"] = valCrossOrigin
-	setCORSHeaders(r, h, c.pipeline.cfg.Origins)
+	c.response.setConstant("X-Content-Type-Options", valNosniff)
+	c.response.setConstant("Cross-Origin-Resource-Policy", valCrossOrigin)
+	c.setCORSHeaders()
 	if c.pipeline.isDraining.Load() {
-		h[header.Connection] = header.Close
+		c.response.Header()[header.Connection] = header.Close
 	}
 }
 
 // setCORSHeaders permits web pages of other origins to read a response. Responses to reads have the
 // headers even if the request has no Origin header, because a cache may return them to a web page
 // later.
-func setCORSHeaders(r *http.Request, h http.Header, origins cors.Origins) {
+func (c *Context) setCORSHeaders() {
+	r := c.request
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
-	if (isRead || len(r.Header[header.Origin]) > 0) && origins.Allow(h, r) {
-		h["Access-Control-Expose-Headers"] = valExposedHeaders
+	if (isRead || len(r.Header[header.Origin]) > 0) && c.pipeline.cfg.Origins.Allow(c.response.Header(), r) {
+		c.response.Header()["Access-Control-Expose-Headers"] = valExposedHeaders
 	}
 }
 

@@ -25,6 +25,39 @@ type Response struct {
 	Status      int
 	Size        int64 // of the body
 	isCommitted bool
+
+	direct *header.Direct // of Writer; nil unless that is a directWriter
+	own    *header.Direct // for other writers; nil until it is needed
+}
+
+// directWriter is the http.ResponseWriter of package fastpath. It has filled in the fields of the request, and sends the lines
+// of the response. A call of Header moves them to the map.
+type directWriter interface{ Direct() *header.Direct }
+
+func (r *Response) setWriter(w http.ResponseWriter) {
+	r.Writer = w
+	if d, ok := w.(directWriter); ok {
+		r.direct = d.Direct()
+	}
+}
+
+func (r *Response) headers() *header.Direct {
+	if r.direct != nil {
+		return r.direct
+	}
+	if r.own == nil {
+		r.own = new(header.Direct)
+	}
+	return r.own
+}
+
+// setConstant sets a header with one value, in the way that costs least.
+func (r *Response) setConstant(name string, values []string) {
+	if r.direct != nil {
+		r.direct.Response.Add(name, values[0])
+	} else {
+		r.Header()[name] = values
+	}
 }
 
 // Header implements http.ResponseWriter.
@@ -34,6 +67,9 @@ func (r *Response) Header() http.Header { return r.Writer.Header() }
 func (r *Response) WriteHeader(status int) {
 	if !r.isCommitted {
 		r.Status, r.isCommitted = status, true
+		if r.direct == nil && r.own != nil {
+			r.own.Response.MoveTo(r.Header())
+		}
 		r.Writer.WriteHeader(status)
 	}
 }
@@ -77,6 +113,14 @@ func (c *Context) WriteNoContent() error {
 	c.response.Header()[header.CacheControl] = header.NoStore
 	c.response.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// WriteEmpty responds without a body.
+func (c *Context) WriteEmpty(status int) {
+	if status != http.StatusNoContent && c.response.direct == nil {
+		c.response.Header()[header.ContentLength] = header.Zero // The fast path takes a connection over only after an empty response.
+	}
+	c.response.WriteHeader(status)
 }
 
 // WriteBytes responds with a body.

@@ -88,7 +88,8 @@ func (p *Pipeline) Serve(w http.ResponseWriter, r *http.Request, route *Route) {
 
 // respond serves the request of c. It skips the authentication if c has a principal.
 func (c *Context) respond(w http.ResponseWriter, route *Route) {
-	c.route, c.response.Writer = route, w
+	c.route = route
+	c.response.setWriter(w)
 	c.startLog()
 	defer func() { c.finish(recover()) }()
 	c.setCommonHeaders()

@@ -64,7 +64,7 @@ var httpMutants = []mutant{
 		name:   "fast path keeps old headers",
 		breaks: "a request gets the credential of the previous request on its connection",
 		edits: []edit{{"httpapi/fastpath/request.go", "\tclear(r.header)\n", ""},
-			{"httpapi/fastpath/request.go", "len(r.header) == i;", "false;"}},
+			{"httpapi/fastpath/request.go", "len(r.header) == before;", "before < 0;"}},
 		caught: []catcher{inUnit("httpapi/fastpath", "FuzzServerEqualsNetHTTP")},
 	},
 }
