@@ -17,6 +17,7 @@ type lastToken struct{ atomic.Pointer[acceptedToken] }
 type acceptedToken struct {
 	token     []byte
 	principal *Principal
+	by        *Authenticator
 	revision  uint64    // of the Authenticator, before the verification
 	until     time.Time // when the token or its key expires; zero for never
 	now       func() time.Time
@@ -34,7 +35,7 @@ func accept(p *Principal, now func() time.Time, failures methodFailures) accepte
 	return acceptedToken{principal: p, until: p.expires, now: now, failures: failures}
 }
 
-// WithConnection returns the context for the requests of one connection to one Authenticator. The token of its POST requests is
+// WithConnection returns the context for the requests of one connection. The token of its POST requests is
 // then verified once, as long as it is unchanged, has not expired, and no key has changed.
 func WithConnection(ctx context.Context) context.Context {
 	return context.WithValue(ctx, connectionKey{}, new(lastToken))
@@ -49,14 +50,14 @@ func (a *Authenticator) verifyOnce(r *http.Request, token string) (*Principal, e
 		return accepted.principal, err
 	}
 	revision := a.Revision()
-	if t := last.Load(); t != nil && t.isValid(token, revision) {
+	if t := last.Load(); t != nil && t.by == a && t.isValid(token, revision) {
 		t.failures.succeed()
 		return t.principal, nil
 	}
 	accepted, err := a.verify(ctx, token)
 	if err == nil && accepted.principal != adminTokenPrincipal { // A new admin token changes no revision.
 		kept := accepted
-		kept.token, kept.revision = []byte(token), revision
+		kept.token, kept.by, kept.revision = []byte(token), a, revision
 		last.Store(&kept)
 	}
 	return accepted.principal, err

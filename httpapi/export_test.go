@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"mainstem/httpapi/admit"
+	"mainstem/stream"
 )
 
 // Routes returns all registered routes.
@@ -24,6 +25,11 @@ func (s *Server) MetricsText() string {
 	w := httptest.NewRecorder()
 	promhttp.HandlerFor(s.cfg.Metrics, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 	return w.Body.String()
+}
+
+// AppendTicket returns the ticket that a single append would get now.
+func (s *Server) AppendTicket(name, producer string) string {
+	return s.newTicket(appendSubject(stream.Name(name), producer), ticketLifetime)
 }
 
 // RaceAllocs is raceAllocs.

@@ -1,11 +1,14 @@
 package fastpath
 
 import (
+	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +53,31 @@ func TestHTTP2WithoutTLSTurnsTheFastPathOff(t *testing.T) {
 	c, fast := connect(t, &http.Server{Protocols: &p})
 	if c.send(warmUp+warmUp, 2*TakeOverAfter); fast.Requests() != 0 {
 		t.Fatal("the fast path has served a request")
+	}
+}
+
+func TestARequestKeepsItsTLSOnEachWay(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS == nil || !r.TLS.HandshakeComplete {
+			t.Errorf("the request for %s has no state of TLS", r.URL.Path)
+		}
+		describeRequest(w, r)
+	}))
+	fast := install(s.Config)
+	s.StartTLS()
+	defer s.Close()
+	defer fast.Shutdown(t.Context())
+	plain := dial(t, s.Listener.Addr().String())
+	cfg := s.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+	cfg.ServerName = "example.com"
+	secure := tls.Client(plain.TCPConn, cfg)
+	plain.in = bufio.NewReader(secure)
+	ok := post("/204", "", "x")
+	requests := warmUp + ok + post("/other", "", "x") + warmUp + ok + ok
+	io.WriteString(secure, requests)
+	secure.CloseWrite()
+	if got, want := strings.Count(plain.rest(), "HTTP/1.1 20"), strings.Count(requests, "POST"); got != want || fast.Requests() != 3 {
+		t.Fatalf("got %d responses, %d of them from the fast path, want %d and 3", got, fast.Requests(), want)
 	}
 }
 
