@@ -664,10 +664,12 @@ function selected(entries: StreamEntry[], { labels = {}, withoutLabel }: ListOpt
 
 async function batchOf<T>(response: Reply, { name, isText }: { name: string; isText?: boolean }): Promise<Batch<T>> {
   const { headers } = response
-  if (/^application\/json\s*(;|$)/i.test(headers.get("Content-Type")!) === !!isText) {
-    throw new InvalidRequestError(
-      `${name} is ${isText ? "" : "not "}a JSON stream. Use ${isText ? "messages" : "text"}.`,
-    )
+  const type = headers.get("Content-Type") ?? ""
+  if (isText && /^application\/json\s*(;|$)/i.test(type)) {
+    throw new InvalidRequestError(`${name} is a JSON stream. Use messages.`)
+  }
+  if (!isText && !/^application\/json/i.test(type)) {
+    throw new InvalidRequestError(`${name} is not a JSON stream. Use text.`)
   }
   const { offset, closed, nextIndex } = infoOf(response)
   const index = headers.get("Stream-Index")

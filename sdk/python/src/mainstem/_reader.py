@@ -323,12 +323,12 @@ def info_of(response: Response) -> StreamInfo:
 
 
 def batch_of(response: Response, name: str, is_text: bool = False) -> Batch:
-    is_json = response.headers.get("Content-Type", "").partition(";")[0].strip().lower() == "application/json"
-    if is_json and is_text:
+    media_type = response.headers.get("Content-Type", "").partition(";")[0].strip().lower()
+    if is_text and media_type == "application/json":
         raise InvalidRequestError(f"{name} is a JSON stream. Read it with messages.")
-    if not is_json and not is_text:
+    if not is_text and not media_type.startswith("application/json"):
         raise InvalidRequestError(f"{name} is not a JSON stream. Read it with text.")
-    messages = response.json() if is_json else [response.body] if response.body else []
+    messages = ([response.body] if response.body else []) if is_text else response.json()
     info, index = info_of(response), response.headers.get("Stream-Index")
     up_to_date = "Stream-Up-To-Date" in response.headers
     return Batch(messages, int(index) if index else info.next_index, info.offset, up_to_date, info.closed)
