@@ -144,6 +144,8 @@ type request struct {
 	isLive         bool // The server waits for new data.
 	isOnce         bool // The request is not repeated.
 	keepsToken     bool // The request belongs to a call that has already had its chance of a new token.
+	// authorization replaces the credential of the client, unless it is "".
+	authorization string
 	// silence replaces silenceMax until the response begins, and doubles after each attempt that reaches it. It is 0
 	// for the default.
 	silence time.Duration

@@ -18,10 +18,11 @@
 //	}
 //
 // Messages decodes the chunks of a JSON stream. A Writer stores a sequence of messages exactly once, and lets the
-// server close its stream if the process dies.
+// server close its stream if the process dies. Consume calls a handler for each message of many streams, and
+// continues where it was after a crash.
 //
 // The client works with every server that implements the protocol. List, Usage, Trim, Erase,
-// DeleteFolder, UnblockFolder, Labels and the lease of a Writer use extensions of Mainstem.
+// DeleteFolder, UnblockFolder, Labels, Consume, Webhook and the lease of a Writer use extensions of Mainstem.
 //
 // # Errors
 //

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -97,8 +98,8 @@ func (s *tokenSource) helped() {
 // sendWithToken is send with the credential of the client. If the server rejects a token, it sends the request once
 // more with a new one. That is always safe, because the server has not executed the request.
 func (c *Client) sendWithToken(ctx context.Context, r request, turn uint64, moves *watch) (*http.Response, error) {
-	if c.tokens == nil {
-		return c.send(ctx, r, turn, moves, c.authorization)
+	if c.tokens == nil || r.authorization != "" {
+		return c.send(ctx, r, turn, moves, cmp.Or(r.authorization, c.authorization))
 	}
 	isOwed := false
 	for isFirst := !r.keepsToken; ; isFirst = false {

@@ -1,0 +1,156 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
+	"time"
+
+	"mainstem/internal/tasks"
+)
+
+const (
+	defaultWebhookTimeLimit = 20 * time.Second
+	wakeBytesMax            = 8 << 20 // 1,000 streams with the longest names
+	// signatureAgeMax limits replays. It also limits the use of a key that the cluster has removed.
+	signatureAgeMax = 5 * time.Minute
+)
+
+var (
+	signatureForm = regexp.MustCompile(`^t=(\d{1,12}),kid=([^,]+),ed25519=([\w-]{86})$`)
+	errNoWebhook  = errors.New("the request is not a current webhook of this subscription")
+)
+
+// WebhookOptions configures Webhook. The zero value is a good default.
+type WebhookOptions struct {
+	// After TimeLimit, a request begins no further append, and leaves the remaining work to the next request. Choose it
+	// so that the handler can finish its append within the time limit of your host. The default is 20 s.
+	TimeLimit time.Duration
+	// Concurrency and OnError are as in ConsumeOptions.
+	Concurrency int
+	OnError     func(err error, info *MessageInfo)
+}
+
+type webhook struct {
+	*consumer
+	timeLimit time.Duration
+	current   *wakeWork // guarded by consumer.mu
+
+	keysMu   tasks.Mutex // guards the next fields
+	keys     map[string]ed25519.PublicKey
+	loadedAt time.Time
+}
+
+// Webhook returns a route that calls a handler as Consume does, for the webhook of the subscription with this name.
+// The route verifies the signature, and responds when its work is done. Create it once, and not for each request,
+// because it remembers the pauses of failed streams. Webhook returns an error only for an invalid argument.
+func Webhook[T any](
+	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options WebhookOptions,
+) (http.Handler, error) {
+	k, err := newConsumer(c, name, handler, options.Concurrency, options.OnError)
+	if err != nil {
+		return nil, err
+	}
+	if options.TimeLimit < 0 {
+		return nil, errors.New("TimeLimit is negative; use 0 for the default")
+	}
+	limit := min(cmp.Or(options.TimeLimit, defaultWebhookTimeLimit), wakeTimeMax)
+	return &webhook{consumer: k, timeLimit: limit, keysMu: tasks.NewMutex()}, nil
+}
+
+func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	lease, err := h.verify(r)
+	if err == nil {
+		work := newWakeWork(h.consumer, lease, h.timeLimit, r.Context().Done())
+		if !h.begin(work) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		err = work.run(context.WithoutCancel(r.Context()))
+	}
+	status := http.StatusNoContent
+	if err != nil {
+		h.report(err, nil)
+		status = http.StatusServiceUnavailable
+	}
+	if errors.Is(err, errNoWebhook) {
+		status = http.StatusUnauthorized
+	}
+	w.WriteHeader(status)
+}
+
+// begin reports false if another request works. A new leader can send a wake again.
+func (h *webhook) begin(work *wakeWork) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.current != nil && !h.current.isOver {
+		return false
+	}
+	h.current = work
+	return true
+}
+
+// verify returns the lease of a request that the cluster has signed.
+func (h *webhook) verify(r *http.Request) (wakeLease, error) {
+	refuse := func(reason string) (wakeLease, error) { return wakeLease{}, fmt.Errorf("%w: %s", errNoWebhook, reason) }
+	parts := signatureForm.FindStringSubmatch(r.Header.Get("Webhook-Signature"))
+	if parts == nil {
+		return refuse("it has no valid header Webhook-Signature; check that proxies pass it on")
+	}
+	seconds, _ := strconv.ParseInt(parts[1], 10, 64) // The form permits only numbers.
+	if time.Since(time.Unix(seconds, 0)).Abs() > signatureAgeMax {
+		return refuse("its time differs by more than five minutes; check the clocks")
+	}
+	key, err := h.key(r.Context(), parts[2])
+	if err != nil {
+		return wakeLease{}, err
+	}
+	if len(key) != ed25519.PublicKeySize {
+		return refuse("the cluster does not have its key; check that Config.URL is its sender")
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, wakeBytesMax))
+	if err != nil {
+		return wakeLease{}, fmt.Errorf("receive the webhook: %w", err)
+	}
+	signature, _ := base64.RawURLEncoding.DecodeString(parts[3]) // An invalid text matches no body.
+	if !ed25519.Verify(key, append([]byte(parts[1]+"."), body...), signature) {
+		return refuse("the signature does not match the body; pass the body as it arrived")
+	}
+	var wake struct {
+		wakeLease
+		Subscription  string `json:"subscription_id"`
+		CallbackToken string `json:"callback_token"`
+	}
+	if json.Unmarshal(body, &wake) != nil || wake.Subscription != h.name {
+		return refuse("it is for " + wake.Subscription + ", not for " + h.name + "; check its URL")
+	}
+	return wakeLease{endpoint: "callback", WakeID: wake.WakeID, Generation: wake.Generation, Token: wake.CallbackToken}, nil
+}
+
+// key returns a public key of the cluster, or nil. An unknown key causes at most one request in a second, because
+// anyone can send one.
+func (h *webhook) key(ctx context.Context, id string) (ed25519.PublicKey, error) {
+	if err := h.keysMu.LockContext(ctx); err != nil {
+		return nil, err
+	}
+	defer h.keysMu.Unlock()
+	if age := time.Since(h.loadedAt); age > signatureAgeMax || h.keys[id] == nil && age > consumerBeat {
+		var set struct{ Keys []struct{ Kid, X string } }
+		if err := h.client.call(ctx, request{method: http.MethodGet, url: h.client.base + "__ds/jwks.json"}, nil, &set); err != nil {
+			return nil, fmt.Errorf("get the keys of the cluster: %w", err)
+		}
+		h.keys, h.loadedAt = map[string]ed25519.PublicKey{}, time.Now()
+		for _, key := range set.Keys {
+			h.keys[key.Kid], _ = base64.RawURLEncoding.DecodeString(key.X) // The caller checks the length.
+		}
+	}
+	return h.keys[id], nil
+}
