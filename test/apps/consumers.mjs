@@ -1,0 +1,36 @@
+// Runs consumers of the JavaScript package for consumers_driver_test.go, which describes the commands and events.
+import { createInterface } from "node:readline"
+import { Mainstem } from "@mainstem/sdk"
+
+const emit = (event) => console.log(JSON.stringify(event))
+const [replies, stops, routes] = [new Map(), new Map(), new Map()]
+let calls = 0
+
+function start({ name, urls, token, pattern, fromNow, onClose, concurrency, leaseSeconds, seconds }) {
+  const mainstem = new Mainstem({ url: urls, token: token && (() => token), retrySeconds: 60 })
+  async function handler(message, info) {
+    const id = ++calls
+    emit({ kind: "call", name, id, message, ...info })
+    const fails = await new Promise((resolve) => replies.set(id, resolve))
+    replies.delete(id)
+    if (fails) throw new Error("bad message")
+  }
+  const onError = (error, info) => emit({ kind: "error", name, text: error.message, ...info })
+  if (seconds) return routes.set(name, mainstem.webhook(name, handler, { concurrency, onError, seconds }))
+  const { signal } = stops.set(name, new AbortController()).get(name)
+  const choices = { ...(fromNow && { from: "now" }), ...(onClose && { wakeOn: "close" }) }
+  mainstem.consume(name, pattern, handler, { ...choices, concurrency, leaseSeconds, onError, signal }).then(
+    () => emit({ kind: "end", name }),
+    (error) => emit({ kind: "end", name, text: error.message }),
+  )
+}
+
+for await (const line of createInterface(process.stdin)) {
+  const command = JSON.parse(line)
+  const { kind, name, id } = command
+  if (kind === "start") start(command)
+  if (kind === "stop") stops.get(name).abort()
+  if (kind === "reply") replies.get(id)(command.fails)
+  if (kind === "request") routes.get(name)(command).then(({ status }) => emit({ kind: "response", name, id, status }))
+}
+process.exit()

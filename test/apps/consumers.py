@@ -1,0 +1,81 @@
+"""Runs consumers of the Python package for consumers_driver_test.go, which describes the commands and events.
+
+Usage: python consumers.py async|blocking
+"""
+
+import asyncio
+import itertools
+import json
+import sys
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from functools import partial
+from typing import Any
+
+from mainstem import Mainstem, MessageInfo, blocking
+
+is_async = sys.argv[1] == "async"
+loop, lock, calls = asyncio.new_event_loop(), threading.Lock(), itertools.count(1)
+replies: dict[int, Future[None]] = {}
+stops: dict[str, Callable[[], object]] = {}
+clients: list[object] = []  # The garbage collector would warn of their open connections.
+routes: dict[str, Callable[..., Any]] = {}
+
+
+def emit(kind: str, name: str, info: MessageInfo | None = None, **event: object) -> None:
+    if info:
+        event |= {"stream": info.stream, "index": info.index, "key": info.key, "upToDate": info.up_to_date}
+    with lock:
+        print(json.dumps({"kind": kind, "name": name, **event}), flush=True)
+
+
+def in_background(work: Callable[[], Any], kind: str, name: str, id: int = 0) -> None:
+    def run() -> None:
+        try:
+            result = asyncio.run_coroutine_threadsafe(work(), loop).result() if is_async else work()
+            emit(kind, name, id=id, status=result)
+        except Exception as error:
+            emit(kind, name, id=id, text=str(error))
+
+    threading.Thread(target=run, daemon=True).start()
+
+
+def start(name: str, command: dict[str, Any]) -> None:
+    def handler(message: object, info: MessageInfo) -> object:
+        id, reply = next(calls), Future[None]()
+        replies[id] = reply
+        emit("call", name, info, id=id, message=message)
+        return asyncio.wrap_future(reply) if is_async else reply.result()
+
+    token = (lambda: command["token"]) if command["token"] else None
+    mainstem: Any = (Mainstem if is_async else blocking.Mainstem)(command["urls"], token=token, retry_seconds=60)
+    clients.append(mainstem)
+    options = {
+        "concurrency": command["concurrency"],
+        "on_error": lambda error, info: emit("error", name, info, text=str(error)),
+    }
+    if command["seconds"]:
+        routes[name] = mainstem.webhook(name, handler, seconds=command["seconds"], **options)
+        return
+    stop = asyncio.Event() if is_async else threading.Event()
+    stops[name] = partial(loop.call_soon_threadsafe, stop.set)
+    options |= {"start": "now"} if command["fromNow"] else {}
+    options |= {"wake_on": "close"} if command["onClose"] else {}
+    options |= {"lease_seconds": command["leaseSeconds"], "stop": stop}
+    in_background(partial(mainstem.consume, name, command["pattern"], handler, **options), "end", name)
+
+
+threading.Thread(target=loop.run_forever, daemon=True).start()
+for command in map(json.loads, sys.stdin):
+    match command:
+        case {"kind": "start", "name": name}:
+            start(name, command)
+        case {"kind": "stop", "name": name}:
+            stops[name]()
+        case {"kind": "reply", "id": id, "fails": True}:
+            replies.pop(id).set_exception(ValueError("bad message"))
+        case {"kind": "reply", "id": id}:
+            replies.pop(id).set_result(None)
+        case {"kind": "request", "name": name, "id": id}:
+            in_background(partial(routes[name], command["body"], command["signature"]), "response", name, id)
