@@ -30,6 +30,8 @@ var movedSections = map[string]map[string]string{
 	"guides/database.md": {
 		"copy-each-finished-turn-to-your-database": "guides/database.md",
 		"1-create-the-table":                       "guides/database.md#1-create-the-tables",
+		"2-receive-the-wakes":                      "guides/database.md#2-run-the-consumers",
+		"3-subscribe":                              "guides/database.md#2-run-the-consumers",
 	},
 	"guides/deploys.md": {
 		"what-can-happen-twice":        "chat-behaviour.md#what-can-happen-twice",
@@ -40,6 +42,12 @@ var movedSections = map[string]map[string]string{
 	},
 	"guides/jobs.md": {
 		"pass-the-user-to-the-model": "guides/jobs.md#write-the-model",
+	},
+	"guides/subscriptions.md": {
+		"wake-workers-with-webhooks-and-pull-wake": "guides/subscriptions.md",
+	},
+	"guides/long-streams.md": {
+		"snapshots-of-state": "guides/event-log.md#begin-at-a-snapshot",
 	},
 	"guides/troubleshooting.md": {
 		"a-single-node-has-lost-all-its-data": "guides/recovery.md#a-single-node-has-lost-all-its-data",

@@ -25,11 +25,14 @@ import { streamWithUsage } from ${JSON.stringify(join(root, "examples/database/u
 const charge = (user, _chargeId, tokens) => appendFileSync(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")`
 const withUsage = (code) => code.replace(/return streamText.*\n}/, () => `${billedCall}\n}${billing}`)
 
-// Returns the charges of the receiver for a chat, after each wake has arrived twice.
+// Returns the charges of the handler for a chat, after each message has arrived twice.
 async function chargesOf(chat) {
   const rows = new Map()
   const db = { charge: (user, id, tokens) => rows.set(id, `${user} pays for ${tokens} tokens`) }
-  const bill = (name) => billAnswer(mainstem, db, name)
+  const handler = createHandler(mainstem, db)
+  async function bill(stream) {
+    for await (const event of mainstem.messages(stream, { live: false })) await handler(event, { stream })
+  }
   for await (const { name } of mainstem.list(`users/ada/chats/${chat}/answers/`)) await bill(name).then(() => bill(name))
   return [...rows.values()]
 }
@@ -37,9 +40,9 @@ async function chargesOf(chat) {
 // The time limit comes when the test sends a signal.
 const timer = /setTimeout\((.*), 270_000\)/
 const dir = await buildGuide((code) => withUsage(code).replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
-const outfile = join(dir, "webhook.mjs")
-await build({ entryPoints: [join(root, "examples/database/webhook.ts")], outfile })
-const { billAnswer } = await import(outfile)
+const outfile = join(dir, "consumer.mjs")
+await build({ entryPoints: [join(root, "examples/database/consumer.ts")], outfile })
+const { createHandler } = await import(outfile)
 const fleet = await new Fleet(dir, world, { DS_URL, DS_TOKEN }, process.argv[3].split(",")).listen(process.argv[2])
 const invocations = async ({ port }) => (await fetch(`http://127.0.0.1:${port}/`)).json()
 const callsOf = (step) => world.modelCalls.filter((call) => call.step === step).length

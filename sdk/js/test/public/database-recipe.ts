@@ -1,22 +1,17 @@
-// Tests examples/database/webhook.ts, with the subscriptions of docs/guides/database.md.
+// Tests examples/database/consumer.ts, with the consumers of docs/guides/database.md.
 import assert from "node:assert/strict"
-import { execFile } from "node:child_process"
-import { once } from "node:events"
-import { createServer } from "node:http"
-import type { AddressInfo } from "node:net"
-import { join } from "node:path"
-import { buffer } from "node:stream/consumers"
 import type { TestContext } from "node:test"
-import { promisify } from "node:util"
 import type { UIMessage } from "ai"
-import { type Mainstem, path } from "../../src/index.ts"
+import { type Mainstem, type MessageHandler, path } from "../../src/index.ts"
 import { connect, startNode } from "./cluster.ts"
-import { importRecipe, read, root } from "./examples.ts"
+import { importRecipe } from "./examples.ts"
 import { Agent, answer, approve, message, openServer, routesOf, summary } from "./pages.ts"
 import { deferred, range, until } from "./support.ts"
 
-type Receiver = { POST: (request: Request) => Promise<Response> }
-type Recipe = Record<"billAnswer" | "copyChat", (mainstem: Mainstem, db: Table, name: string) => Promise<void>>
+interface Recipe {
+  createHandler(mainstem: Mainstem, db: Table): MessageHandler
+  copyChat(mainstem: Mainstem, db: Table, name: string): Promise<void>
+}
 
 /** A table with a primary key. `crashes` lets each new row end its receiver. */
 class Table {
@@ -54,13 +49,10 @@ export async function testReceiver(
   run: <T>(given: Record<string, unknown>) => Promise<T>,
   t: TestContext,
 ): Promise<void> {
-  const connection = { url: await startNode({ DS_WEBHOOKS__ALLOW_INSECURE: "true" }), token: undefined }
+  const connection = { url: await startNode({}), token: undefined }
   const [db, mainstem] = [new Table(), connect(connection)]
-  const recipe = await importRecipe<Recipe>("webhook.ts")
+  const recipe = await importRecipe<Recipe>("consumer.ts")
   const copyChat = (name: string) => recipe.copyChat(mainstem, db, name)
-  const { POST } = await run<Receiver>({ ...recipe, db, mainstem })
-  await recipe.billAnswer(mainstem, db, "users/u/chats/deleted/answers/a")
-  assert.equal((await POST(new Request("http://localhost", { method: "POST", body: "{}" }))).status, 401)
 
   // A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
   const odd = openServer({ prefix: "users/odd/chats/" }, connection).chats
@@ -76,27 +68,15 @@ export async function testReceiver(
   await odd.addMessages("c", [message("unanswered"), message("unanswered too")])
   await copyChat("users/odd/chats/c")
   assert.deepEqual([db.rows.size, db.rows.get("odd c z")], [62, "a: z"])
+  await mainstem.deletePrefix("users/odd/")
   db.rows.clear()
 
   let outage = Promise.resolve()
-  const wakes: Promise<unknown>[] = []
-  const server = createServer((request, response) => {
-    const receive = async () => {
-      const [body, headers] = [await buffer(request), request.headers as Record<string, string>]
-      await outage
-      response.end(await (await POST(new Request("http://localhost", { method: "POST", headers, body }))).text())
-    }
-    wakes.push(receive().catch(() => response.destroy()))
-  })
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  t.after(() => server.close().closeAllConnections())
-  const hook = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  for (const [, line] of read("guides/database.md")
-    .replace(/\\\n */g, "")
-    .matchAll(/^\$ mainstem (.*)/gm)) {
-    const args = line!.replace("https://app.example.com", hook).replaceAll("'", "").split(" ")
-    await promisify(execFile)(join(root, "../../bin/mainstem"), [...args, "--url", connection.url])
-  }
+  const handle = recipe.createHandler(mainstem, db)
+  const handler: MessageHandler = (...args) => outage.then(() => handle(...args))
+  const stop = new AbortController()
+  t.after(() => stop.abort())
+  const consumers = run({ createHandler: () => handler, db, mainstem, signal: stop.signal })
   const copied = (count: number) => until(`${count} rows`, () => db.rows.size >= count)
 
   const [user, id, agent] = ["a/ä:@%41", "b/ü+=", new Agent()]
@@ -158,7 +138,8 @@ export async function testReceiver(
     message("secret", "assistant"),
   ])
   await erased.promise
-  await Promise.all(wakes)
+  stop.abort()
+  await consumers
 
   const turns = ["q: a", "pay: output-available re done", "one: re one", "edit: re edit", "q: b", "last: word"]
   assert.deepEqual([...db.rows.values()].sort(), [...turns, ...range(0, 30).map((i) => `q${i}: a${i}`)].sort())

@@ -133,7 +133,7 @@ describe("the examples of the manual", () => {
 
   example("guides/database.md: Deduct a credit", testCredits)
 
-  example("guides/database.md: 2. Receive the wakes", testReceiver)
+  example("guides/database.md: 2. Run the consumers", testReceiver)
 
   example("guides/database.md: When a chat is deleted", async (run) => {
     const [id, deleted, { chats }] = [`${unique()}:/+`, [] as string[][], openServer()]

@@ -74,8 +74,8 @@ export function compileExamples() {
   files.set(join(root, "test/snippets.ts"), snippets.join("\n"))
   assert.ok(files.size > 10, `${files.size} examples`)
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
-  for (const file of ["usage.ts", "webhook.ts"]) files.set(join(root, "test", file), readRecipe(file))
-  files.set(join(root, "test/db.ts"), 'export declare const db: import("./webhook.js").Database')
+  for (const file of ["usage.ts", "consumer.ts"]) files.set(join(root, "test", file), readRecipe(file))
+  files.set(join(root, "test/db.ts"), 'export declare const db: import("./consumer.js").Database')
   files.set(join(root, "test/billed-agent.ts"), billedAgent)
   files.set(join(root, "test/app.ts"), application)
   // package.test.ts runs the other samples of these two pages.

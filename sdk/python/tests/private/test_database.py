@@ -6,11 +6,10 @@ import re
 import sqlite3
 import uuid
 from collections.abc import AsyncIterator
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Annotated, Any
 
 import pytest
-from aiohttp import web
 from calls import Call
 from chats import message, summary
 from fastapi import Depends, FastAPI, Request
@@ -19,7 +18,7 @@ from workers import eventually
 
 from mainstem import Chats, Mainstem, ModelRun, path
 
-from cluster import PROGRAM, ROOT, Cluster, free_address
+from cluster import ROOT
 from manual import blocks_of
 
 
@@ -36,9 +35,7 @@ class Database(sqlite3.Connection):
             raise RuntimeError("crash")
 
 
-async def test_each_finished_turn_reaches_the_database_once(
-    client: Mainstem, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_each_finished_turn_reaches_the_database_once(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
     guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
     db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
     [deletes] = re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)
@@ -48,8 +45,8 @@ async def test_each_finished_turn_reaches_the_database_once(
     names: dict[str, Any] = {"app": app, "mainstem": client, "chats": chats, "db": db, "Request": Request}
     names["User"] = Annotated[str, Depends(lambda: user)]
     names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
-    exec("".join(blocks_of("docs/guides/database.md")), names)
-    assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
+    code = "".join(blocks_of("docs/guides/database.md"))
+    exec(code.replace('"users/*', f'"{users}/*').replace('consume("', f'consume("{users}'), names)
 
     # A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
     odd = f"{users}/odd/chats/c"
@@ -61,17 +58,7 @@ async def test_each_finished_turn_reaches_the_database_once(
     await names["turns"].copy_chat(odd)
     assert db.execute("DELETE FROM turns").rowcount == 62
     earlier_changes = db.total_changes
-    is_up, address = asyncio.Event(), free_address()
-
-    async def receive(request: web.BaseRequest) -> web.Response:
-        await is_up.wait()
-        headers = {"webhook-signature": request.headers["Webhook-Signature"]}
-        call = await send(app, f"POST {request.path}", await request.read(), headers)
-        return web.Response(status=call.status, body=call.body)
-
-    async def run(*args: str) -> None:
-        options = "--url", cluster.urls[0], "--token", cluster.api_key
-        assert await (await asyncio.create_subprocess_exec(PROGRAM, *args, *options)).wait() == 0
+    await client.delete_prefix(f"{users}/odd/")
 
     async def ask(chat: str, question: Any, text: str, gate: asyncio.Event | None = None) -> None:
         async def model(_: ModelRun) -> AsyncIterator[str]:
@@ -84,21 +71,15 @@ async def test_each_finished_turn_reaches_the_database_once(
     async def copied(count: int) -> None:
         await eventually(lambda: db.total_changes - earlier_changes >= count)
 
-    runner = web.ServerRunner(web.Server(receive))
-    await runner.setup()
-    await web.TCPSite(runner, "127.0.0.1", int(address.partition(":")[2])).start()
+    name = path("{}/{}/chats/{}", users, user, "b/ü")
+    await ask(name, "zero", "fails")
+    await chats.add_messages(name, [message(f"{kind}{i}") for i in range(30) for kind in "qa"])
+    await chats.add_messages(name, [{**message("note"), "role": "assistant"}])
+    await ask(name, message("q=one"), "first")
+    await ask(name, {"id": "c", "messages": [message("q=edit")], "messageId": "q"}, "second")
+    db.crashes = True
+    consumers = asyncio.create_task(names["copy_turns"]())
     try:
-        for line in re.findall(r"^\$ mainstem (.*)", guide.replace("\\\n", ""), re.M):
-            own = line.replace("https://app.example.com", f"http://{address}").replace("'users", users)
-            await run(*own.replace("'", "").split())
-        name = path("{}/{}/chats/{}", users, user, "b/ü")
-        await ask(name, "zero", "fails")
-        await chats.add_messages(name, [message(f"{kind}{i}") for i in range(30) for kind in "qa"])
-        await chats.add_messages(name, [{**message("note"), "role": "assistant"}])
-        await ask(name, message("q=one"), "first")
-        await ask(name, {"id": "c", "messages": [message("q=edit")], "messageId": "q"}, "second")
-        db.crashes = True
-        is_up.set()
         await copied(32)
 
         # This server dies after the last token: the log never gets the end.
@@ -112,9 +93,9 @@ async def test_each_finished_turn_reaches_the_database_once(
         await dying
         await copied(34)
     finally:
-        for id in "turns", "answers":
-            await run("subscription", "delete", id)
-        await runner.cleanup()
+        consumers.cancel()
+        with suppress(asyncio.CancelledError):
+            await consumers
 
     # The user is erased between the read of the history and the insert.
     folder, history = path("{}/{}/", users, "user:42"), chats.history

@@ -1,4 +1,4 @@
-"""The webhook of docs/guides/database.md. It copies each finished turn to the table of schema.sql."""
+"""The handler of docs/guides/database.md. It copies each finished turn to the table of schema.sql."""
 
 import json
 from dataclasses import dataclass
@@ -6,9 +6,7 @@ from sqlite3 import Connection
 from typing import Any
 from urllib.parse import unquote
 
-from fastapi import HTTPException, Request
-
-from mainstem import Chats, Mainstem, WebhookError
+from mainstem import Chats, Mainstem, MessageInfo
 
 # PostgreSQL accepts the same queries, with %s in place of each question mark.
 SELECT = "SELECT 1 FROM turns WHERE user_id = ? AND chat_id = ? AND id = ?"
@@ -22,24 +20,17 @@ class Turns:
     chats: Chats
     db: Connection
 
-    async def receive_wake(self, request: Request) -> dict[str, bool]:
-        """Handles a wake, which names streams such as `users/u1/chats/trip/log`."""
-        signature = request.headers.get("Webhook-Signature")
-        try:
-            wake = await self.mainstem.verify_webhook(body=await request.body(), signature=signature)
-        except WebhookError as error:
-            raise HTTPException(401) from error
-        changed = [stream.path for stream in wake.streams if stream.has_pending]
-        for name in {"/".join(path.split("/")[:4]) for path in changed}:
-            await self.copy_chat(name)
-        return {"done": True}  # After an exception, Mainstem repeats the wake.
+    async def handle(self, _message: object, info: MessageInfo) -> None:
+        """The handler for streams such as `users/u1/chats/trip/log`."""
+        if info.up_to_date:
+            await self.copy_chat("/".join(info.stream.split("/")[:4]))
 
     async def copy_chat(self, name: str) -> None:
         """Copies the missing turns of all branches of a chat, such as `users/u1/chats/trip`."""
         if not await self.mainstem.info(f"{name}/log"):
             return
         _, user, _, id = map(unquote, name.split("/"))
-        if "\0" in id:  # PostgreSQL would refuse this ID at each wake.
+        if "\0" in id:  # PostgreSQL would refuse this ID at each retry.
             return
         try:
             await self._copy_branch(name, user, id)
@@ -67,7 +58,7 @@ class Turns:
         if messages and any(_is_open_call(part) for part in messages[-1]["parts"]):
             messages.pop()  # It is not finished yet.
 
-        # Insert the oldest turn first. A crash then leaves only the newest turns missing, for the next wake.
+        # Insert the oldest turn first. A crash then leaves only the newest turns missing, for the next call.
         user_message = None
         for message in messages:
             if message["role"] == "user":

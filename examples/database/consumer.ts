@@ -1,5 +1,5 @@
-// The webhook of docs/guides/database.md. It bills each call of the model, and copies each finished turn.
-import { type Mainstem, NotFoundError, path, WebhookError } from "@mainstem/sdk"
+// The handler of docs/guides/database.md. It bills each call of the model, and copies each finished turn.
+import { type Mainstem, type MessageHandler, path } from "@mainstem/sdk"
 import { type Chats, createChats } from "@mainstem/sdk/ai-sdk"
 import { isToolUIPart, type UIMessage } from "ai"
 
@@ -15,36 +15,17 @@ export interface Database {
   deleteChat(user: string, chat: string): Promise<unknown>
 }
 
-/** Handles a wake, which names streams such as `users/u1/chats/trip/log` and `users/u1/chats/trip/answers/a1`. */
-export async function receiveWake(mainstem: Mainstem, db: Database, request: Request): Promise<Response> {
-  try {
-    const wake = await mainstem.verifyWebhook(request)
-    const changed = wake.streams.filter((stream) => stream.has_pending).map((stream) => stream.path)
-    const answers = changed.filter((name) => name.split("/")[4] === "answers")
-    const chats = new Set(changed.map((name) => name.split("/").slice(0, 4).join("/")))
-    for (const name of answers) await billAnswer(mainstem, db, name)
-    for (const name of chats) await copyChat(mainstem, db, name)
-    return Response.json({ done: true })
-  } catch (error) {
-    if (error instanceof WebhookError) return new Response(null, { status: 401 })
-    throw error // Mainstem repeats the wake.
-  }
-}
+type Event = { messageMetadata?: { tokens?: Record<string, number> } } | null
 
-/**
- * Stores the charges that usage.ts has recorded in the stream of an answer. The history is not enough for this: if a
- * server dies during a step, the next attempt can drop the metadata of this step from the message. A charge can occur
- * several times, because each attempt writes the earlier events to the stream again.
- */
-export async function billAnswer(mainstem: Mainstem, db: Database, name: string): Promise<void> {
-  type Event = { messageMetadata?: { tokens?: Record<string, number> } }
-  const user = decodeURIComponent(name.split("/")[1])
-  try {
-    for await (const event of mainstem.messages<Event>(name, { live: false })) {
-      for (const [id, tokens] of Object.entries(event.messageMetadata?.tokens ?? {})) await db.charge(user, id, tokens)
-    }
-  } catch (error) {
-    if (!(error instanceof NotFoundError)) throw error // The user may have deleted the chat.
+/** Returns the handler for streams such as `users/u1/chats/trip/log` and `users/u1/chats/trip/answers/a1`. */
+export function createHandler(mainstem: Mainstem, db: Database): MessageHandler<Event> {
+  return async (event, { stream, upToDate }) => {
+    const parts = stream.split("/")
+    // The history is not enough for the charges of usage.ts: if a server dies during a step, the next attempt can drop
+    // the metadata of this step. A charge can occur several times, because each attempt writes the earlier events again.
+    const charges = parts[4] === "answers" ? event?.messageMetadata?.tokens : undefined
+    for (const [id, tokens] of Object.entries(charges ?? {})) await db.charge(decodeURIComponent(parts[1]), id, tokens)
+    if (upToDate) await copyChat(mainstem, db, parts.slice(0, 4).join("/"))
   }
 }
 
@@ -53,7 +34,7 @@ export async function copyChat(mainstem: Mainstem, db: Database, name: string): 
   const exists = () => mainstem.info(`${name}/log`)
   if (!(await exists())) return
   const [, user, , id] = name.split("/").map(decodeURIComponent)
-  if (id.includes("\0")) return // PostgreSQL would refuse this ID at each wake.
+  if (id.includes("\0")) return // PostgreSQL would refuse this ID at each retry.
   const prefix = path`users/${user}/chats/`
   const chats = createChats(mainstem, { prefix, history: true, context: "store", fileUrls: [], commonFiles: true })
   try {
@@ -78,7 +59,7 @@ async function copyBranch(chats: Chats, db: Database, user: string, id: string, 
   }
   if (messages.at(-1)?.parts.some(isOpenCall)) messages.pop() // It is not finished yet.
 
-  // Insert the oldest turn first. A crash then leaves only the newest turns missing, and the next wake copies them.
+  // Insert the oldest turn first. A crash then leaves only the newest turns missing, and the next call copies them.
   let userMessage: UIMessage | undefined
   for (const message of messages) {
     if (message.role === "user") userMessage = message
