@@ -325,6 +325,17 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: 'ALERTS{alertname="MainstemDeliveryLag",alertstate="firing",instance="n1",job="m",severity="warning"}', value: 1}
+  - name: "DeliveryLag: the alert names the subscription"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_subscriptions_oldest_pending_seconds{job="m",instance="n1"}', values: '7200x30'}
+      - {series: 'mainstem_subscription_lag_seconds{job="m",instance="n1",subscription="mailer"}', values: '7200x30'}
+      - {series: 'mainstem_subscription_lag_seconds{job="m",instance="n1",subscription="quick"}', values: '60x30'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemDeliveryLag",alertstate="firing"}'
+        eval_time: 20m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemDeliveryLag",alertstate="firing",instance="n1",job="m",severity="warning",subscription="mailer"}', value: 1}
   - name: "DeliveryLag: all are quick"
     interval: 1m
     input_series:

@@ -253,11 +253,13 @@ groups:
           runbook_url: "{{ $externalURL }}/user/runbooks/AppendErrorBudgetBurn.md"
       - alert: MainstemDeliveryLag
         expr: >-
-          histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(mainstem_live_delivery_seconds_bucket[5m]))) > 1 or max by (namespace, job, instance) (mainstem_subscriptions_oldest_pending_seconds) > 3600
+          histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(mainstem_live_delivery_seconds_bucket[5m]))) > 1
+          or max by (namespace, job, instance, subscription) (mainstem_subscription_lag_seconds) > 3600
+          or on (namespace, job, instance) max by (namespace, job, instance) (mainstem_subscriptions_oldest_pending_seconds) > 3600
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} delivers data late"
+          summary: "{{ $labels.instance }} delivers data late{{ with $labels.subscription }} to the subscription {{ . }}{{ end }}"
           description: "Live readers or a subscription have waited {{ $value | humanizeDuration }} for data that is available."
           runbook_url: "{{ $externalURL }}/user/runbooks/DeliveryLag.md"
       - alert: MainstemRunsNotTaken

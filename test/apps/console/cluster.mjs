@@ -96,6 +96,7 @@ await page.locator("textarea").fill('{"order": 1011}')
 await inspect("stream")
 await open("subscriptions", "status 502")
 await seeRow(/^billing .* 1 stream .* attempts? (in \d|now|\d.* ago)/)
+await see(/(billing|search-index) has the longest lag/)
 await inspect("subscriptions")
 console.log("the pages are checked")
 

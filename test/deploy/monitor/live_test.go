@@ -28,6 +28,7 @@ func TestPrometheusReadsTheCluster(t *testing.T) {
 	promtool, prometheus := tool(t, "promtool"), tool(t, "prometheus")
 	c := startWithTLS(t)
 	sendRequests(t, c)
+	leaveSubscriptionBehind(t, c.Nodes[0])
 	exists := map[string]bool{}
 	var pages []string
 	for _, n := range c.Nodes {
@@ -148,6 +149,22 @@ func startWithTLS(t *testing.T) *harness.Cluster {
 	c.Start()
 	c.WaitReady()
 	return c
+}
+
+// leaveSubscriptionBehind creates a subscription without a worker, and waits until a metric names it.
+func leaveSubscriptionBehind(t *testing.T, n *harness.Node) {
+	t.Helper()
+	const config = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes","from":"start"}`
+	client := n.Client()
+	harness.Eventually(t, startTimeout, "a metric names the subscription", func() error {
+		if a, err := client.Create("__ds/subscriptions/behind", harness.Headers("Content-Type", "application/json"), config); err != nil || a.Status > 201 {
+			return fmt.Errorf("got %s, error %v", a, err)
+		}
+		if a, err := client.Get("/metrics", nil); err != nil || !strings.Contains(string(a.Body), `{subscription="behind"}`) {
+			return fmt.Errorf("no such series, error %v", err)
+		}
+		return nil
+	})
 }
 
 // sendRequests sends requests of each kind to each node.

@@ -4,6 +4,13 @@ import { count, duration, relative } from "../lib/format.js"
 
 export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical") : badge("Active", "ok")
 
+// The line is always there, so that the buttons below it do not move.
+function longestLag(page) {
+  const [s] = page.filter((s) => s.pending_streams).sort((a, b) => a.pending_since - b.pending_since)
+  return h("p.bar", s ? [h("strong", s.id), " has the longest lag on this page. It began ", relative(s.pending_since), "."]
+    : "No subscription on this page lags.")
+}
+
 export default async function subscriptions({ argument: after, poll }) {
   const list = h("div.card"), root = `${session.base_path}/__ds/subscriptions`
   const send = (method, s, action = "") =>
@@ -13,7 +20,7 @@ export default async function subscriptions({ argument: after, poll }) {
     () => send("DELETE", s).then(() => go()))
   await poll(async () => {
     const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: session.auth_required })
-    refill(list, page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
+    refill(list, page.subscriptions.length > 0 && longestLag(page.subscriptions), page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
       Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`,
         s.wake_on && ` · on ${s.wake_on.join(" and ")}`,
         s.min_interval_ms && ` · at most every ${duration(s.min_interval_ms / 1000)}`))],
