@@ -1060,7 +1060,7 @@ paths:
     post:
       operationId: rewindSubscription
       tags: [subscriptions]
-      summary: Move the cursor of a stream back
+      summary: Move the cursor of a stream back, or all cursors
       description: Needs the scope `admin`.
       requestBody:
         required: true
@@ -1081,6 +1081,58 @@ paths:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/stream/__ds/subscriptions/{id}/skip:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: skipInSubscription
+      tags: [subscriptions]
+      summary: Move the cursor of a stream forward
+      description: Needs the scope `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/Skip'}}
+      responses:
+        '200':
+          description: The cursor has moved.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/SkipResult'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The stream is not linked, or the cursor cannot move to the offset (INVALID_OFFSET).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/stream/__ds/subscriptions/{id}/webhook:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: setWebhook
+      tags: [subscriptions]
+      summary: Change the URL of a webhook
+      description: Needs the scope `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/WebhookTarget'}}
+      responses:
+        '204':
+          description: The next deliveries go to the new URL.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/stream/__ds/jwks.json:
@@ -2491,6 +2543,7 @@ components:
           type: array
           items: {type: string, enum: [append, close]}
           description: The default is append.
+        from: {type: string, enum: [now, start], description: Where the existing streams begin. It matters only at the creation.}
         min_interval_ms:
           type: integer
           format: int64
@@ -2626,6 +2679,7 @@ components:
         tail_offset: {$ref: '#/components/schemas/Offset'}
         has_pending: {type: boolean}
         closed: {type: boolean}
+        trimmed: {type: boolean, description: Unprocessed data before `acked_offset` was removed.}
     WakeResponse:
       type: object
       properties:
@@ -2638,6 +2692,10 @@ components:
         generation: {type: integer, format: int64}
         acks: {type: array, items: {$ref: '#/components/schemas/Ack'}}
         done: {type: boolean, description: 'Ends the wake. Otherwise, the request extends the lease.'}
+        after:
+          type: string
+          description: Asks for pending streams, and makes the server ignore invalid cursors. Empty at first, and then the last `next`.
+        limit: {type: integer, minimum: 0, maximum: 1000, description: The most streams that `after` returns.}
     Ack:
       type: object
       required: [offset]
@@ -2652,12 +2710,27 @@ components:
       properties:
         ok: {type: boolean}
         next_wake: {type: boolean}
+        streams: {type: array, items: {$ref: '#/components/schemas/WakeStream'}}
+        next: {type: string, description: The `after` of the next request.}
+        lease_ttl_ms: {type: integer, format: int64}
     Rewind:
       type: object
-      required: [stream, offset]
+      description: Has either `stream` and `offset`, or `all`.
       properties:
         stream: {type: string}
         offset: {type: string, description: 'An offset, or -1 for the start.'}
+        all: {type: boolean, description: Moves all cursors to the start.}
+    Skip:
+      type: object
+      required: [stream]
+      properties:
+        stream: {type: string}
+        offset: {type: string, description: 'An offset, or `now` for the end. The default is the end of the next append.'}
+    SkipResult:
+      type: object
+      required: [acked_offset]
+      properties:
+        acked_offset: {$ref: '#/components/schemas/Offset'}
     KeySet:
       description: A JSON Web Key Set (RFC 7517).
       type: object
