@@ -86,6 +86,8 @@ func TestLoginTokensSeparateUsers(t *testing.T) {
 				user("PUT", subscriptionsPath+"new", pull(own+"/**", "users/ann/wake")),
 				user("POST", subscriptionsPath+"own/streams", `{"streams":["users/ann/private/chat"]}`),
 				user("GET", subscriptionsPath+"ann", ""), user("POST", subscriptionsPath+"ann/claim", `{"worker":"w"}`),
+				user("POST", subscriptionsPath+"own/skip", `{"stream":"`+own+`/chat"}`),
+				user("POST", subscriptionsPath+"own/webhook", `{"url":"https://h.example/"}`),
 				user("POST", subscriptionsPath+"own/rewind", `{"stream":"`+own+`/chat","offset":"-1"}`),
 			} {
 				if a.status != 403 {

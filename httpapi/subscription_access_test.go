@@ -29,7 +29,7 @@ func TestSubscriptionPermissions(t *testing.T) {
 	worker := with([]string{"read"}, "wake/**")
 	for path, method := range map[string]string{
 		"q": "GET", "h": "GET", "p/streams": "POST", "p/streams/x": "DELETE", "h/claim": "POST", "none/claim": "POST",
-		"x/y/claim": "POST",
+		"x/y/claim": "POST", "p/skip": "POST", "h/webhook": "POST",
 	} {
 		worker(method, subscriptionsPath+path, `{"streams":["events/z"],"worker":"w"}`).want(t, 403)
 	}

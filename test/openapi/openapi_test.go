@@ -183,10 +183,15 @@ func (n *node) callPullWake() {
 		`body={"wake_id":%q,"generation":%s,"acks":[{"stream":"jobs/1","offset":%q}]}`,
 		claim.field("wake_id"), claim.field("generation"), tail)}
 	n.call("acknowledgeClaim", 200, ack...)
+	n.call("acknowledgeClaim", 200, id, "bearer="+claim.field("token"),
+		fmt.Sprintf(`body={"wake_id":%q,"generation":%s,"after":"","limit":10}`, claim.field("wake_id"), claim.field("generation")))
 	n.call("releaseClaim", 204, ack...)
 	n.call("acknowledgeClaim", 409, ack...)
 	n.call("rewindSubscription", 204, id, `body={"stream":"jobs/1","offset":"-1"}`)
 	n.call("rewindSubscription", 409, id, `body={"stream":"text","offset":"-1"}`)
+	n.call("skipInSubscription", 200, id, `body={"stream":"jobs/1"}`)
+	n.call("skipInSubscription", 409, id, `body={"stream":"jobs/1"}`)
+	n.call("rewindSubscription", 204, id, `body={"all":true}`)
 	n.call("deleteSubscription", 204, "id=missing")
 }
 
@@ -215,6 +220,7 @@ func (n *node) callWebhook() {
 	case <-time.After(time.Minute):
 		n.t.Fatal("no wake has arrived")
 	}
+	n.call("setWebhook", 204, "id=hook", `body={"url":"`+receiver.URL+`/new"}`)
 	n.call("listSubscriptions", 200, "Stream-Read-Consistency=local")
 }
 

@@ -18,6 +18,7 @@ import (
 //
 //	data_test.go        what a release has stored opens, and a cluster upgrades under load
 //	back_test.go        a release opens what today's program has stored with a held level
+//	queue_test.go       a large subscription keeps its pending streams through all of this
 //	kinds_test.go       the kinds of data that a release stores
 //	api_test.go         Go programs that use a release compile
 //
@@ -54,6 +55,9 @@ func TestPromises(t *testing.T) {
 		if r.since(t, "82e47314") {
 			runBuilt("back", r.checkWayBack)
 			runBuilt("held", r.checkHeldData)
+		}
+		if r.commit == "224a57c2" { // the last release without queues
+			runBuilt("queue", r.checkQueue)
 		}
 		for _, l := range r.layouts(t) {
 			runBuilt(l.name, func(t *testing.T) { r.checkStoredData(t, l) })

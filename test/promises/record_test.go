@@ -42,6 +42,7 @@ var composedPaths = []string{
 	"/v1/cluster/members/x", "/v1/cluster/members/n1/config", "/v1/cluster/members/n1/log", "/debug/pprof/heap",
 	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
 	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
+	"/v1/stream/__ds/subscriptions/x/skip", "/v1/stream/__ds/subscriptions/x/webhook",
 	"/v1/reads", "/llms.txt", "/docs", "/docs/", "/docs/http-api.md",
 }
 
