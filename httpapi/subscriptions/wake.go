@@ -45,14 +45,11 @@ type claimBody struct {
 type ackBody struct {
 	OK       bool `json:"ok"`
 	NextWake bool `json:"next_wake"`
-}
 
-// queueBody is the response to an acknowledgement with after.
-type queueBody struct {
-	ackBody
-	Streams  []subs.StreamBody `json:"streams"`
-	Next     uint64            `json:"next,string"`
-	LeaseTTL int64             `json:"lease_ttl_ms"`
+	// Extensions of the protocol, for a request with after.
+	Streams  []subs.StreamBody `json:"streams,omitzero"`
+	Next     string            `json:"next,omitempty"`
+	LeaseTTL int64             `json:"lease_ttl_ms,omitempty"`
 }
 
 // claim responds to POST of claim (§7.2). The worker gets the lease of a pull-wake subscription.
@@ -156,9 +153,10 @@ func (a *API) writeQueue(c *request.Context, id subs.ID, number, after uint64, l
 	if sub.Number != number { // The token is not valid for a new subscription with this ID.
 		return &subs.Rejection{Code: subs.SubscriptionNotFound}
 	}
-	body, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (queueBody, error) {
+	body, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (ackBody, error) {
 		links, next, err := a.Subscriptions.QueuedLinks(sub, after, limit)
-		return queueBody{ackBody{OK: true}, streamBodies(links), next, sub.Config.LeaseTTL.Milliseconds()}, err
+		return ackBody{OK: true, Streams: streamBodies(links), Next: strconv.FormatUint(next, 10),
+			LeaseTTL: sub.Config.LeaseTTL.Milliseconds()}, err
 	})
 	if err != nil {
 		return err
