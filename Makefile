@@ -82,7 +82,8 @@ suite = $(TEST) -C $(1) $(2) $(FLAGS)
 # The folders of make test-e2e.
 E2E := test test/clients test/fsyncs test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
-suites = $(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
+# With +, make --dry-run prints their commands, which test/passed.sh needs.
+suites = +$(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
 	@$(call suite,$(subst @,/,$*),$(SUITE_FLAGS))
 

@@ -5,6 +5,11 @@ trap 'rm -rf "$logs"' EXIT
 mkdir "$logs/open"
 touch "$logs/times"
 
+# A pass counts only for this commit, because bin/mainstem is not built again after a later one.
+tested_commit=$(clean_commit)
+# With make -i, a target that fails has the status 0.
+[[ ! ${MAKEFLAGS:-} =~ ^[A-Za-z]*i ]] || tested_commit=
+
 # Names targets that must pass. A target leaves this directory when it has passed, so one that never ends or starts has
 # failed too.
 expect() { # TARGET…
@@ -36,7 +41,8 @@ lane() { # TARGET…
     echo "make $target starts after $SECONDS s"
     run "$target"
     if [ -n "$key" ] && [ -e "$logs/open/$target" ]; then forget_pass "$key"
-    elif [ -n "$key" ] && [ -n "$commit" ] && [ "$commit $key" = "$(clean_commit) $(key_of "$target")" ]; then
+    elif [ -n "$key" ] && [ -n "$commit" ] && [ "$commit" = "$tested_commit" ] &&
+      [ "$commit $key" = "$(clean_commit) $(key_of "$target")" ]; then
       record_pass "$key" "$commit"
     fi
     read -r elapsed user system <"$logs/$target.time"

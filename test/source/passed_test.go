@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mainstem/test/harness"
 )
 
 // TestASuiteRunsOnlyIfItsInputsHaveNotPassed runs the scripts of CI in a small repository. Each step begins with the
@@ -56,6 +58,9 @@ func TestASuiteRunsOnlyIfItsInputsHaveNotPassed(t *testing.T) {
 		{"deleted file", "rm two/code; run; git checkout -q .", "two", ""},
 		{"commit during the run", "echo 3 >two/code; commit; DURING='echo 4 >two/code; commit' test/each.sh two >/dev/null; " +
 			"git reset -q --hard HEAD^; run", "two", ""},
+		{"commit after the build", "echo 6 >two/code; commit; DURING='echo 7 >two/code; commit || true' test/each.sh plain two >/dev/null; " +
+			"run", "two", ""},
+		{"ignored errors", "echo broken >two/code; commit; MAKEFLAGS=i run >/dev/null; run", "two", "two"},
 		{"pass of some tests", "echo 5 >two/code; commit; FLAGS=-short run >/dev/null; run", "two", ""},
 		{"failure", "echo broken >two/code; commit; run >/dev/null || run", "two", "two"},
 		{"earlier inputs", "git reset -q --hard HEAD^; run", "", ""},
@@ -73,6 +78,17 @@ func TestASuiteRunsOnlyIfItsInputsHaveNotPassed(t *testing.T) {
 		}
 		if !isRight {
 			t.Fatalf("%s: got %v and this output, want a run of %q and a failure of %q:\n%s", step.name, err, step.ran, step.failed, out)
+		}
+	}
+}
+
+// A pass of some tests would otherwise count for the whole suite. The linters have no flags.
+func TestInputsOfEachSuiteIncludeItsFlags(t *testing.T) {
+	for _, suite := range suitesOfTheTable(t) {
+		commands := harness.Output(t, harness.Root(t), "env", "MAKEFLAGS=", "GO=true",
+			"make", "--dry-run", "-o", "build", "-o", "npm-packages", suite, "FLAGS=-some-tests")
+		if !strings.HasPrefix(suite, "check-") && !strings.Contains(commands, "-some-tests") {
+			t.Errorf("make --dry-run %s does not print FLAGS, so they are not in its key:\n%s", suite, commands)
 		}
 	}
 }
