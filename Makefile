@@ -292,9 +292,9 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 
 # The tests that call harness.Speed.
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
-  ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter
-bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, the tier and the console (on a quiet machine)
-	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps -e2e -speed \
+  ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers
+bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, erases, the tier, a small node and the console (on a quiet machine)
+	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it

@@ -371,7 +371,7 @@ func TestErasesBesideASteadyLoad(t *testing.T) {
 		p99[i] = all[len(all)*99/100]
 	}
 	t.Logf("%d users, %d %% full; the p99 latency is %v without erases and %v with them", users, usedPercent(), p99[0], p99[1])
-	if p99[1] > 2*p99[0] {
+	if harness.Speed() && p99[1] > 2*p99[0] {
 		t.Error("want at most twice as much")
 	}
 	const large = 120 // MiB; they take the place of as many users, so that each delete finds the disks 60 % full

@@ -47,7 +47,7 @@ func TestANodeWith256MiBCarries300Answers(t *testing.T) {
 	}
 	peak, err := n.PeakMemory()
 	t.Logf("%d answers; the highest resident memory was %d MiB (%v)", received.Load()/tokens, peak>>20, err)
-	if due := int64(len(answers)) * int64(duration/tokenInterval); received.Load() < due*9/10 {
+	if due := int64(len(answers)) * int64(duration/tokenInterval); harness.Speed() && received.Load() < due*9/10 {
 		t.Errorf("the readers received %d of about %d tokens; the node did not keep up", received.Load(), due)
 	}
 }
