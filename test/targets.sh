@@ -9,6 +9,8 @@ touch "$logs/times"
 tested_commit=$(clean_commit)
 # With make -i, a target that fails has the status 0.
 [[ ! ${MAKEFLAGS:-} =~ ^[A-Za-z]*i ]] || tested_commit=
+# These variables can select tests, and are no part of the key.
+[[ -z ${PYTEST_ADDOPTS:-} && ! ${GOFLAGS:-} =~ -(run|skip|short) ]] || tested_commit=
 
 # Names targets that must pass. A target leaves this directory when it has passed, so one that never ends or starts has
 # failed too.

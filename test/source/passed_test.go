@@ -61,6 +61,7 @@ func TestASuiteRunsOnlyIfItsInputsHaveNotPassed(t *testing.T) {
 		{"commit after the build", "echo 6 >two/code; commit; DURING='echo 7 >two/code; commit || true' test/each.sh plain two >/dev/null; " +
 			"run", "two", ""},
 		{"ignored errors", "echo broken >two/code; commit; MAKEFLAGS=i run >/dev/null; run", "two", "two"},
+		{"selected tests", "echo 8 >two/code; commit; GOFLAGS=-short run >/dev/null; PYTEST_ADDOPTS=-kx run >/dev/null; run", "two", ""},
 		{"pass of some tests", "echo 5 >two/code; commit; FLAGS=-short run >/dev/null; run", "two", ""},
 		{"failure", "echo broken >two/code; commit; run >/dev/null || run", "two", "two"},
 		{"earlier inputs", "git reset -q --hard HEAD^; run", "", ""},
