@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,21 +27,27 @@ const NoLease time.Duration = -1
 var errWriterEnded = fmt.Errorf("the writer has ended; write before Close, Fail or Release: %w", ErrClosed)
 
 // failure closes the stream of a writer that has not finished.
-var failure = AppendOptions{ContentType: jsonType, Close: true, CloseReason: ClosedByLease}
+var failure = AppendOptions{Close: true, CloseReason: ClosedByLease}
 
 // WriterOptions configures a Writer.
 type WriterOptions struct {
-	// Create describes the stream. Its content type is application/json.
+	// Create describes the stream. The default content type is application/json.
 	Create CreateOptions
+	// Existing writes to a stream that exists already, whatever its properties are. Only the ContentType of Create
+	// is used then, and the credential needs no permission to create streams.
+	Existing bool
 	// Lease is the time after which the server closes the stream of a dead writer, in whole seconds. The default is
 	// 10 s. Raise it if the process can pause for longer. Other servers than Mainstem need NoLease.
 	Lease time.Duration
 	// Will is the last message of the stream if the writer dies or fails. Use an error message of your readers.
-	// It is nil for none.
+	// It is nil for none. Without JSON, it is a string of printable ASCII.
 	Will any
+	// Retry is called if a request has failed with ErrUnavailable after the retries of the client. If it returns true,
+	// the writer repeats the request at once, so the function must pause. It can be called concurrently, and may be nil.
+	Retry func(err error) bool
 }
 
-// Writer appends JSON messages to one stream, each exactly once and in order. It joins the messages that arrive
+// Writer appends messages to one stream, each exactly once and in order. It joins the messages that arrive
 // during a request into one append, and renews a lease while no append does. It is safe for concurrent use.
 //
 // While a writer with a lease is idle, or its upload is slow, it sends at least one heartbeat per second. Heartbeats
@@ -53,6 +60,9 @@ type Writer struct {
 	wake   chan struct{} // has a value after a change of queue or ending
 	done   chan struct{} // is closed when the goroutine has ended
 	sender               // only the goroutine changes it
+
+	appending sync.Mutex // orders the calls of Append, and guards appender
+	appender  Producer   // Each call has a new epoch, so a failed call cannot be taken for the next one.
 
 	mu         sync.Mutex // guards the fields below
 	changed    *sync.Cond // of stored and result
@@ -75,7 +85,7 @@ const (
 	releasing
 )
 
-// NewWriter creates a JSON stream unless it exists with the same properties, and starts a lease. If ctx ends before
+// NewWriter creates a stream unless it exists with the same properties, and starts a lease. If ctx ends before
 // the writer, it drops the waiting messages and closes the stream with the will and the reason ClosedByLease. With
 // NoLease, it leaves the stream open. In an HTTP handler, use context.WithoutCancel for an answer that must continue
 // without its user.
@@ -84,7 +94,7 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{sender: s, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	w := &Writer{sender: s, wake: make(chan struct{}, 1), done: make(chan struct{}), appender: Producer{ID: rand.Text()}}
 	w.ctx, w.cancel = c.writers.bind(ctx)
 	w.changed = sync.NewCond(&w.mu)
 	if !c.writers.start(w.run) {
@@ -99,11 +109,12 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 // a successful Close, Fail or Release.
 func (w *Writer) Context() context.Context { return w.ctx }
 
-// Write encodes a message as JSON and queues it. It waits only while 1 MiB is not stored yet. The error can be that of
+// Write encodes a message as JSON and queues it. If the stream has another content type, the message is a string or a
+// []byte, and is stored unchanged. Write waits only while 1 MiB is not stored yet. The error can be that of
 // an earlier message; Flush and Close report whether all messages are stored.
 func (w *Writer) Write(message any) error {
-	text, err := encodeMessage(message)
-	if err != nil {
+	text, err := w.encode(message)
+	if err != nil || len(text) == 0 {
 		return err
 	}
 	w.mu.Lock()
@@ -132,6 +143,40 @@ func (w *Writer) Flush() (Info, error) {
 		}
 	}
 	return w.tail, nil
+}
+
+// Append stores the waiting messages, and then data as one append, exactly once. Use it for an append with options,
+// such as a condition or a checkpoint. The default content type is that of the writer. To close the stream, use Close.
+//
+// An error of this append does not end the writer. It matches ErrOutcomeUnknown if the server may have stored the data.
+func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
+	if options.Close {
+		return Info{}, errors.New("Writer.Append cannot close the stream; use Writer.Close")
+	}
+	if _, err := w.Flush(); err != nil {
+		return Info{}, err
+	}
+	w.appending.Lock()
+	defer w.appending.Unlock()
+	options.ContentType = cmp.Or(options.ContentType, w.contentType)
+	hasProducer := options.Producer != nil
+	if !hasProducer {
+		options.Producer = &w.appender
+		defer func() { w.appender.Epoch++ }()
+	}
+	r := w.request(options.header(), nil)
+	r.body, r.isAppend = data, true
+	tail, err := w.send(w.ctx, r)
+	if unknown, ok := errors.AsType[*unknownOutcomeError](err); ok {
+		return Info{}, &unknownOutcomeError{cause: unknown.cause, hasProducer: hasProducer}
+	}
+	if err != nil && w.ctx.Err() == nil {
+		err = w.explainClosed(w.ctx, err)
+	}
+	if err == nil {
+		w.markStored(0, tail)
+	}
+	return tail, err
 }
 
 // Close stores the waiting messages and closes the stream.
@@ -238,7 +283,17 @@ func (w *Writer) markStored(count int, tail Info) {
 	w.changed.Broadcast()
 }
 
-func encodeMessage(message any) ([]byte, error) {
+// encode returns a message in the form in which the stream stores it. The result shares no memory with the message.
+func (s *sender) encode(message any) ([]byte, error) {
+	if !isJSON(s.contentType) {
+		switch data := message.(type) {
+		case string:
+			return []byte(data), nil
+		case []byte:
+			return bytes.Clone(data), nil
+		}
+		return nil, fmt.Errorf("a message for the content type %s is a %T; use a string or a []byte", s.contentType, message)
+	}
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)

@@ -17,9 +17,11 @@ import (
 type sender struct {
 	client            *Client
 	name              string
-	binding           http.Header // keeps the requests away from a later stream with the same name
-	lease             http.Header // nil without a lease
-	will              [][]byte    // no message or one
+	contentType       string
+	retry             func(error) bool // may be nil
+	binding           http.Header      // keeps the requests away from a later stream with the same name
+	lease             http.Header      // nil without a lease
+	will              [][]byte         // no message or one
 	heartbeatInterval time.Duration
 	silence           time.Duration // A node that hangs must leave time to reach another one. 0 without a lease.
 
@@ -29,13 +31,15 @@ type sender struct {
 
 // openSender creates the stream and starts its lease.
 func (c *Client) openSender(ctx context.Context, name string, options WriterOptions) (sender, error) {
-	s := sender{client: c, name: name, binding: noRules(), producer: Producer{ID: rand.Text()}, batchBytesMax: backlogBytesMax}
 	create := options.Create.withoutDeprecated()
 	create.ContentType = cmp.Or(create.ContentType, jsonType)
-	if !isJSON(create.ContentType) {
-		return s, errors.New("a Writer appends JSON; use Append for the content type " + create.ContentType)
-	}
+	s := sender{client: c, name: name, contentType: create.ContentType, retry: options.Retry, binding: noRules(),
+		producer: Producer{ID: rand.Text()}, batchBytesMax: backlogBytesMax}
 	if err := s.setLease(options); err != nil {
+		return s, err
+	}
+	if options.Existing {
+		err := s.join(ctx)
 		return s, err
 	}
 	res, err := c.put(ctx, name, create, s.lease)
@@ -43,22 +47,50 @@ func (c *Client) openSender(ctx context.Context, name string, options WriterOpti
 		return s, err
 	}
 	defer res.Body.Close()
-	if incarnation := res.Header.Get("Stream-Incarnation"); incarnation != "" {
-		s.binding = http.Header{"Stream-Incarnation": {incarnation}}
-	}
+	s.bind(res)
 	if s.lease != nil && res.StatusCode != http.StatusCreated { // A PUT starts no lease if the stream exists.
 		err = s.sendHeartbeat(ctx)
 	}
 	return s, err
 }
 
+// join starts the lease on an existing stream. Without a lease, the writer appends to whichever stream has the name,
+// as Client.Append does.
+func (s *sender) join(ctx context.Context) error {
+	s.binding = nil
+	target, err := s.client.urlOf(s.name)
+	if err != nil || s.lease == nil {
+		return err
+	}
+	s.binding = noRules()
+	res, err := s.client.do(ctx, request{method: http.MethodHead, url: target, idempotent: true})
+	if err == nil {
+		defer res.Body.Close()
+		s.bind(res)
+	} else if !errors.Is(err, ErrPermission) { // A credential can permit only appends.
+		return err
+	}
+	return s.sendHeartbeat(ctx)
+}
+
+func (s *sender) bind(res *http.Response) {
+	if incarnation := res.Header.Get("Stream-Incarnation"); incarnation != "" {
+		s.binding = http.Header{"Stream-Incarnation": {incarnation}}
+	}
+}
+
 func (s *sender) setLease(options WriterOptions) error {
 	if options.Will != nil {
-		text, err := encodeMessage(options.Will)
+		text, err := s.encode(options.Will)
 		if err != nil {
 			return fmt.Errorf("WriterOptions.Will: %w", err)
 		}
-		s.will = [][]byte{escapeToASCII(text)}
+		if isJSON(s.contentType) {
+			text = escapeToASCII(text)
+		} else if bytes.ContainsFunc(text, func(c rune) bool { return c < ' ' || c > '~' }) {
+			return errors.New("WriterOptions.Will: without JSON, use only printable ASCII, and no newline")
+		}
+		s.will = [][]byte{text}
 	}
 	lease := cmp.Or(options.Lease, defaultLease)
 	if lease < 0 {
@@ -69,7 +101,7 @@ func (s *sender) setLease(options WriterOptions) error {
 	}
 	s.lease = http.Header{"Stream-Lease": {seconds(lease)}}
 	if s.will != nil {
-		s.lease.Set("Stream-Will", string(arrayOf(s.will)))
+		s.lease.Set("Stream-Will", string(s.bodyOf(s.will)))
 	}
 	s.heartbeatInterval, s.silence = min(heartbeatIntervalMax, lease/4), min(silenceMax, lease/3)
 	if ttl := options.Create.TTL; ttl >= time.Second { // A heartbeat also renews the TTL.
@@ -102,7 +134,7 @@ func (s *sender) sendMessages(ctx context.Context, messages [][]byte, last Appen
 		if count == len(messages) {
 			options = last
 		}
-		options.ContentType, options.Producer = jsonType, &s.producer
+		options.ContentType, options.Producer = s.contentType, &s.producer
 		stopHeartbeats := s.renewMeanwhile(ctx)
 		tail, err = s.post(ctx, options.header(), messages[:count])
 		stopHeartbeats()
@@ -160,20 +192,44 @@ func (s *sender) sendRelease(ctx context.Context) (err error) {
 func (s *sender) sendWill(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
 	defer cancel()
-	_, _ = s.post(ctx, failure.header(), s.will)
+	options := failure
+	options.ContentType = s.contentType
+	_, _ = s.client.change(ctx, s.name, s.request(options.header(), s.will))
 }
 
 func (s *sender) post(ctx context.Context, h http.Header, messages [][]byte) (Info, error) {
-	return s.client.change(ctx, s.name, s.request(h, messages))
+	return s.send(ctx, s.request(h, messages))
+}
+
+// send repeats a request beyond the retries of the client, as long as retry permits.
+func (s *sender) send(ctx context.Context, r request) (Info, error) {
+	for wasUnknown := false; ; {
+		tail, err := s.client.change(ctx, s.name, r)
+		if errors.Is(err, ErrOutcomeUnknown) {
+			wasUnknown = true
+		} else if wasUnknown && err != nil && !errors.Is(err, ErrConflict) { // See request.finalError.
+			err = &unknownOutcomeError{cause: err}
+		}
+		if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil || s.retry == nil || !s.retry(err) {
+			return tail, err
+		}
+	}
 }
 
 func (s *sender) request(h http.Header, messages [][]byte) request {
 	maps.Copy(h, s.binding)
 	r := request{method: http.MethodPost, header: h, idempotent: true, silence: s.silence}
 	if len(messages) > 0 {
-		r.body = arrayOf(messages)
+		r.body = s.bodyOf(messages)
 	}
 	return r
+}
+
+func (s *sender) bodyOf(messages [][]byte) []byte {
+	if isJSON(s.contentType) {
+		return arrayOf(messages)
+	}
+	return bytes.Join(messages, nil)
 }
 
 // explainClosed tells the end of the lease from a stop by another client. It returns other errors unchanged,
@@ -199,7 +255,7 @@ func (s *sender) hasExpired(ctx context.Context, info Info) bool {
 		return info.CloseReason == ClosedByLease
 	}
 	page, _ := s.client.ReadPage(ctx, s.name, Now, 1) // Older nodes record no reason, and only the will shows it.
-	return bytes.Equal(page.Data, arrayOf(s.will))
+	return bytes.Equal(page.Data, s.bodyOf(s.will))
 }
 
 // reportedFailure matches ErrLeaseExpired without its text, so that no caller takes the failure for a stop.
