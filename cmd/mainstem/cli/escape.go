@@ -46,17 +46,22 @@ type dataWriter struct {
 
 func (w *dataWriter) Write(b []byte) (int, error) {
 	data := append(w.rest, b...)
-	end := len(bytes.TrimSuffix(data, []byte("\r")))
-	for i := max(0, len(data)-utf8.UTFMax+1); i < end; i++ {
-		if utf8.RuneStart(data[i]) && !utf8.FullRune(data[i:]) {
-			end = i
-		}
-	}
+	end := min(len(bytes.TrimSuffix(data, []byte("\r"))), completeCharacters(data))
 	w.rest = bytes.Clone(data[end:])
 	if _, err := (textWriter{w.out}).Write(bytes.ReplaceAll(data[:end], []byte("\r\n"), []byte("\n"))); err != nil {
 		return 0, err
 	}
 	return len(b), nil
+}
+
+// completeCharacters returns the length of data without an incomplete character of UTF-8 at its end.
+func completeCharacters(data []byte) int {
+	for i := max(0, len(data)-utf8.UTFMax+1); i < len(data); i++ {
+		if utf8.RuneStart(data[i]) && !utf8.FullRune(data[i:]) {
+			return i
+		}
+	}
+	return len(data)
 }
 
 func (w *dataWriter) flush() error {

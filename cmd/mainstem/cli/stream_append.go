@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,6 +34,7 @@ type streamAppend struct {
 	resume            string
 	checkpoint        string
 	labels            client.Labels
+	lease             time.Duration
 }
 
 func (s *streamCommands) appendCommand() *cobra.Command {
@@ -45,11 +47,16 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"a complete line, each line of a JSON stream is a message, and available lines are sent without delay. " +
 			"The command appends all lines before the first invalid one. Without --lines, JSON is one append, except for " +
 			"an array that exceeds the limit of the server.\n\n" +
-			"With --producer, the command can repeat appends whose outcome is unknown, because the server stores " +
-			"them only once. With --resume, a transfer that was interrupted continues when you run the same command " +
-			"again.",
+			"The command stores lines and bytes from a pipe or a file exactly once, also if it has to repeat a request. " +
+			"In a pipe, it outlasts an outage as long as the input is open and less than 16 MiB waits. After a signal, " +
+			"it appends what it has read, and exits with 1. In a pipe without --producer, --lines also sends the " +
+			"parts of a progress bar, which is a line of text with a carriage return.\n\n" +
+			"With --producer, you can repeat the whole command with the same input. It skips what an earlier run has " +
+			"stored, and prints a warning. With --resume, an interrupted transfer of a file does not send this " +
+			"part again.",
 		Example: "  mainstem stream append chat '{\"text\":\"hello\"}'\n" +
 			"  tail -f app.log | mainstem stream append logs/app --lines\n" +
+			"  make 2>&1 | mainstem stream append logs/build --lines --lease 30s\n" +
 			"  mainstem stream append big --file data.bin --producer loader --resume loader.state",
 		SuggestFor: []string{"write"},
 		Args:       nameAndData,
@@ -57,6 +64,10 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			if a.contentType == "" && jsonIsContentType(cmd) {
 				a.contentType = jsonType
 			}
+			if cmd.Flags().Changed("lease") && (a.lease < time.Second || a.lease%time.Second != 0) {
+				return errors.New("--lease: use a whole number of seconds, such as 30s")
+			}
+			a.close = a.close || a.lease > 0
 			return a.run(cmd.Context(), args[0], args[1:])
 		},
 	}
@@ -69,6 +80,8 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.BoolVar(&a.lines, "lines", false, "split the data at the ends of lines")
 	f.StringVar(&a.batchSize, "batch-size", "1MiB", "largest `SIZE` of one append; a longer line is sent in one append")
 	f.BoolVar(&a.close, "close", false, "close the stream after the last append")
+	f.DurationVar(&a.lease, "lease", 0, "like --close, but if the command fails or is killed, the stream is closed as "+
+		"failed within this time, in whole seconds (Mainstem only)")
 	f.StringVar(&a.ifMatch, "if-match", "",
 		"append only if the tail is at this `OFFSET`, or -1 for an empty stream, or if the stream has this ETag; otherwise, the exit code is 4")
 	f.StringVar(&a.checkpoint, "checkpoint", "", "`NAME` for the offset at which the data begins; readers can begin there")
@@ -77,6 +90,7 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.Uint64Var(&a.epoch, "epoch", 0, "epoch of the producer, a `NUMBER`; the server rejects lower epochs from then on")
 	f.StringVar(&a.resume, "resume", "", "`FILE` for the progress of the transfer; it is removed at the end")
 	f.StringVar(&a.seq, "seq", "", "`VALUE` of the header Stream-Seq; only for data that fits into one append")
+	cmd.MarkFlagsMutuallyExclusive("lease", "if-match") // The lease would begin before the condition is checked.
 	return cmd
 }
 
@@ -101,11 +115,23 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	if err != nil {
 		return err
 	}
-	in, size, err := a.openInput(ctx, a.file, words)
-	if err != nil {
-		return err
+	u := &upload{streamAppend: a, hasWords: len(words) > 0}
+	in, size := a.in, int64(-1)
+	fromPipe := !u.hasWords && a.file == "" && isPipe(in)
+	if !fromPipe {
+		var opened io.ReadCloser
+		if opened, size, err = a.openInput(ctx, a.file, words); err != nil {
+			return err
+		}
+		defer opened.Close()
+		in, fromPipe = opened, a.file != "" && a.resume == "" && isPipe(opened)
 	}
-	defer in.Close()
+	if fromPipe {
+		var stop func()
+		u.pipe, ctx, stop = openPipe(ctx, in)
+		defer stop()
+		in = u.pipe
+	}
 	c, err := a.connect(ctx)
 	if err != nil {
 		return err
@@ -114,16 +140,16 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	if err := a.prepareStream(ctx, c, name); err != nil {
 		return explainMissingStream(err, name, advice)
 	}
-	state, err := loadTransfer(a.resume, transfer{Stream: name, File: a.file, Size: size, BatchBytes: batchBytes,
+	u.client = c
+	u.state, err = loadTransfer(a.resume, transfer{Stream: name, File: a.file, Size: size, BatchBytes: batchBytes,
 		Lines: a.lines, Epoch: a.epoch})
 	if err != nil {
 		return err
 	}
-	input := batches{in: in, bytesMax: int(batchBytes), lines: a.lines, full: a.resume != ""}
 	if len(words) == 0 && a.readsTerminal() {
 		a.note("reading from the terminal; Ctrl-D ends the input")
 	}
-	next, err := a.send(ctx, c, name, input, state)
+	next, err := u.send(ctx, u.batchesOf(in))
 	if err != nil {
 		return explainMissingStream(err, name, advice)
 	}
@@ -184,7 +210,12 @@ func explainMissingStream(err error, name, solution string) error {
 // readsTerminal reports whether the data can come from a terminal.
 func (a *streamAppend) readsTerminal() bool { return a.file == "" && isTerminal(a.in) }
 
-// interruptedError returns the error of an append that the user has ended between two requests.
+// isInterrupted reports whether a signal has ended the upload. err is the result of a read of the input.
+func isInterrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, errInterrupted)
+}
+
+// interruptedError returns the error of an append that the user has ended.
 func interruptedError(appended int64) error {
 	if appended == 0 {
 		return errors.New("interrupted; no data was appended")
@@ -195,47 +226,84 @@ func interruptedError(appended int64) error {
 // upload is one run of `stream append`.
 type upload struct {
 	*streamAppend
-	client *client.Client
-	state  transfer
-	bar    progress
-	next   string // tail after the last append of this run; "" before the first one
-
-	asked   bool // counted is known
-	counted int  // parts of the input up to the last append of the second producer; see stream_parts.go
+	hasWords bool  // The data is on the command line.
+	pipe     *pipe // nil for other input
+	client   *client.Client
+	writer   *client.Writer
+	state    transfer // begins with the progress of earlier runs
+	bar      progress
+	next     string // tail after the last append of this run; "" before the first one
+	earlier  earlierRuns
+	isPlain  bool // Appends have no producer.
 }
 
-// send appends the input, and returns the tail. state contains the progress of earlier runs.
-func (a *streamAppend) send(ctx context.Context, c *client.Client, name string, input batches,
-	state transfer) (next string, err error) {
-	u := &upload{streamAppend: a, client: c, state: state,
-		bar: newProgress(a.progress, a.quiet || a.readsTerminal(), state.Size, state.Position)}
+func (u *upload) batchesOf(in io.Reader) batches {
+	b := batches{in: in, bytesMax: int(u.state.BatchBytes), lines: u.lines, full: u.resume != "" || u.seq != ""}
+	// --producer can count the lines of a pipe. Without lines, it relies on the same batches in each run.
+	if u.pipe != nil && !b.full && (u.lines || u.producer == "") {
+		b.live = &liveSplitter{isText: strings.HasPrefix(u.contentType, "text/"), repeats: u.repeatsBatch,
+			showsBars: u.producer == "" && !isJSON(u.contentType)}
+	}
+	return b
+}
+
+// send appends the input, and returns the tail.
+func (u *upload) send(ctx context.Context, input batches) (next string, err error) {
+	// A stream remembers each producer. Scripts often append single values in a loop, so these get none.
+	u.isPlain = u.producer == "" && u.lease == 0 && (u.hasWords || isJSON(u.contentType) && !u.lines)
+	if err := u.openWriter(ctx); err != nil {
+		return "", err
+	}
+	defer func() { u.endWriter(err) }()
+	defer u.reportSkipped()
+	u.bar = newProgress(u.progress, u.quiet || u.readsTerminal(), u.state.Size, u.state.Position)
 	defer u.bar.end()
+	if err := u.askForEarlierRuns(); err != nil {
+		return "", err
+	}
 	switch {
-	case a.seq != "" && state.Size > int64(input.bytesMax) && (a.lines || !isJSON(a.contentType)):
+	case u.seq != "" && u.state.Size > int64(input.bytesMax) && (u.lines || !isJSON(u.contentType)):
 		err = errSeveralAppends
-	case !isJSON(a.contentType):
+	case !isJSON(u.contentType):
 		err = u.sendBytes(ctx, input)
-	case a.lines:
+	case u.lines:
 		err = u.sendLines(ctx, input)
 	default:
 		err = u.sendDocument(ctx, input)
 	}
-	if err == nil { // The input can be empty.
-		err = a.createIfMissing(ctx, c, name)
-	}
-	if err == nil && a.close {
-		u.next, err = c.Append(ctx, name, nil, client.AppendOptions{Close: true, IfMatch: a.ifMatch, Labels: a.labels})
-	}
-	switch {
-	case err == nil && a.close:
-		err = a.confirmLabels(ctx, c, name, a.labels, closedBefore)
-	case err == nil && u.next == "" && u.state.Position == 0:
-		err = a.confirmLabels(ctx, c, name, a.labels, "the input is empty")
+	if err == nil {
+		err = u.finish(ctx)
 	}
 	if err != nil {
 		return "", err
 	}
-	return u.next, removeTransfer(a.resume)
+	return u.next, removeTransfer(u.resume)
+}
+
+// finish executes the flags that apply after the last append.
+func (u *upload) finish(ctx context.Context) error {
+	name := u.state.Stream
+	err := u.createIfMissing(ctx, u.client, name) // The input can be empty.
+	switch {
+	case err != nil:
+		return err
+	case u.lease > 0:
+		if err = u.writer.CloseWithLabels(u.labels); err == nil {
+			var tail client.Info
+			tail, err = u.writer.Flush()
+			u.next = tail.Next
+		}
+		return err
+	case u.close:
+		u.next, err = u.client.Append(ctx, name, nil, client.AppendOptions{Close: true, IfMatch: u.ifMatch, Labels: u.labels})
+		if err != nil {
+			return err
+		}
+		return u.confirmLabels(ctx, u.client, name, u.labels, closedBefore)
+	case u.next == "" && u.state.Position == 0:
+		return u.confirmLabels(ctx, u.client, name, u.labels, "the input is empty")
+	}
+	return nil
 }
 
 // sendBytes appends the input without any change.
@@ -254,7 +322,7 @@ func (u *upload) sendBytes(ctx context.Context, input batches) error {
 		}
 	}
 	for batch, err := range input.all() {
-		if ctx.Err() != nil {
+		if isInterrupted(ctx, err) {
 			return interruptedError(u.state.Position)
 		}
 		if u.state.Position == 0 && strings.HasPrefix(u.contentType, "text/") && textfile.Encoding(batch) != "" {
@@ -264,6 +332,9 @@ func (u *upload) sendBytes(ctx context.Context, input batches) error {
 			var count int
 			count, err = u.appendParts(ctx, partsBatch{parts: slices.Collect(bytes.Lines(batch)), before: stored,
 				join: func(lines [][]byte) []byte { return slices.Concat(lines...) }})
+			if err == nil && !bytes.HasSuffix(batch, []byte("\n")) { // The next batch continues the line.
+				count--
+			}
 			stored += count
 		} else if err == nil {
 			err = u.append(ctx, batch)
@@ -294,7 +365,12 @@ func (u *upload) nextProducer() *client.Producer {
 
 // append sends one request.
 func (u *upload) append(ctx context.Context, data []byte) error {
-	return u.appendAs(ctx, u.nextProducer(), data)
+	isRepeated := u.state.Seq < u.earlier.appends
+	err := u.appendAs(ctx, u.nextProducer(), data)
+	if err == nil && isRepeated {
+		u.earlier.skippedBytes += len(data)
+	}
+	return err
 }
 
 func (u *upload) appendAs(ctx context.Context, producer *client.Producer, data []byte) error {
@@ -311,9 +387,12 @@ func (u *upload) appendAs(ctx context.Context, producer *client.Producer, data [
 			options.Labels = u.labels
 		}
 	}
-	next, err := u.client.Append(ctx, u.state.Stream, data, options)
+	next, err := u.request(ctx, data, options)
 	if err != nil {
 		return err
+	}
+	if u.pipe != nil {
+		u.pipe.noteProgress()
 	}
 	u.next = next
 	u.state.Seq++
@@ -321,6 +400,19 @@ func (u *upload) appendAs(ctx context.Context, producer *client.Producer, data [
 		u.ifMatch = next // The next batch must follow directly.
 	}
 	return nil
+}
+
+// request sends one append, and returns the tail.
+func (u *upload) request(ctx context.Context, data []byte, options client.AppendOptions) (next string, err error) {
+	if !u.isPlain {
+		tail, err := u.writer.Append(data, options)
+		if u.producer != "" || rejectionOf(err).Reason != "TOO_MANY_PRODUCERS" {
+			return tail.Next, err
+		}
+		u.note("warning: %v; the command continues, but cannot repeat an append after a failure", err)
+		u.isPlain = true
+	}
+	return u.client.Append(ctx, u.state.Stream, data, options)
 }
 
 // advance records that more bytes of the input are stored.

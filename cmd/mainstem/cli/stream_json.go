@@ -30,7 +30,7 @@ func (u *upload) sendLines(ctx context.Context, input batches) error {
 	}
 	input.in = text
 	for batch, err := range input.all() {
-		if ctx.Err() != nil {
+		if isInterrupted(ctx, err) {
 			return interruptedError(u.state.Position)
 		}
 		if err != nil {
@@ -107,7 +107,7 @@ func (u *upload) stoppedAt(err error, line, stored int) error {
 	if errors.Is(err, errOtherInput) {
 		return err
 	}
-	if u.counted > 0 { // The server has the progress. The file would refuse a corrected input of another size.
+	if u.earlier.parts > 0 { // The server has the progress. The file would refuse a corrected input of another size.
 		err = errors.Join(err, removeTransfer(u.resume))
 	}
 	if stored == 0 && exitCode(err) == exitOutcomeUnknown {
@@ -120,7 +120,7 @@ func (u *upload) stoppedAt(err error, line, stored int) error {
 	switch {
 	case exitCode(err) == exitOutcomeUnknown:
 		advice = "later lines may have been appended too"
-	case u.counted > 0:
+	case u.earlier.parts > 0:
 		advice = "the same command continues there, also after you correct this line"
 	case u.producer != "": // A changed line could join the batch before it, which the server would drop.
 		advice = "if you change the input, " + advice + " and a higher --epoch"
@@ -139,7 +139,7 @@ func (u *upload) sendDocument(ctx context.Context, input batches) error {
 	start := bytes.TrimSpace(head)
 	canSplit := bytes.HasPrefix(start, []byte("[")) && u.seq == ""
 	switch {
-	case ctx.Err() != nil:
+	case isInterrupted(ctx, err):
 		return interruptedError(u.state.Position)
 	case err != nil:
 		return err

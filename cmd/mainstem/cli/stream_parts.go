@@ -17,6 +17,17 @@ import (
 // batch used the number of the batch, the server would drop the whole corrected batch as a duplicate. From the
 // first incomplete batch on, the command therefore uses a second producer, whose epoch counts the stored parts.
 // A later run asks for this epoch and skips that many parts.
+//
+// The batches of a pipe differ from run to run. Its first line uses the first producer, which fences lower epochs,
+// and all other lines use the second one.
+
+// earlierRuns is what the server has stored for --producer, and what this run has skipped for that reason.
+type earlierRuns struct {
+	appends uint64 // of the first producer, before this run
+	parts   int    // of the input up to the last append of the second producer, also in this run
+
+	skippedParts, skippedBytes int
+}
 
 // partsBatch is a batch of parts.
 type partsBatch struct {
@@ -39,24 +50,32 @@ func (u *upload) appendParts(ctx context.Context, b partsBatch) (stored int, err
 	if len(b.parts) == 0 {
 		return 0, nil
 	}
-	if err := u.askForCount(ctx, b.join(b.parts[:1])); err != nil {
-		return 0, err
+	producer, e := u.nextProducer(), &u.earlier
+	isLive := producer != nil && u.pipe != nil && u.lines && u.seq == ""
+	// A repeated first line is sent again, because the response has the tail.
+	isFirstLine := isLive && b.before == 0 && !b.incomplete && (e.appends > 0) == (e.parts > 0)
+	if isFirstLine && len(b.parts) > 1 {
+		return u.appendSplit(ctx, b, 1)
 	}
-	if skipped := min(u.counted-b.before, len(b.parts)); skipped > 0 {
+	if skipped := min(e.parts-b.before, len(b.parts)); skipped > 0 && !isFirstLine {
+		e.skippedParts += skipped
 		stored, err = u.appendParts(ctx, b.from(skipped))
 		return skipped + stored, err
 	}
-	producer, end := u.nextProducer(), b.before+len(b.parts)
-	counts := producer != nil && (b.incomplete || u.counted > 0)
+	end := b.before + len(b.parts)
+	counts := producer != nil && !isFirstLine && (b.incomplete || e.parts > 0 || isLive && !u.repeatsBatch())
 	if counts {
-		if err := u.checkFirstProducer(ctx, b.join(b.parts[:1])); err != nil {
+		if err := u.checkFirstProducer(); err != nil {
 			return 0, err
 		}
 		producer = &client.Producer{ID: u.counterID(), Epoch: uint64(end)}
 	}
+	isRepeated := !counts && u.state.Seq < e.appends
 	if err = u.appendAs(ctx, producer, b.join(b.parts)); err == nil {
 		if counts {
-			u.counted = end
+			e.parts = end
+		} else if isRepeated {
+			e.skippedParts += len(b.parts)
 		}
 		return len(b.parts), nil
 	}
@@ -64,13 +83,36 @@ func (u *upload) appendParts(ctx context.Context, b partsBatch) (stored int, err
 		return 0, err
 	}
 	b.incomplete = true
-	half := b
-	half.parts = b.parts[:len(b.parts)/2]
-	if stored, err = u.appendParts(ctx, half); err != nil {
+	return u.appendSplit(ctx, b, len(b.parts)/2)
+}
+
+// appendSplit appends the first n parts of a batch, and then the others.
+func (u *upload) appendSplit(ctx context.Context, b partsBatch, n int) (stored int, err error) {
+	first := b
+	first.parts = b.parts[:n]
+	if stored, err = u.appendParts(ctx, first); err != nil {
 		return stored, err
 	}
 	more, err := u.appendParts(ctx, b.from(stored))
 	return stored + more, err
+}
+
+// repeatsBatch reports whether an earlier run has stored the next append, and has not counted its parts.
+func (u *upload) repeatsBatch() bool { return u.earlier.parts == 0 && u.state.Seq < u.earlier.appends }
+
+// reportSkipped prints its warning also with --quiet, because the skipped input may be new.
+func (u *upload) reportSkipped() {
+	skipped := withUnit(u.earlier.skippedParts, "message")
+	switch {
+	case u.earlier.skippedBytes > 0:
+		skipped = withUnit(u.earlier.skippedBytes, "byte")
+	case u.earlier.skippedParts == 0:
+		return
+	case u.lines:
+		skipped = withUnit(u.earlier.skippedParts, "line")
+	}
+	fmt.Fprintf(textWriter{u.progress}, "warning: skipped %s of the input, which an earlier run with --producer %s has "+
+		"appended; if this input is new, omit --producer, or use a higher --epoch\n", skipped, u.producer)
 }
 
 // rejectsContent reports whether the server may accept a part of the data that it has rejected with err.
@@ -81,28 +123,32 @@ func rejectsContent(err error) bool {
 
 func (u *upload) counterID() string { return fmt.Sprintf("%s#%d", u.producer, u.epoch) }
 
-// askForCount sets counted once in each run with a producer.
-func (u *upload) askForCount(ctx context.Context, validData []byte) error {
-	if u.producer == "" || u.asked {
+// askForEarlierRuns sets u.earlier.
+func (u *upload) askForEarlierRuns() error {
+	if u.producer == "" {
 		return nil
 	}
-	u.asked = true
-	state, err := u.probe(ctx, u.counterID(), 0, validData)
+	first, err := u.probe(u.producer, u.epoch)
+	if err != nil {
+		return err
+	}
+	u.earlier.appends = first.ExpectedSeq
+	second, err := u.probe(u.counterID(), 0)
 	if err == nil {
-		u.counted = int(state.ProducerEpoch)
+		u.earlier.parts = int(second.ProducerEpoch)
 	}
 	return err
 }
 
 // checkFirstProducer returns an error if the second producer must not continue the work of the first one.
-func (u *upload) checkFirstProducer(ctx context.Context, validData []byte) error {
-	state, err := u.probe(ctx, u.producer, u.epoch, validData)
+func (u *upload) checkFirstProducer() error {
+	state, err := u.probe(u.producer, u.epoch)
 	switch {
 	case err != nil:
 		return err
 	case state.ProducerEpoch > u.epoch:
 		return state
-	case u.counted == 0 && state.ExpectedSeq > u.state.Seq:
+	case u.earlier.parts == 0 && state.ExpectedSeq > u.state.Seq:
 		return errOtherInput
 	}
 	return nil
@@ -113,9 +159,10 @@ var errOtherInput = errors.New("the input has an invalid line, and an earlier ru
 
 // probe sends an append that the server always rejects, because of its sequence number. The rejection names the
 // state of the producer. It names none if it has another reason, which the next append then reports.
-func (u *upload) probe(ctx context.Context, id string, epoch uint64, validData []byte) (*client.Error, error) {
+func (u *upload) probe(id string, epoch uint64) (*client.Error, error) {
 	const neverReached = 1 << 52
-	_, err := u.client.Append(ctx, u.state.Stream, validData, client.AppendOptions{ContentType: u.contentType,
+	const validData = `{"type":"probe","key":"probe","headers":{"operation":"delete"}}` // also for a compacted stream
+	_, err := u.writer.Append([]byte(validData), client.AppendOptions{
 		Producer: &client.Producer{ID: id, Epoch: epoch, Seq: neverReached}})
 	var e *client.Error
 	if !errors.As(err, &e) || e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {

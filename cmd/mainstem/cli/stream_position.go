@@ -19,12 +19,13 @@ import (
 
 // readStart holds the flags that select the start of `stream read` and `stream tail`.
 type readStart struct {
-	offset, last, since, checkpoint string
+	offset, last, lastLines, since, checkpoint string
 
 	isSet func(flag string) bool // An empty value often comes from a missing shell variable, and is an error.
 
 	firstIndex  uint64 // of the first message to print; its append can begin earlier
 	wantedIndex uint64 // of the message that a position in --offset names; 0 for none
+	extraBytes  int    // before the first line to print; its append can begin earlier
 }
 
 func (r *readStart) addFlags(cmd *cobra.Command, from string) {
@@ -33,9 +34,11 @@ func (r *readStart) addFlags(cmd *cobra.Command, from string) {
 	f.StringVar(&r.offset, "offset", from, "first `OFFSET`: -1 for the start of the stream, now for its tail, "+
 		"an offset from the server, or a position such as index:4200")
 	f.StringVarP(&r.last, "last", "n", "", "begin with the last `N` messages; without JSON, each append is a message")
+	f.StringVar(&r.lastLines, "last-lines", "", "begin with the last `N` lines of a text stream (Mainstem only)")
 	f.StringVar(&r.since, "since", "", "begin at a `TIME`: a duration before now, such as 1h, or 2026-12-26T10:00:00Z")
 	f.StringVar(&r.checkpoint, "checkpoint", "", "begin at the checkpoint with this `NAME`, or at the start if there is none")
-	cmd.MarkFlagsMutuallyExclusive("offset", "since", "checkpoint")
+	cmd.MarkFlagsMutuallyExclusive("offset", "since", "checkpoint", "last-lines")
+	cmd.MarkFlagsMutuallyExclusive("last", "last-lines")
 }
 
 // position returns the offset or the position that the flags select.
@@ -43,6 +46,9 @@ func (r *readStart) position(ctx context.Context, c *client.Client, name string)
 	start, err := r.earliest()
 	if err != nil {
 		return "", err
+	}
+	if r.isSet("last-lines") {
+		return r.startOfLastLines(ctx, c, name)
 	}
 	if !r.isSet("last") {
 		r.wantedIndex = indexOfPosition(ctx, c, name, start)
@@ -128,8 +134,43 @@ func (r *readStart) lastMessages(ctx context.Context, c *client.Client, name str
 	return position, nil
 }
 
-// omitEarlier removes the JSON messages before firstIndex from the first chunk.
+// startOfLastLines returns the offset of the append in which the lines of --last-lines begin, and sets extraBytes.
+func (r *readStart) startOfLastLines(ctx context.Context, c *client.Client, name string) (string, error) {
+	const appendsPerPageMax = 1000
+	n, err := strconv.ParseUint(r.lastLines, 10, 53)
+	if err != nil {
+		return "", errors.New("--last-lines: use a number of lines, such as 10")
+	}
+	for before := client.Now; ; {
+		page, err := c.ReadPage(ctx, name, before, int(min(n+1, appendsPerPageMax)))
+		switch {
+		case before != client.Now && errors.Is(err, client.ErrGone): // Retention has removed the older lines.
+			return client.Start, nil
+		case err != nil:
+			return "", explainMissingStream(err, name, "`mainstem stream list` shows all streams")
+		case isJSON(page.ContentType): // Each message is printed as a line.
+			return r.lastMessages(ctx, c, name, n)
+		case n == 0 || len(page.Data) == 0:
+			return page.Next, nil
+		}
+		text := page.Data
+		if before == client.Now { // The last newline begins no line.
+			text = bytes.TrimSuffix(text, []byte("\n"))
+		}
+		for i := bytes.LastIndexByte(text, '\n'); i >= 0; i = bytes.LastIndexByte(text[:i], '\n') {
+			if n--; n == 0 {
+				r.extraBytes = i + 1
+				return page.Start, nil
+			}
+		}
+		before = page.Start
+	}
+}
+
+// omitEarlier removes extraBytes from the first chunks, and the JSON messages before firstIndex from the first one.
 func (r *readStart) omitEarlier(chunk *client.Chunk) error {
+	extra := min(r.extraBytes, len(chunk.Data))
+	chunk.Data, r.extraBytes = chunk.Data[extra:], r.extraBytes-extra
 	first := r.firstIndex
 	if r.firstIndex = 0; chunk.Index == nil || *chunk.Index >= first || !isJSON(chunk.ContentType) {
 		return nil

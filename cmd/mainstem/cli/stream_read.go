@@ -57,8 +57,9 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 		Use:   "tail NAME",
 		Short: "Print new data of a stream",
 		Long: "Print the data that is appended to a stream from now on, until the stream is closed. " +
-			"With -n, --since or --checkpoint, the command begins earlier.",
-		Example:    "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h",
+			"With -n, --last-lines, --since or --checkpoint, the command begins earlier.",
+		Example: "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h\n" +
+			"  mainstem stream tail logs/build --last-lines 10",
 		SuggestFor: []string{"follow"},
 		Args:       argCount(1, 1),
 		RunE:       r.withClient(r.run),

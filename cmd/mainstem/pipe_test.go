@@ -1,0 +1,277 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"mainstem/cmd/mainstem/cli"
+	"mainstem/node/settings"
+)
+
+// piped is a running `stream append` that reads from a pipe.
+type piped struct {
+	t      *testing.T
+	in     *io.PipeWriter
+	signal context.CancelFunc
+	notes  buffer
+	code   chan int
+}
+
+func startPipe(t *testing.T, base string, args ...string) *piped {
+	r, w := io.Pipe()
+	ctx, signal := context.WithCancel(t.Context())
+	p := &piped{t: t, in: w, signal: signal, code: make(chan int, 1)}
+	go func() {
+		defer r.Close()
+		p.code <- run(ctx, cli.Invocation{Args: append([]string{"stream", "append", "--url", base}, args...),
+			Stdin: r, Stdout: io.Discard, Stderr: &p.notes})
+	}()
+	return p
+}
+
+// write returns when the command has read the parts, or has ended.
+func (p *piped) write(parts ...string) *piped {
+	for _, part := range parts {
+		io.WriteString(p.in, part)
+	}
+	return p
+}
+
+// wantExit waits for the command, and returns its messages.
+func (p *piped) wantExit(want int, says string) string {
+	p.t.Helper()
+	if code := <-p.code; code != want || !strings.Contains(p.notes.String(), says) {
+		p.t.Fatalf("got code %d, %q, want %d, %q", code, p.notes.String(), want, says)
+	}
+	return p.notes.String()
+}
+
+func (p *piped) end(want int, says string) string {
+	p.t.Helper()
+	p.in.Close()
+	return p.wantExit(want, says)
+}
+
+func awaitData(t *testing.T, base, name, want string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("the data %.80q", want), func() bool {
+		got, _, _ := ofStreams(t, base, "", "read", name, "--lines", "-q")
+		return got == want
+	})
+}
+
+func TestAPipeSendsLinesAndProgressBarsAtOnce(t *testing.T) {
+	_, base := dev(t)
+	p, want := startPipe(t, base, "text", "--create", "--content-type=text/plain", "--lines"), ""
+	for _, step := range [][2]string{
+		{"one\ntw", "one\n"}, {"o\n10%\r", "two\n10%\r"}, {"20% \xe2\x96", "20% "}, {"\x88\r\nZo\xeb\r\nx\r", "█\r\nZo\xeb\r\n"},
+		{"\n\r1/2", "x\r\n\r1/2"}, {"\nlast", "\n"},
+	} {
+		want += step[1]
+		p.write(step[0])
+		awaitData(t, base, "text", want)
+	}
+	p.end(0, "appended")
+	wantData(t, base, "text", want+"last")
+
+	for _, producer := range []string{"", "p"} {
+		name := "json" + producer
+		p = startPipe(t, base, name, "--create", "--content-type=json", "--lines", "--producer", producer).write("1\r\n2\n[3")
+		awaitData(t, base, name, "1\n2\n")
+		p.write("]\n{\n").wantExit(1, "appended 3 lines before line 4")
+	}
+}
+
+func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
+	_, base := dev(t, "--max-body-bytes=24MiB")
+	long := "a\n" + strings.Repeat("x", 20<<20) + "\n"
+	startPipe(t, base, "s", "--create", "--lines").write(long, strings.Repeat("y", settings.BodyBytesMax+1)).
+		wantExit(1, "a line is longer than 32MiB, the limit for one append; appended 2 lines before line 3")
+	wantData(t, base, "s", long)
+}
+
+func TestASignalDeliversWhatAPipeHasRead(t *testing.T) {
+	_, base := dev(t)
+	for name, c := range map[string]struct{ flags, want, state string }{
+		"text":     {"--content-type=text/plain --lines --close", "1\n2\n3", `"closed":false`},
+		"bytes":    {"--content-type=text/plain", "1\n2\n3", `"closed":false`},
+		"json":     {"--content-type=json --lines", "1\n2\n", `"closed":false`},
+		"producer": {"--content-type=text/plain --lines --producer=p", "1\n2\n", `"closed":false`},
+		"lease":    {"--content-type=text/plain --lines --lease=1h", "1\n2\n3", `"close_cause":"failure"`},
+	} {
+		resume := make(chan struct{})
+		slow := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+			if r.Method == http.MethodPost {
+				<-resume
+			}
+			server.ServeHTTP(w, r)
+		})
+		// The empty write returns when the command has the earlier ones in its buffer.
+		p := startPipe(t, slow, append(strings.Fields(c.flags), name, "--create")...).write("1\n", "2\n3", "")
+		p.signal()
+		close(resume)
+		p.wantExit(1, fmt.Sprintf("interrupted; the first %d bytes", len(c.want)))
+		wantData(t, base, name, c.want)
+		must(t, base, "", c.state, "show", name, "--json")
+	}
+}
+
+func TestAPipeStoresEachLineOnceWithoutAFlag(t *testing.T) {
+	_, base := dev(t)
+	through, lost := flaky(t, base)
+	lines := numberedLines(40)
+	for name, flags := range map[string]string{
+		"text": "--content-type=text/plain --lines", "bytes": "", "json": "--content-type=json --lines --if-match=-1",
+	} {
+		startPipe(t, through, append(strings.Fields(flags), name, "--create", "--batch-size=100")...).write(lines).end(0, "")
+		wantData(t, base, name, lines)
+	}
+	if lost.Load() < 12 {
+		t.Errorf("only %d responses were lost", lost.Load())
+	}
+}
+
+func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
+	_, base := dev(t)
+	var failures atomic.Int64
+	failing := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method != http.MethodPost || failures.Add(-1) < 0 {
+			server.ServeHTTP(w, r)
+			return
+		}
+		server.ServeHTTP(httptest.NewRecorder(), r)
+		w.Header().Set("Retry-After", "60") // ends the retries of the client
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	failures.Store(2)
+	p := startPipe(t, failing, "s", "--create", "--lines").write("a\n")
+	awaitData(t, base, "s", "a\n")
+	p.write("b\n")
+	awaitData(t, base, "s", "a\nb\n")
+	failures.Store(1 << 30)
+	p.write("c\n").end(6, "appended 2 lines before line 3; later lines may have been appended too")
+
+	// A program that never stops writing fills the buffer, and the command then gives up.
+	p = startPipe(t, failing, "s", "--lines")
+	written, block := 0, strings.Repeat("a line\n", 1000)
+	for ; written < 1<<28; written += len(block) {
+		if _, err := io.WriteString(p.in, block); err != nil {
+			break
+		}
+	}
+	if p.wantExit(6, "outcome unknown"); written > 18<<20 {
+		t.Fatalf("the command has read %d bytes", written)
+	}
+}
+
+func TestARepeatedPipeSkipsExactlyTheStoredLines(t *testing.T) {
+	_, base := dev(t)
+	args := []string{"s", "--create", "--lines", "--producer=p", "-q"}
+	p := startPipe(t, base, args...).write("a\nb\n")
+	awaitData(t, base, "s", "a\nb\n")
+	if notes := p.write("c\n").end(0, ""); notes != "" {
+		t.Fatalf("the first run: got %q", notes)
+	}
+	startPipe(t, base, args...).write("a\nb\nc\nd\n").end(0, "skipped 3 lines")
+	startPipe(t, base, args...).write("a", "\n", "b\nc", "\nd\ne\n").end(0, "skipped 4 lines")
+	must(t, base, "a\nb\nc\nd\ne\nf\n", "skipped 5 lines", append([]string{"append"}, args...)...)
+	wantData(t, base, "s", "a\nb\nc\nd\ne\nf\n")
+
+	p = startPipe(t, base, append(args, "--epoch=1")...).write("g\nh\n")
+	awaitData(t, base, "s", "a\nb\nc\nd\ne\nf\ng\nh\n")
+	startPipe(t, base, append(args, "--epoch=2")...).write("i\n").end(0, "")
+	p.write("fenced\n").wantExit(4, "PRODUCER_FENCED")
+
+	// A run with a file stores batches, and counts no lines. All runs of version 0.4.0 did so.
+	args[0] = "file"
+	must(t, base, "a\nb\n", "", append([]string{"append"}, args...)...)
+	startPipe(t, base, args...).write("a\nb", "\n").end(0, "skipped 2 lines")
+	wantData(t, base, "file", "a\nb\n")
+
+	args[0] = "corrected"
+	startPipe(t, base, append(args, "--content-type=json")...).write("1\nbad\n").end(1, "line 2")
+	startPipe(t, base, args...).write("1\n2\n").end(0, "skipped 1 line of")
+	wantData(t, base, "corrected", "1\n2\n")
+
+	must(t, base, "", "", "append", "words", "abc", "--create", "--producer=p")
+	must(t, base, "", "skipped 2 bytes", "append", "words", "de", "--producer=p")
+}
+
+func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
+	_, base := dev(t, "--max-stream-producers=1")
+	startPipe(t, base, "s", "--lines").write("a\n").end(3, "add --create")
+	p := startPipe(t, base, "s", "--create", "--lines").write("a\n")
+	awaitData(t, base, "s", "a\n")
+	must(t, base, "", "", "delete", "s")
+	must(t, base, "", "", "create", "s", "--ttl=1h")
+	p.write("b\n").end(0, "")
+	startPipe(t, base, "s", "--lines").write("c\n").end(0, "TOO_MANY_PRODUCERS")
+	wantData(t, base, "s", "b\nc\n")
+
+	file := filepath.Join(t.TempDir(), "keys.toml")
+	all, appender := addKey(t, file, "--name=all", "--scopes=admin"), addKey(t, file, "--name=a", "--scopes=append")
+	_, guarded := dev(t, "--auth-keys="+file)
+	must(t, guarded, "", "", "create", "s", "--content-type=text/plain", "--token", all)
+	startPipe(t, guarded, "s", "--lines", "--lease=1h", "--content-type=text/plain", "--token", appender).write("a\n").end(0, "")
+}
+
+func TestALeaseEndsTheStreamOfAPipe(t *testing.T) {
+	_, base := dev(t)
+	start := func(name string) *piped {
+		p := startPipe(t, base, name, "--create", "--lines", "--lease=1h", "--label=state=done")
+		eventually(t, "the lease before the first line", func() bool {
+			out, _, _ := ofStreams(t, base, "", "show", name, "--json")
+			return strings.Contains(out, `"lease_seconds":3600`)
+		})
+		return p
+	}
+	start("done").write("a\n").end(0, "_0000000000000002")
+	must(t, base, "", `"labels":{"state":"done"},"close_reason":"request"`, "show", "done", "--json")
+
+	p := start("stopped")
+	must(t, base, "", "", "close", "stopped")
+	p.wantExit(4, "STREAM_CLOSED")
+
+	p = start("replaced")
+	must(t, base, "", "", "delete", "replaced")
+	must(t, base, "", "", "create", "replaced")
+	if p.write("a\n"); <-p.code == 0 {
+		t.Fatal("the command has not noticed the new stream")
+	}
+	must(t, base, "", `"closed":false`, "show", "replaced", "--json")
+	wantData(t, base, "replaced", "")
+
+	for _, lease := range []string{"0", "1.5s"} {
+		wantFailure(t, base, "", []string{"stream", "append", "s", "--lease", lease}, "whole number of seconds")
+	}
+}
+
+func TestLastLinesOfAStream(t *testing.T) {
+	_, base := dev(t, "--chunk-bytes=4KiB")
+	for name, text := range map[string]string{
+		"short": "a\r\n\n10%\r20%\nlong line\n\n", "open": "\na\nb", "empty": "", "long": numberedLines(2000),
+	} {
+		must(t, base, text, "", "append", name, "--create", "--close", "--batch-size", fmt.Sprint(max(2, len(text)/9)))
+		lines := strings.SplitAfter(text, "\n")
+		if lines[len(lines)-1] == "" {
+			lines = lines[:len(lines)-1]
+		}
+		for _, n := range []int{0, 1, 2, 3, 4, 5, 1500, 5000} {
+			want := strings.Join(lines[max(0, len(lines)-n):], "")
+			if got := must(t, base, "", "", "tail", name, "--last-lines", fmt.Sprint(n)); got != want {
+				t.Fatalf("%d lines of %s: got %.80q, want %.80q", n, name, got, want)
+			}
+		}
+	}
+	must(t, base, "[1,2,3]", "", "append", "json", "--create", "--content-type=json")
+	must(t, base, "", "[2,3]", "read", "json", "--last-lines=2")
+	wantFailure(t, base, "", []string{"stream", "tail", "short", "--last-lines=x"}, "such as 10")
+	wantFailure(t, base, "", []string{"stream", "tail", "missing", "--last-lines=1"}, "does not exist")
+}
