@@ -117,7 +117,8 @@ class Turn {
 
   /** Calls the handler for the messages of a batch, and reports whether the turn goes on. */
   async handle({ messages, index: first, offset, upToDate, closed }: Batch<unknown>): Promise<boolean> {
-    const [cursor, wake] = [this.#cursor, this.#wake]
+    const cursor = this.#cursor
+    const wake = this.#wake
     if (first === undefined) {
       throw new InvalidRequestError(`${cursor.path} is compacted, so it has no indexes. Exclude it from the pattern.`)
     }
