@@ -2,7 +2,6 @@ package connlimit
 
 import (
 	"container/heap"
-	"container/list"
 	"net/netip"
 )
 
@@ -16,16 +15,17 @@ type replaceable struct {
 
 // addrConns holds the connections of one address.
 type addrConns struct {
-	addr  netip.Addr
-	open  int
-	queue list.List // of *conn that can be replaced, the oldest first
-	index int       // in replaceable.byMost
+	addr           netip.Addr
+	open           int
+	queued         int   // connections that can be replaced
+	oldest, newest *conn // of these
+	index          int   // in replaceable.byMost
 }
 
 // position is the place of a connection in the queue of its address.
 type position struct {
-	element *list.Element // nil if the connection cannot be replaced
-	since   uint64        // value of replaceable.moves when it entered the queue
+	older, newer *conn  // Unlike container/list, these links need no allocation for each request.
+	since        uint64 // value of replaceable.moves when it entered the queue; 0 if the connection cannot be replaced
 }
 
 // open counts a new connection of an address.
@@ -55,16 +55,15 @@ func (r *replaceable) close(c *conn) {
 // set changes whether a connection can be replaced. A replaceable connection becomes the newest of its
 // address, also if it was replaceable before.
 func (r *replaceable) set(c *conn, can bool) {
-	if c.position.element == nil && !can {
+	if c.position.since == 0 && !can {
 		return
 	}
-	if c.position.element != nil {
-		c.addr.queue.Remove(c.position.element)
-		c.position.element = nil
+	if c.position.since != 0 {
+		c.addr.dequeue(c)
 	}
 	if can {
 		r.moves++
-		c.position = position{element: c.addr.queue.PushBack(c), since: r.moves}
+		c.addr.enqueue(c, r.moves)
 	}
 	heap.Fix(&r.byMost, c.addr.index)
 }
@@ -74,14 +73,34 @@ func (r *replaceable) next() *conn {
 	if len(r.byMost) == 0 {
 		return nil
 	}
-	return r.byMost[0].oldest()
+	return r.byMost[0].oldest
 }
 
-func (a *addrConns) oldest() *conn {
-	if first := a.queue.Front(); first != nil {
-		return first.Value.(*conn)
+func (a *addrConns) enqueue(c *conn, since uint64) {
+	c.position = position{older: a.newest, since: since}
+	if a.newest == nil {
+		a.oldest = c
+	} else {
+		a.newest.position.newer = c
 	}
-	return nil
+	a.newest = c
+	a.queued++
+}
+
+func (a *addrConns) dequeue(c *conn) {
+	older, newer := c.position.older, c.position.newer
+	if older == nil {
+		a.oldest = newer
+	} else {
+		older.position.newer = newer
+	}
+	if newer == nil {
+		a.newest = older
+	} else {
+		newer.position.older = older
+	}
+	c.position = position{}
+	a.queued--
 }
 
 // mostFirst is a heap of addresses. The first address has the most replaceable connections. Among
@@ -92,10 +111,10 @@ func (m mostFirst) Len() int { return len(m) }
 
 func (m mostFirst) Less(i, j int) bool {
 	a, b := m[i], m[j]
-	if a.queue.Len() != b.queue.Len() || a.queue.Len() == 0 {
-		return a.queue.Len() > b.queue.Len()
+	if a.queued != b.queued || a.queued == 0 {
+		return a.queued > b.queued
 	}
-	return a.oldest().position.since < b.oldest().position.since
+	return a.oldest.position.since < b.oldest.position.since
 }
 
 func (m mostFirst) Swap(i, j int) {
