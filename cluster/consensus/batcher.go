@@ -65,6 +65,7 @@ type batchSender interface {
 // batch is a group of envelopes that are sent together. Each envelope has its own results.
 type batch struct {
 	envelopes [][]byte
+	first     [1][]byte // the memory of envelopes for a single writer
 	bytes     int
 	commands  int
 	paced     int                 // commands that are paced appends; see paceTable
@@ -99,6 +100,10 @@ func (b *batch) fail(err error) {
 
 // endsBefore waits until the batch is finished or ctx ends, and reports whether the batch is finished.
 func (b *batch) endsBefore(ctx context.Context) bool {
+	if ctx.Done() == nil { // A receive costs less than a select.
+		<-b.done
+		return true
+	}
 	select {
 	case <-b.done:
 		return true
@@ -212,6 +217,7 @@ func (q *batcher) batchFor(bytes, commands int) *batch {
 		}
 	}
 	b := &batch{opened: time.Now(), done: make(chan struct{})}
+	b.envelopes = b.first[:0]
 	q.queue = append(q.queue, b)
 	return b
 }

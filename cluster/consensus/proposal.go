@@ -39,6 +39,9 @@ var envelopeHeaderLen = len(stream.NewEnvelope(nil))
 func newProposal(b *batch) *proposal {
 	p := &proposal{batch: b, envelope: b.envelopes[0], commands: len(b.envelopes), timing: timing{sent: time.Now()}}
 	if p.commands == 1 {
+		if len(p.envelope) <= copiedBytesMax {
+			p.envelope = bytes.Clone(p.envelope)
+		}
 		return p
 	}
 	header := stream.NewEnvelope(make([]byte, 0, envelopeHeaderLen))

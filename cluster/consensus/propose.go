@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -21,7 +22,11 @@ const (
 	leaderPause = 20 * time.Millisecond
 	// envelopeCapacity is the initial size of the buffer for a command, without the body of an append.
 	envelopeCapacity = 256
+	// copiedBytesMax is the size up to which a proposal always copies an envelope. Raft thus never gets the memory of smallEnvelopes.
+	copiedBytesMax = 2 << 10
 )
+
+var smallEnvelopes = sync.Pool{New: func() any { return new([copiedBytesMax]byte) }}
 
 // proposer proposes the commands of this node, on this node if it is the leader, and otherwise
 // through the leader.
@@ -43,12 +48,24 @@ type proposer struct {
 
 // submitPlain is submit for a command as it is. An invalid command is rejected before it is added to a
 // batch, because the leader refuses a forwarded batch as a whole.
-func (p *proposer) submitPlain(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
+func (p *proposer) submitPlain(ctx context.Context, c stream.Command, stage StageFunc) (_ stream.Result, err error) {
 	capacity := envelopeCapacity
 	if a, ok := c.(stream.Append); ok {
 		capacity += len(a.Body.Data)
 	}
-	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, capacity)), c)
+	var buffer []byte
+	if capacity <= copiedBytesMax {
+		small := smallEnvelopes.Get().(*[copiedBytesMax]byte)
+		buffer = small[:0]
+		defer func() {
+			if err == nil { // After an error, a batch can still have the envelope.
+				smallEnvelopes.Put(small)
+			}
+		}()
+	} else {
+		buffer = make([]byte, 0, capacity)
+	}
+	envelope := stream.AppendToEnvelope(stream.NewEnvelope(buffer), c)
 	if len(envelope) > entryBytesMax {
 		return stream.Result{}, ErrTooLarge
 	}
