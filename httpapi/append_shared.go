@@ -54,6 +54,10 @@ type partResult struct {
 	Problem    json.RawMessage `json:"problem,omitempty"`
 }
 
+type sharedResults struct {
+	Results []partResult `json:"results"`
+}
+
 // sharedRequest is a POST of pathAppends. The goroutines of its parts only read it.
 type sharedRequest struct {
 	*request.Context
@@ -86,14 +90,15 @@ func (s *Server) appendShared(c *request.Context) error {
 	results := make([]partResult, len(parts))
 	s.replica.Announce(len(parts))
 	var running sync.WaitGroup
-	for i := range parts {
+	for i := 1; i < len(parts); i++ {
 		running.Go(func() {
 			growStack(i)
-			results[i] = r.serve(parts[i:i+1], i == 0)
+			results[i] = r.serve(parts[i:i+1], false)
 		})
 	}
+	results[0] = r.serve(parts[:1], true) // This goroutine has its stack already.
 	running.Wait()
-	return c.WriteJSON(http.StatusOK, map[string][]partResult{"results": results})
+	return c.WriteJSON(http.StatusOK, sharedResults{results})
 }
 
 // keptParts implements admit.Keeper. It renews the leases of the parts that have a ticket and the permission.

@@ -41,12 +41,12 @@ type conn struct {
 }
 
 // newConn returns a conn. last is the last request that net/http has served on the socket.
-func newConn(s *Server, socket socket, input []byte, last *http.Request) *conn {
+func newConn(ctx context.Context, s *Server, socket socket, input []byte, last *http.Request) *conn {
 	template := http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		RemoteAddr: socket.RemoteAddr().String(), TLS: last.TLS}
 	c := &conn{
 		server: s, socket: socket, input: append(make([]byte, 0, requestBytesMax), input...),
-		template: template.WithContext(context.WithoutCancel(last.Context())),
+		template: template.WithContext(context.WithValue(ctx, http.LocalAddrContextKey, socket.LocalAddr())),
 		request:  request{header: http.Header{}}, response: response{header: http.Header{}},
 	}
 	c.request.fields = &c.response.direct.Request
@@ -92,11 +92,11 @@ func (c *conn) waitForRequest() bool {
 	return true
 }
 
-// extendIdleDeadline lets the connection wait for at least the idle timeout. A new deadline has a margin,
+// extendIdleDeadline lets the connection wait for at least the idle timeout after its last response. A new deadline has a margin,
 // so that most requests need none.
 func (c *conn) extendIdleDeadline() error {
 	timeout := c.server.standard.IdleTimeout
-	if c.hasIdleDeadline && (timeout <= 0 || time.Until(c.idleDeadline) >= timeout) {
+	if c.hasIdleDeadline && (timeout <= 0 || c.idleDeadline.Sub(c.respondedAt) >= timeout) {
 		return nil
 	}
 	if c.hasIdleDeadline = true; timeout > 0 {

@@ -38,8 +38,13 @@ type Server struct {
 	stopping atomic.Bool
 }
 
-// successesKey is the context key of the number of successful requests in a row, an *int.
-type successesKey struct{}
+// candidate is a connection in net/http. It is a value of its context, with the key candidateKey.
+type candidate struct {
+	ctx       context.Context // It does not end, and has only the values of the connection.
+	successes int             // in a row
+}
+
+type candidateKey struct{}
 
 // Install adds the fast path to a server that has not started. It wraps Handler and ConnContext. The fast path uses
 // the server's IdleTimeout, MaxHeaderBytes and ConnState. ConnContext and ConnState can receive a wrapper of a
@@ -57,7 +62,7 @@ func Install(standard *http.Server, cfg Config) *Server {
 		if _, ok := c.(socket); !ok {
 			return ctx
 		}
-		return context.WithValue(ctx, successesKey{}, new(int))
+		return context.WithValue(ctx, candidateKey{}, &candidate{ctx: ctx})
 	}
 	standard.Handler = s.countSuccesses(standard.Handler)
 	return s
@@ -69,22 +74,22 @@ func (s *Server) Requests() uint64 { return s.requests.Load() }
 // countSuccesses returns the handler for net/http. It takes a connection over between two requests.
 func (s *Server) countSuccesses(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		successes, isSocket := r.Context().Value(successesKey{}).(*int)
+		c, isSocket := r.Context().Value(candidateKey{}).(*candidate)
 		if !isSocket || r.ProtoMajor != 1 { // The requests of an HTTP/2 connection run concurrently.
 			next.ServeHTTP(w, r)
 			return
 		}
 		if !s.isCandidate(r) {
-			*successes = 0
+			c.successes = 0
 			next.ServeHTTP(w, r)
 			return
 		}
 		observed := &observedResponse{ResponseWriter: w}
 		next.ServeHTTP(observed, r)
 		if !observed.isEmptySuccess || !isAtEnd(r.Body) {
-			*successes = 0
-		} else if *successes++; *successes >= TakeOverAfter {
-			s.takeOver(w, r)
+			c.successes = 0
+		} else if c.successes++; c.successes >= TakeOverAfter {
+			s.takeOver(c.ctx, w, r)
 		}
 	})
 }
@@ -123,7 +128,7 @@ func (w *observedResponse) Write(b []byte) (int, error) {
 func (w *observedResponse) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // takeOver sends the response to r and moves the connection to the fast path.
-func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
+func (s *Server) takeOver(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	if control.Flush() != nil {
 		return
@@ -137,7 +142,7 @@ func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
 		original, unread := c.original()
 		hijacked, input = original, slices.Concat(input, unread)
 	}
-	if c := newConn(s, hijacked.(socket), input, r); !s.start(c) {
+	if c := newConn(ctx, s, hijacked.(socket), input, r); !s.start(c) {
 		c.close()
 	}
 }

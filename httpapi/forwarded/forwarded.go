@@ -82,6 +82,9 @@ func (f Filter) trusts(addr netip.Addr) bool {
 func (f Filter) headersOfProxies(h http.Header) (names []string) {
 	identity := auth.CGIHeader(f.identity)
 	for name := range h {
+		if identity == "" && name != "" && strings.IndexByte("XxFf", name[0]) < 0 { // the first letters of proxyHeaders
+			continue
+		}
 		canonical := auth.CGIHeader(name)
 		if slices.Contains(proxyHeaders, canonical) || identity != "" && canonical == identity {
 			names = append(names, name)
