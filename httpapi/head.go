@@ -46,7 +46,7 @@ func (s *Server) head(c *request.Context) error {
 	}
 	setRetentionHeaders(h, &info)
 	if info.LeaseSeconds > 0 {
-		c.Lines().AddNumber(header.Lease, info.LeaseSeconds)
+		h.Set(header.Lease, strconv.FormatUint(info.LeaseSeconds, 10))
 	}
 	if info.Closed {
 		header.SetClosed(h, info.CloseReason)
