@@ -16,7 +16,7 @@
 //	replica        writes and reads, without net/http
 //	body           reads the body of a request
 //	admit          the limits of the load
-//	header         the names of the headers
+//	header         the names of the headers, and their forms without a map
 //	problem        the table of all refusals
 //
 // # Files

@@ -8,5 +8,8 @@
 //
 // A handler sees three differences. The context of the request does not end when the client disconnects. The
 // response is sent after the handler has returned. The next request reuses the memory of the request and of its
-// header map. docs/design/http.md has the reasons and the measurements.
+// header map.
+//
+// A handler can also take a shorter way. The method Direct of the response writer has the headers without maps, and the body
+// is a body.Received. docs/design/http.md has the reasons and the measurements.
 package fastpath

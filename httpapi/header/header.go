@@ -1,4 +1,5 @@
 // Package header has the names of the headers of the protocol, their constant values, and their plain forms.
+// Fields and Lines hold the headers of an append and of its response without a map.
 package header
 
 import (

@@ -67,4 +67,22 @@ var httpMutants = []mutant{
 			{"httpapi/fastpath/request.go", "len(r.header) == before;", "before < 0;"}},
 		caught: []catcher{inUnit("httpapi/fastpath", "FuzzServerEqualsNetHTTP")},
 	},
+	{
+		name:   "fast path keeps the fields of an append",
+		breaks: "an append gets the producer or the condition of the previous one on its connection",
+		edits:  []edit{{"httpapi/fastpath/request.go", "\tclear(r.fields[:])\n", ""}},
+		caught: []catcher{inUnit("httpapi", "TestAllWaysOfAnAppendHaveTheSameResults")},
+	},
+	{
+		name:   "connection keeps a revoked token",
+		breaks: "a removed key can append as long as its connection is open",
+		edits:  []edit{{"auth/connection.go", "t.revision == revision && ", ""}},
+		caught: []catcher{inUnit("httpapi", "TestAnOpenConnectionRefusesACredentialAsSoonAsItEnds")},
+	},
+	{
+		name:   "connection keeps an expired token",
+		breaks: "an expired token can append as long as its connection is open",
+		edits:  []edit{{"auth/connection.go", "t.now().Before(t.until)", "true"}},
+		caught: []catcher{inUnit("auth", "TestAConnectionKeepsATokenOnlyWhileItIsValid")},
+	},
 }
