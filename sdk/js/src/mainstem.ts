@@ -277,7 +277,7 @@ export class Mainstem extends Reader {
    * of each stream. It creates the [subscription](guides/subscriptions.md) with this name if it is missing.
    *
    * ```ts
-   * await mainstem.consume("mailer", "orders/*", (order, { key }) => console.log(key, order), { signal })
+   * await mainstem.consume("mailer", "orders/*", (order, { key }) => show([key, order]))
    * ```
    *
    * If the handler throws, its stream pauses and then continues with the same message. The other streams go on.
@@ -301,7 +301,7 @@ export class Mainstem extends Reader {
    * It takes the same argument as `verifyWebhook`.
    *
    * ```ts
-   * export const POST = mainstem.webhook("mailer", (order, { key }) => console.log(key, order))
+   * const POST = mainstem.webhook("mailer", (order, { key }) => show([key, order]))
    * ```
    *
    * Create the route once, and not for each request, because it remembers the pauses of failed streams.
