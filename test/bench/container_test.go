@@ -147,7 +147,7 @@ func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
 
 // writeAndFollow stores the answer of a reader, on new connections.
 func writeAndFollow(ctx context.Context, t *testing.T, n *harness.Node, r *answerReader) error {
-	w, err := createStream(t, n.URL()+base+"/"+r.Name)
+	w, err := createStream(t, n.URL()+base+"/"+r.Name, "")
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@
 //	servers_test.go     starts the servers
 //	measure_test.go     measures one load on several servers in alternating rounds
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
+//	whole_test.go       the same answers with their start and their end
 //	search_test.go      how many answers one cluster carries; chats_test.go has its load
 //	ways_test.go        appends with a key, a quota, TLS or a proxy; batched_test.go has those through /v1/appends
 //	wakes_test.go       the cost of a wake

@@ -49,6 +49,7 @@ const (
 const pacedText = `An application stores the tokens of a model while a browser shows them. Here, %d answers run at the same time,
 unless the load says something else. Each has 20 tokens per second, its own stream, and one SSE reader.
 A token is a JSON object of about 48 bytes. The answers begin at random times, and a writer does not wait for other writers.
+These loads measure the middle of answers. [Whole answers](#whole-answers) cost more, and have a higher p99.
 
 - **One request for each token:** each writer has a connection, and sends an append or an ´XADD´ for each token.
   Its stream has a TTL, and in Mainstem also a lease and a producer. The writers of a cluster use all nodes.
@@ -141,12 +142,20 @@ func newAnswers(count, tokens int) []answer {
 	return answers
 }
 
+// avoidCollections collects the garbage of this process, and then waits for 2 GiB of it. A collection would delay the
+// tokens of each server, and hide their own p99.
+func avoidCollections() (restore func()) {
+	limit, percent := debug.SetMemoryLimit(2<<30), debug.SetGCPercent(-1)
+	runtime.GC()
+	return func() {
+		debug.SetGCPercent(percent)
+		debug.SetMemoryLimit(limit)
+	}
+}
+
 // runPaced writes and reads answers, and measures the part after the warm-up.
 func runPaced(t *testing.T, s running, c bench.Config, prepare prepareFunc) (*bench.Result, error) {
-	// A collection of this process delays the tokens of each server, so it would hide their own p99.
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	runtime.GC()
+	defer avoidCollections()()
 
 	const spareTokens = 2 // keep the closes out of the measurement
 	warmupTokens, measuredTokens := int(max(c.Warmup, 0)/tokenInterval), int(c.Duration/tokenInterval)

@@ -50,6 +50,7 @@ func sections() []section {
 	return []section{
 		searchSection(),
 		pacedSection(),
+		wholeSection(),
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
 			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower.\n\n" +
 			"A slow fsync hides all other costs, so the ratios depend on the disk. In the loads *in memory*, both servers have\n" +

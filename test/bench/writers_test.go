@@ -47,11 +47,7 @@ func withRequests(t *testing.T, s running, answers []answer) (writing, error) {
 	var creates errgroup.Group
 	for i, a := range answers {
 		creates.Go(func() (err error) {
-			if s.create != nil {
-				writers[i], err = s.create(a)
-			} else {
-				writers[i], err = createStream(t, s.writes[i%len(s.writes)]+"/"+a.Name)
-			}
+			writers[i], err = s.beginAnswer(t, i, a, "")
 			return err
 		})
 	}
@@ -62,6 +58,14 @@ func withRequests(t *testing.T, s running, answers []answer) (writing, error) {
 		}
 		return group.Wait()
 	}}, creates.Wait()
+}
+
+// beginAnswer creates the stream of the answer with the number i. Each request to Mainstem gets the lines of headers.
+func (r running) beginAnswer(t *testing.T, i int, a answer, headers string) (answerWriter, error) {
+	if r.create != nil {
+		return r.create(a)
+	}
+	return createStream(t, r.writes[i%len(r.writes)]+"/"+a.Name, headers)
 }
 
 func writeAnswer(ctx context.Context, w answerWriter, a answer, start time.Time) error {
@@ -96,12 +100,13 @@ func dial(t *testing.T, addr string) (*connection, error) {
 type streamWriter struct {
 	*connection
 	url      *url.URL
+	headers  string // lines for each request
 	producer string
 	seq      int
 }
 
-func createStream(t *testing.T, address string) (w *streamWriter, err error) {
-	w = &streamWriter{producer: rand.Text()}
+func createStream(t *testing.T, address, headers string) (w *streamWriter, err error) {
+	w = &streamWriter{headers: headers, producer: rand.Text()}
 	if w.url, err = url.Parse(address); err != nil {
 		return nil, err
 	}
@@ -122,7 +127,7 @@ func (w *streamWriter) post(headers, body string) error {
 }
 
 func (w *streamWriter) request(method, headers, body string) error {
-	_, _, err := w.send(method, w.url.Path, headers, body)
+	_, _, err := w.send(method, w.url.Path, w.headers+headers, body)
 	return err
 }
 

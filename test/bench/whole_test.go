@@ -1,0 +1,82 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/cmd/mainstem/bench"
+	"mainstem/test/harness"
+)
+
+const wholeText = `**Expect these figures from a busy node.** The load is that of [paced answers](#paced-answers) with one request for each token.
+Each answer has %d tokens. Two things differ, and both cost Mainstem more than Redis:
+
+- **Nothing is left out.** The answers begin within one second on a new server. The figures include the creation of the streams, the
+  connections of the readers, the first tokens and the closes. The node's first collections of garbage fall into this second.
+- **The requests have the headers that ´fetch´ of Node.js adds.** The node must parse eight more lines for each token, and Redis has no headers.
+
+The p50 of Mainstem comes from the wait for a [shared fsync](guides/capacity.md#lower-the-cost-of-a-token). Its p99 comes from the
+[collections of the node](design/memory.md#collections-and-the-slowest-tokens), and grows quickly when the processors have less time left.
+With 0.4.0, it was 3.7 times that of Redis in such a load, and 1.65 times in that of the paced answers.
+A single pause of 150 ms delays 1 %% of the tokens, so the p99 of a round can differ by a factor of two or more.`
+
+// fetchHeaders are those that fetch of Node.js adds to a request of the package.
+const fetchHeaders = "accept-encoding: gzip, deflate\r\npragma: no-cache\r\ncache-control: no-cache\r\nconnection: keep-alive\r\n" +
+	"accept: */*\r\naccept-language: *\r\nsec-fetch-mode: cors\r\nuser-agent: node\r\n"
+
+func wholeSection() section {
+	const tokens = 300
+	return section{title: "Whole answers", columns: true, text: fmt.Sprintf(wholeText, tokens), rows: []row{{
+		name: "300 whole answers", servers: []string{oneNode, redisAlways}, withRivals: true, run: runWhole,
+		config: bench.Config{Streams: 300, Duration: tokens * tokenInterval},
+		values: []value{figure(serverCPU, "µs"), latency("delivery", 50), latency("delivery", 99), memory(), figure(diskFlushes, "")},
+	}}}
+}
+
+// runWhole measures answers from the creation of their streams to their ends.
+func runWhole(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+	defer avoidCollections()()
+	answers, random := newAnswers(c.Streams, int(c.Duration/tokenInterval)), rand.New(rand.NewPCG(3, 4))
+	ctx, cancel := context.WithTimeout(t.Context(), pacedTimeout())
+	defer cancel()
+	group, ctx := errgroup.WithContext(ctx)
+	var received atomic.Int64
+	count := func() counters {
+		return counters{tokens: float64(received.Load()), server: cpuTimeOf(s.pids), flushes: diskCounter(flushesField)}
+	}
+	readers, starts := make([]*answerReader, len(answers)), make([]time.Time, len(answers))
+	first := count()
+	for i, a := range answers {
+		readers[i] = &answerReader{answer: a, received: &received}
+		pause := time.Duration(random.Int64N(int64(time.Second)))
+		group.Go(func() error {
+			time.Sleep(pause)
+			w, err := s.beginAnswer(t, i, a, fetchHeaders)
+			if err != nil {
+				return err
+			}
+			starts[i] = time.Now().Add(tokenInterval)
+			group.Go(func() error { return readers[i].follow(ctx, harness.NewClient(strings.TrimSuffix(s.reads[0], base))) })
+			return writeAnswer(ctx, w, a, starts[i])
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	rates := count().perTokenSince(first)
+	var delays []float64
+	for i, r := range readers {
+		for token, arrival := range r.arrivals {
+			delays = append(delays, arrival.Sub(r.due(starts[i], token)).Seconds()*1000)
+		}
+	}
+	return &bench.Result{OK: true, Rates: rates, Server: &bench.Usage{MemoryMax: residentMiB(s.pids)},
+		Latencies: map[string]bench.Latency{"delivery": latencyOf(delays)}}, nil
+}
