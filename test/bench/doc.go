@@ -9,6 +9,7 @@
 //	search_test.go      how many answers one cluster carries; chats_test.go has its load
 //	ways_test.go        appends with a key, a quota, TLS or a proxy; batched_test.go has those through /v1/appends
 //	wakes_test.go       the cost of a wake
+//	consumers_test.go   the rate of a consumer; nats_test.go and rival/nats have its rival
 //	capacity_test.go    the loads that read profiles or metrics
 //	walk_test.go        du and a backup of a million streams
 //	bench_test.go       runs all of this; page_test.go has the text and the tables of the page

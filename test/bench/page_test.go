@@ -49,6 +49,7 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless 
 |---|---|---|
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
 | Mainstem with slow disks | built with a pause of 1.5 ms after each fsync, as on a common cloud volume | the same |
+| NATS JetStream | Debian's nats-server 2.9 with a stream in files; one node | before an fsync |
 | Redis with a relay | Debian's redis-server with an append-only file; one node. A minimal Go program turns ´XREAD´ into SSE. They have no replication, no check of producers and no access control | with ´appendfsync always´, after an fsync; with ´everysec´, up to a second before it |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
 `

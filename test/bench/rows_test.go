@@ -70,6 +70,7 @@ func sections() []section {
 			"size of the server, except around the pause."},
 		walkSection(),
 		wakesSection(),
+		consumersSection(),
 	}
 }
 

@@ -54,6 +54,8 @@ type running struct {
 
 	// run measures a load that depends on how the server was started.
 	run func(bench.Config) (*bench.Result, error)
+	// publisher opens a connection for the backlog of a consumer.
+	publisher func() (publishFunc, error)
 	// create begins a paced answer in a server with another protocol.
 	create func(answer) (answerWriter, error)
 	// storedBytes returns the size of the data without the log.
@@ -83,6 +85,7 @@ const (
 	redisAlways   = "Redis (always) with a relay"
 	redisEverysec = "Redis (everysec) with a relay"
 	rust          = "Rust server"
+	nats          = "NATS JetStream"
 )
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
@@ -108,6 +111,7 @@ func servers(dir string) map[string]startFunc {
 		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },
 		withTier:      starter(withTier, ""),
 		rust:          startRust,
+		nats:          startNATS,
 		fewLinks:      startLinked(1000),
 		manyLinks:     startLinked(1_000_000),
 	}
