@@ -18,8 +18,8 @@ const (
 	// of a whole batch. A slower writer waits for the gap, but less than three fifths of its time.
 	promptPercent = 40
 	// promptsMax is the number of prompt appends in a row after which the next one comes from a writer that waits. By chance,
-	// this applies to fewer than one of 200 paced appends.
-	promptsMax = 5
+	// this applies to fewer than one of 500 paced appends.
+	promptsMax = 6
 )
 
 // paceTable tells paced appends from those whose writers have just waited for a result. Such a writer either uses the same
