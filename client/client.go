@@ -284,8 +284,7 @@ func (r request) finalError(ctx context.Context, err error, uncertain bool) erro
 	if r.method == http.MethodPost && !r.idempotent && !notExecuted(err) {
 		return &unknownOutcomeError{cause: err}
 	}
-	// A conflict is the definite response to a repetition, because the server recognizes a duplicate first.
-	isUnknown := r.isAppend && (!notExecuted(err) || uncertain && !errors.Is(err, ErrConflict))
+	isUnknown := r.isAppend && (!notExecuted(err) || uncertain && !refutesEarlierAttempts(err))
 	err = cmp.Or(context.Cause(ctx), err)
 	if isUnknown {
 		return &unknownOutcomeError{cause: err, hasProducer: true}

@@ -220,6 +220,12 @@ func notExecuted(err error) bool {
 	return isDialError(err) || isHandshakeError(err)
 }
 
+// refutesEarlierAttempts reports whether the error of a repeated append with a producer shows that no attempt is stored.
+// The server recognizes a duplicate before it checks a condition, but not after a higher epoch (403).
+func refutesEarlierAttempts(err error) bool {
+	return errors.Is(err, ErrConflict) && responseIn(err).Status != http.StatusForbidden
+}
+
 func isNoLeader(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Status == http.StatusServiceUnavailable && e.Reason == ReasonNoLeader
