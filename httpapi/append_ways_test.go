@@ -277,8 +277,9 @@ func (y *way) part(a wayAppend) wayResult {
 func (y *way) stored() (lines []string) {
 	for _, name := range wayStreams {
 		chunk, err := y.node.log.Read(stream.Name(name), stream.From{}, 1<<20)
-		text, _ := json.Marshal(chunk)
-		lines = append(lines, fmt.Sprint(name, err, string(text)))
+		info, infoErr := json.Marshal(chunk.Info)
+		y.must(infoErr)
+		lines = append(lines, fmt.Sprintf("%s %v %s %q", name, err, info, bytes.Join(chunk.Body, nil)))
 	}
 	return lines
 }
@@ -425,6 +426,9 @@ func TestAllWaysOfAnAppendHaveTheSameResults(t *testing.T) {
 		}
 		if fast.fastRequests < appends*3/4 {
 			t.Fatalf("seed %d: the fast path has served only %d requests", seed, fast.fastRequests)
+		}
+		if stored := standard.stored()[0]; !strings.Contains(stored, `{\"n\":`) {
+			t.Fatalf("seed %d: the first stream has no data: %s", seed, stored)
 		}
 		wantSameLines(t, "data of the fast path", fast.stored(), standard.stored())
 		wantSameLines(t, "log, traces and metrics of the fast path", fast.observed(), standard.observed())
