@@ -287,10 +287,10 @@ function hasOwnProducer({ headers }: Append): boolean {
   return Object.keys(headers).some((name) => /^Producer-(Id|Epoch|Seq)$/.test(name))
 }
 
-/** Reports whether the server has refused a condition that the caller has set. Its own producer is a condition too. */
+/** Reports whether the server has refused a condition that the caller has set, or the headers of its own producer. */
 function isRefusal(append: Append, error: Error): boolean {
   const reason = (error instanceof MainstemError && error.reason) || ""
-  if (reason.startsWith("PRODUCER_")) return hasOwnProducer(append)
+  if (reason.includes("PRODUCER") || reason === "MALFORMED") return hasOwnProducer(append)
   return append.isAlone && conditionReasons.includes(reason)
 }
 

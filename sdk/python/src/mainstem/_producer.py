@@ -40,9 +40,9 @@ class _Append:
         return self.is_alone and any(f"Producer-{name}" in self.headers for name in ("Id", "Epoch", "Seq"))
 
     def is_refusal(self, error: Exception) -> bool:
-        """Reports whether the server has refused a condition of the caller. Its own producer is a condition too."""
+        """Reports whether the server has refused a condition of the caller, or the headers of its own producer."""
         reason = (error.reason or "") if isinstance(error, MainstemError) else ""
-        if reason.startswith("PRODUCER_"):
+        if "PRODUCER" in reason or reason == "MALFORMED":
             return self.has_own_producer
         return self.is_alone and reason in _CONDITION_REASONS
 
