@@ -20,17 +20,20 @@ const withMainstem: Consume = (url, handle, signal) =>
 
 const [url = "", total] = process.argv.slice(2)
 const rival = new URL("../../../test/bench/rival/nats/consumer.ts", import.meta.url)
-const consume: Consume = url.startsWith("nats:") ? (await import(rival.href)).consume : withMainstem
+const { consume } = url.startsWith("nats:")
+  ? ((await import(rival.href)) as { consume: Consume })
+  : { consume: withMainstem }
 
 const counts = new Map<number, number>()
 const done = new AbortController()
 let handled = 0
 
-async function handle({ w, n }: Order): Promise<void> {
+function handle({ w, n }: Order): Promise<void> {
   const expected = counts.get(w) ?? 0
   if (n !== expected) fail(`writer ${w}: got message ${n}, want ${expected}`)
   counts.set(w, n + 1)
   if (++handled === Number(total)) done.abort()
+  return Promise.resolve()
 }
 
 setTimeout(() => fail(`got only ${handled} of ${total} messages`), timeoutMs)
