@@ -94,7 +94,7 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{sender: s, wake: make(chan struct{}, 1), done: make(chan struct{}), appender: Producer{ID: rand.Text()}}
+	w := &Writer{sender: s, wake: make(chan struct{}, 1), done: make(chan struct{}), appender: sharedProducer()}
 	w.ctx, w.cancel = c.writers.bind(ctx)
 	w.changed = sync.NewCond(&w.mu)
 	if !c.writers.start(w.run) {
@@ -164,9 +164,16 @@ func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
 		options.Producer = &w.appender
 		defer func() { w.appender.Epoch++ }()
 	}
-	r := w.request(options.header(), nil)
-	r.body, r.isAppend = data, true
-	tail, err := w.send(w.ctx, r)
+	send := func() (Info, error) {
+		r := w.request(options.header(), nil)
+		r.body, r.isAppend = data, true
+		return w.send(w.ctx, r)
+	}
+	tail, err := send()
+	if !hasProducer && isFenced(err) && !errors.Is(err, ErrOutcomeUnknown) { // Another writer has chosen the same ID.
+		w.appender = Producer{ID: rand.Text()}
+		tail, err = send()
+	}
 	if unknown, ok := errors.AsType[*unknownOutcomeError](err); ok {
 		return Info{}, &unknownOutcomeError{cause: unknown.cause, hasProducer: hasProducer}
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	mathrand "math/rand/v2"
 	"net/http"
 	"time"
 	"unicode/utf16"
@@ -27,6 +28,18 @@ type sender struct {
 
 	producer      Producer // of the next append
 	batchBytesMax int
+}
+
+// sharedProducer returns the first producer for Writer.Append. A stream never forgets an ID, so a job that runs each
+// minute would fill it with new ones. Writers therefore take one of a fixed set of IDs, with the time as its epoch.
+// The set is so large that two concurrent writers of a stream rarely take the same ID.
+func sharedProducer() Producer {
+	const count = 4096
+	return Producer{ID: fmt.Sprintf("~w%03x", mathrand.IntN(count)), Epoch: uint64(max(0, time.Now().UnixMicro()))}
+}
+
+func isFenced(err error) bool {
+	return responseIn(err).Status == http.StatusForbidden && errors.Is(err, ErrConflict)
 }
 
 // openSender creates the stream and starts its lease.
@@ -207,7 +220,7 @@ func (s *sender) send(ctx context.Context, r request) (Info, error) {
 		tail, err := s.client.change(ctx, s.name, r)
 		if errors.Is(err, ErrOutcomeUnknown) {
 			wasUnknown = true
-		} else if wasUnknown && err != nil && !errors.Is(err, ErrConflict) { // See request.finalError.
+		} else if wasUnknown && err != nil && !refutesEarlierAttempts(err) {
 			err = &unknownOutcomeError{cause: err}
 		}
 		if !errors.Is(err, ErrUnavailable) || ctx.Err() != nil || s.retry == nil || !s.retry(err) {

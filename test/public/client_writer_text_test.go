@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"testing"
 
 	"mainstem/client"
@@ -13,11 +14,17 @@ import (
 
 func TestAWriterStoresTextAndSingleAppendsInOrder(t *testing.T) {
 	var got []string
+	firstEpochs := map[string]int{}
 	c := transportFunc(func(r *http.Request) (int, error) {
 		body, _ := io.ReadAll(r.Body)
 		if len(body) > 0 {
 			h := r.Header.Get
-			got = append(got, fmt.Sprintf("%s %s/%s %s%s", h("Content-Type"), h("Producer-Epoch"), h("Producer-Seq"), h("If-Match"), body))
+			epoch, _ := strconv.Atoi(h("Producer-Epoch"))
+			if _, ok := firstEpochs[h("Producer-Id")]; !ok {
+				firstEpochs[h("Producer-Id")] = epoch
+			}
+			epoch -= firstEpochs[h("Producer-Id")]
+			got = append(got, fmt.Sprintf("%s %d/%s %s%s", h("Content-Type"), epoch, h("Producer-Seq"), h("If-Match"), body))
 		}
 		switch string(body) {
 		case "refused":
