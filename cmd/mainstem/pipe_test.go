@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -81,12 +84,9 @@ func TestAPipeSendsLinesAndProgressBarsAtOnce(t *testing.T) {
 	p.end(0, "appended")
 	wantData(t, base, "text", want+"last")
 
-	for _, producer := range []string{"", "p"} {
-		name := "json" + producer
-		p = startPipe(t, base, name, "--create", "--content-type=json", "--lines", "--producer", producer).write("1\r\n2\n[3")
-		awaitData(t, base, name, "1\n2\n")
-		p.write("]\n{\n").wantExit(1, "appended 3 lines before line 4")
-	}
+	p = startPipe(t, base, "json", "--create", "--content-type=json", "--lines").write("1\r\n2\n[3")
+	awaitData(t, base, "json", "1\n2\n")
+	p.write("]\n{\n").wantExit(1, "appended 3 lines before line 4")
 }
 
 func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
@@ -100,11 +100,10 @@ func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
 func TestASignalDeliversWhatAPipeHasRead(t *testing.T) {
 	_, base := dev(t)
 	for name, c := range map[string]struct{ flags, want, state string }{
-		"text":     {"--content-type=text/plain --lines --close", "1\n2\n3", `"closed":false`},
-		"bytes":    {"--content-type=text/plain", "1\n2\n3", `"closed":false`},
-		"json":     {"--content-type=json --lines", "1\n2\n", `"closed":false`},
-		"producer": {"--content-type=text/plain --lines --producer=p", "1\n2\n", `"closed":false`},
-		"lease":    {"--content-type=text/plain --lines --lease=1h", "1\n2\n3", `"close_cause":"failure"`},
+		"text":  {"--content-type=text/plain --lines --close", "1\n2\n3", `"closed":false`},
+		"bytes": {"--content-type=text/plain", "1\n2\n3", `"closed":false`},
+		"json":  {"--content-type=json --lines", "1\n2\n", `"closed":false`},
+		"lease": {"--content-type=text/plain --lines --lease=1h", "1\n2\n3", `"close_cause":"failure"`},
 	} {
 		resume := make(chan struct{})
 		slow := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
@@ -171,25 +170,26 @@ func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
 	}
 }
 
-func TestARepeatedPipeSkipsExactlyTheStoredLines(t *testing.T) {
+func TestARepeatedPipeSkipsTheStoredAppends(t *testing.T) {
 	_, base := dev(t)
 	args := []string{"s", "--create", "--lines", "--producer=p", "-q"}
 	p := startPipe(t, base, args...).write("a\nb\n")
 	awaitData(t, base, "s", "a\nb\n")
-	if notes := p.write("c\n").end(0, ""); notes != "" {
+	if notes := p.end(0, ""); notes != "" {
 		t.Fatalf("the first run: got %q", notes)
 	}
-	startPipe(t, base, args...).write("a\nb\nc\nd\n").end(0, "skipped 3 lines")
-	startPipe(t, base, args...).write("a", "\n", "b\nc", "\nd\ne\n").end(0, "skipped 4 lines")
-	must(t, base, "a\nb\nc\nd\ne\nf\n", "skipped 5 lines", append([]string{"append"}, args...)...)
-	wantData(t, base, "s", "a\nb\nc\nd\ne\nf\n")
+	startPipe(t, base, args...).write("step 2\n").end(0, "skipped 1 line of")
+	wantData(t, base, "s", "a\nb\n")
 
-	p = startPipe(t, base, append(args, "--epoch=1")...).write("g\nh\n")
-	awaitData(t, base, "s", "a\nb\nc\nd\ne\nf\ng\nh\n")
-	startPipe(t, base, append(args, "--epoch=2")...).write("i\n").end(0, "")
-	p.write("fenced\n").wantExit(4, "PRODUCER_FENCED")
+	for _, flag := range []string{"--producer=p", "--seq=1"} { // A signal must not use up the number of a batch.
+		args := []string{flag[2:5], "--create", "--lines", flag}
+		p = startPipe(t, base, args...).write("a\nb", "")
+		p.signal()
+		p.wantExit(1, "no data was appended")
+		startPipe(t, base, args...).write("a\nb\n").end(0, "")
+		wantData(t, base, args[0], "a\nb\n")
+	}
 
-	// A run with a file stores batches, and counts no lines. All runs of version 0.4.0 did so.
 	args[0] = "file"
 	must(t, base, "a\nb\n", "", append([]string{"append"}, args...)...)
 	startPipe(t, base, args...).write("a\nb", "\n").end(0, "skipped 2 lines")
@@ -204,6 +204,73 @@ func TestARepeatedPipeSkipsExactlyTheStoredLines(t *testing.T) {
 	must(t, base, "", "skipped 2 bytes", "append", "words", "de", "--producer=p")
 }
 
+// beforeAppend returns a server that calls act before it passes on an append with this data. It loses the response if
+// act returns true.
+func beforeAppend(t *testing.T, base, data string, act func(*http.Request) (isLost bool)) string {
+	return intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if string(body) == data && act(r) {
+			server.ServeHTTP(httptest.NewRecorder(), r)
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		server.ServeHTTP(w, r)
+	})
+}
+
+func TestAHigherEpochStopsAnAppendThatIsOnItsWay(t *testing.T) {
+	_, base := dev(t)
+	through := beforeAppend(t, base, "late\n", func(*http.Request) bool {
+		ofStreams(t, base, "", "append", "s", "new\n", "--producer=p", "--epoch=1")
+		return false
+	})
+	p := startPipe(t, through, "s", "--create", "--lines", "--producer=p").write("a\nb\n")
+	awaitData(t, base, "s", "a\nb\n")
+	p.write("late\n").end(4, "PRODUCER_FENCED")
+	wantData(t, base, "s", "a\nb\nnew\n")
+}
+
+func TestPipesShareAFixedSetOfProducers(t *testing.T) {
+	_, base := dev(t)
+	// Another run takes the ID of the pipe, before the first attempt of an append or before its repetition.
+	for takenAt, want := range []struct {
+		code int
+		data string
+	}{{0, "a\nother\nb\n"}, {6, "a\nb\nother\n"}} {
+		name := fmt.Sprint("s", takenAt)
+		var attempts atomic.Int64
+		through := beforeAppend(t, base, "b\n", func(r *http.Request) bool {
+			attempt, id := int(attempts.Add(1)-1), r.Header.Get("Producer-Id")
+			if attempt == 0 && !regexp.MustCompile(`^~w[0-9a-f]{3}$`).MatchString(id) {
+				t.Errorf("the producer %q is not one of the set", id)
+			}
+			if attempt == takenAt {
+				ofStreams(t, base, "", "append", name, "other\n", "--producer", id, "--epoch=9000000000000000")
+			}
+			return attempt < takenAt
+		})
+		p := startPipe(t, through, name, "--create", "--lines").write("a\n")
+		awaitData(t, base, name, "a\n")
+		p.write("b\n").end(want.code, "")
+		wantData(t, base, name, want.data)
+	}
+}
+
+func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
+	_, base := dev(t)
+	arrived, resume := make(chan struct{}), make(chan struct{})
+	arrive := sync.OnceFunc(func() { close(arrived) })
+	through := beforeAppend(t, base, "a", func(*http.Request) bool { arrive(); <-resume; return false })
+	p := startPipe(t, through, "s", "--create", "--lines", "--close").write("a")
+	p.in.Close()
+	<-arrived
+	p.signal()
+	close(resume)
+	p.wantExit(1, "interrupted; the first 1 byte")
+	must(t, base, "", `"closed":false`, "show", "s", "--json")
+}
+
 func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
 	_, base := dev(t, "--max-stream-producers=1")
 	startPipe(t, base, "s", "--lines").write("a\n").end(3, "add --create")
@@ -212,8 +279,10 @@ func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
 	must(t, base, "", "", "delete", "s")
 	must(t, base, "", "", "create", "s", "--ttl=1h")
 	p.write("b\n").end(0, "")
-	startPipe(t, base, "s", "--lines").write("c\n").end(0, "TOO_MANY_PRODUCERS")
-	wantData(t, base, "s", "b\nc\n")
+	wantData(t, base, "s", "b\n")
+	must(t, base, "", "", "append", "full", "a\n", "--create", "--producer=p")
+	startPipe(t, base, "full", "--lines").write("b\n").end(0, "TOO_MANY_PRODUCERS")
+	wantData(t, base, "full", "a\nb\n")
 
 	file := filepath.Join(t.TempDir(), "keys.toml")
 	all, appender := addKey(t, file, "--name=all", "--scopes=admin"), addKey(t, file, "--name=a", "--scopes=append")

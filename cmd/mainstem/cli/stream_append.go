@@ -49,11 +49,12 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"an array that exceeds the limit of the server.\n\n" +
 			"The command stores lines and bytes from a pipe or a file exactly once, also if it has to repeat a request. " +
 			"In a pipe, it outlasts an outage as long as the input is open and less than 16 MiB waits. After a signal, " +
-			"it appends what it has read, and exits with 1. In a pipe without --producer, --lines also sends the " +
-			"parts of a progress bar, which is a line of text with a carriage return.\n\n" +
-			"With --producer, you can repeat the whole command with the same input. It skips what an earlier run has " +
-			"stored, and prints a warning. With --resume, an interrupted transfer of a file does not send this " +
-			"part again.",
+			"it appends what it has read, and exits with 1. In a pipe, --lines also sends the parts of a progress bar, " +
+			"which is a line of text with a carriage return.\n\n" +
+			"With --producer, you can repeat the whole command with the same file. It skips as many appends as an earlier " +
+			"run has stored, and prints a warning. With --resume, it does not send them again. Omit --producer for a " +
+			"live log: with it, lines from a pipe wait until a read ends with a line or a batch is full, and a signal " +
+			"drops the lines that wait. A repeated run is exact only if the pipe delivers the same blocks.",
 		Example: "  mainstem stream append chat '{\"text\":\"hello\"}'\n" +
 			"  tail -f app.log | mainstem stream append logs/app --lines\n" +
 			"  make 2>&1 | mainstem stream append logs/build --lines --lease 30s\n" +
@@ -239,17 +240,17 @@ type upload struct {
 
 func (u *upload) batchesOf(in io.Reader) batches {
 	b := batches{in: in, bytesMax: int(u.state.BatchBytes), lines: u.lines, full: u.resume != "" || u.seq != ""}
-	// --producer can count the lines of a pipe. Without lines, it relies on the same batches in each run.
-	if u.pipe != nil && !b.full && (u.lines || u.producer == "") {
-		b.live = &liveSplitter{isText: strings.HasPrefix(u.contentType, "text/"), repeats: u.repeatsBatch,
-			showsBars: u.producer == "" && !isJSON(u.contentType)}
+	// The server checks the epoch and the number of an append in one step, but knows nothing about its lines. So
+	// --producer needs the same batches in each run.
+	if u.pipe != nil && !b.full && u.producer == "" {
+		b.live = &liveSplitter{isText: strings.HasPrefix(u.contentType, "text/"), showsBars: !isJSON(u.contentType)}
 	}
 	return b
 }
 
 // send appends the input, and returns the tail.
 func (u *upload) send(ctx context.Context, input batches) (next string, err error) {
-	// A stream remembers each producer. Scripts often append single values in a loop, so these get none.
+	// A stream remembers its producers. Scripts often append single values in a loop, so these get none.
 	u.isPlain = u.producer == "" && u.lease == 0 && (u.hasWords || isJSON(u.contentType) && !u.lines)
 	if err := u.openWriter(ctx); err != nil {
 		return "", err
@@ -271,7 +272,9 @@ func (u *upload) send(ctx context.Context, input batches) (next string, err erro
 	default:
 		err = u.sendDocument(ctx, input)
 	}
-	if err == nil {
+	if err == nil && u.pipe != nil && u.pipe.hasSignal() { // It has ended the other program before it has arrived here.
+		err = interruptedError(u.state.Position)
+	} else if err == nil {
 		err = u.finish(ctx)
 	}
 	if err != nil {

@@ -48,7 +48,9 @@ func (b batches) all() iter.Seq2[[]byte, error] {
 			batch = append(batch, part...)
 			end := errors.Is(err, io.EOF)
 			if err != nil && !end {
-				if complete := batch[:len(batch)-len(part)]; len(complete) == 0 || yield(complete, nil) {
+				// After a signal, a short batch would take the number that the whole batch has in the next run.
+				complete := batch[:len(batch)-len(part)]
+				if len(complete) == 0 || errors.Is(err, errInterrupted) || yield(complete, nil) {
 					yield(nil, err)
 				}
 				return
@@ -98,9 +100,6 @@ type liveSplitter struct {
 	isText bool // No batch ends inside a character.
 	// With showsBars, a line with a carriage return is a progress bar, and its parts do not wait for its end.
 	showsBars bool
-	// repeats reports whether the next batch must equal that of an earlier run. Such a batch is full, or ends where a
-	// read ends with a line.
-	repeats func() bool
 
 	inBar     bool // The last batch has ended inside a line.
 	afterCRLF bool // The last batch has ended with \r\n.
@@ -152,11 +151,8 @@ func (l *liveSplitter) cut(b batches, data []byte, end error) int {
 	}
 	// A signal can end the input inside a line. The beginning is useful only where lines can be stored in parts.
 	takesRest := errors.Is(end, io.EOF) || end != nil && l.showsBars
-	switch {
-	case fits && takesRest:
+	if fits && takesRest {
 		return len(data)
-	case fits && end == nil && l.repeats() && !bytes.HasSuffix(data, []byte("\n")):
-		return 0
 	}
 	if n := bytes.LastIndexByte(window, '\n') + 1; n > 0 {
 		return n

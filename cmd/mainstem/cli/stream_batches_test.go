@@ -30,7 +30,7 @@ func TestBatchesOfAPipeAreWholeAndPrompt(t *testing.T) {
 		var sent []byte
 		in := strings.NewReader(text)
 		b := batches{bytesMax: 4 + random.IntN(30), lines: random.IntN(4) > 0,
-			live: &liveSplitter{isText: true, showsBars: random.IntN(2) > 0, repeats: func() bool { return false }}}
+			live: &liveSplitter{isText: true, showsBars: random.IntN(2) > 0}}
 		b.in = shortReads{in, random, func() {
 			held := text[len(sent) : len(text)-in.Len()]
 			if strings.Contains(held, "\n") || !b.lines && len(held) >= utf8.UTFMax ||

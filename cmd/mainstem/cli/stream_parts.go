@@ -17,9 +17,6 @@ import (
 // batch used the number of the batch, the server would drop the whole corrected batch as a duplicate. From the
 // first incomplete batch on, the command therefore uses a second producer, whose epoch counts the stored parts.
 // A later run asks for this epoch and skips that many parts.
-//
-// The batches of a pipe differ from run to run. Its first line uses the first producer, which fences lower epochs,
-// and all other lines use the second one.
 
 // earlierRuns is what the server has stored for --producer, and what this run has skipped for that reason.
 type earlierRuns struct {
@@ -51,19 +48,13 @@ func (u *upload) appendParts(ctx context.Context, b partsBatch) (stored int, err
 		return 0, nil
 	}
 	producer, e := u.nextProducer(), &u.earlier
-	isLive := producer != nil && u.pipe != nil && u.lines && u.seq == ""
-	// A repeated first line is sent again, because the response has the tail.
-	isFirstLine := isLive && b.before == 0 && !b.incomplete && (e.appends > 0) == (e.parts > 0)
-	if isFirstLine && len(b.parts) > 1 {
-		return u.appendSplit(ctx, b, 1)
-	}
-	if skipped := min(e.parts-b.before, len(b.parts)); skipped > 0 && !isFirstLine {
+	if skipped := min(e.parts-b.before, len(b.parts)); skipped > 0 {
 		e.skippedParts += skipped
 		stored, err = u.appendParts(ctx, b.from(skipped))
 		return skipped + stored, err
 	}
 	end := b.before + len(b.parts)
-	counts := producer != nil && !isFirstLine && (b.incomplete || e.parts > 0 || isLive && !u.repeatsBatch())
+	counts := producer != nil && (b.incomplete || e.parts > 0)
 	if counts {
 		if err := u.checkFirstProducer(); err != nil {
 			return 0, err
@@ -83,22 +74,14 @@ func (u *upload) appendParts(ctx context.Context, b partsBatch) (stored int, err
 		return 0, err
 	}
 	b.incomplete = true
-	return u.appendSplit(ctx, b, len(b.parts)/2)
-}
-
-// appendSplit appends the first n parts of a batch, and then the others.
-func (u *upload) appendSplit(ctx context.Context, b partsBatch, n int) (stored int, err error) {
-	first := b
-	first.parts = b.parts[:n]
-	if stored, err = u.appendParts(ctx, first); err != nil {
+	half := b
+	half.parts = b.parts[:len(b.parts)/2]
+	if stored, err = u.appendParts(ctx, half); err != nil {
 		return stored, err
 	}
 	more, err := u.appendParts(ctx, b.from(stored))
 	return stored + more, err
 }
-
-// repeatsBatch reports whether an earlier run has stored the next append, and has not counted its parts.
-func (u *upload) repeatsBatch() bool { return u.earlier.parts == 0 && u.state.Seq < u.earlier.appends }
 
 // reportSkipped prints its warning also with --quiet, because the skipped input may be new.
 func (u *upload) reportSkipped() {
@@ -111,8 +94,8 @@ func (u *upload) reportSkipped() {
 	case u.lines:
 		skipped = withUnit(u.earlier.skippedParts, "line")
 	}
-	fmt.Fprintf(textWriter{u.progress}, "warning: skipped %s of the input, which an earlier run with --producer %s has "+
-		"appended; if this input is new, omit --producer, or use a higher --epoch\n", skipped, u.producer)
+	fmt.Fprintf(textWriter{u.progress}, "warning: skipped %s of the input, because an earlier run with --producer %s has "+
+		"appended data at this place; if this input is new, omit --producer, or use a higher --epoch\n", skipped, u.producer)
 }
 
 // rejectsContent reports whether the server may accept a part of the data that it has rejected with err.

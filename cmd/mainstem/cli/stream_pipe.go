@@ -32,6 +32,8 @@ var (
 // pipe reads ahead from an input that cannot be read again. The program that writes the input thus continues while a
 // request waits, and the next append takes all data that has arrived meanwhile.
 type pipe struct {
+	hasSignal func() bool
+
 	mu      sync.Mutex // guards the fields below
 	changed *sync.Cond
 	blocks  [][]byte
@@ -52,7 +54,7 @@ func isPipe(in io.Reader) bool {
 // openPipe begins to read in. The end of ctx ends the input with errInterrupted. The requests use the returned
 // context, which lasts as long as they make progress. The caller must call stop.
 func openPipe(ctx context.Context, in io.Reader) (p *pipe, requests context.Context, stop func()) {
-	p = new(pipe)
+	p = &pipe{hasSignal: func() bool { return ctx.Err() != nil }}
 	p.changed = sync.NewCond(&p.mu)
 	requests, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stopWaiting := context.AfterFunc(ctx, func() {
@@ -61,13 +63,7 @@ func openPipe(ctx context.Context, in io.Reader) (p *pipe, requests context.Cont
 		defer p.mu.Unlock()
 		p.overdue = time.AfterFunc(deliveryTimeout, func() { cancel(errNotDelivered) })
 	})
-	go func() { // Nothing waits for it, because a read of the standard input cannot be cancelled.
-		err := p.fill(in)
-		if ctx.Err() != nil { // The signal has also ended the other program, so the input is not complete.
-			err = errInterrupted
-		}
-		p.finish(err)
-	}()
+	go func() { p.finish(p.fill(in)) }() // Nothing waits for it, because a read of the standard input cannot be cancelled.
 	return p, requests, func() {
 		stopWaiting()
 		p.finish(io.ErrClosedPipe)
@@ -80,7 +76,9 @@ func (p *pipe) Read(to []byte) (n int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.size == 0 {
-		if p.end != nil {
+		if p.end != nil && p.hasSignal() { // The signal has also ended the other program, so the input is not complete.
+			return 0, errInterrupted
+		} else if p.end != nil {
 			return 0, p.end
 		}
 		p.changed.Wait()
