@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,6 +56,8 @@ func TestLogsOfJobsAreWholeAndEnd(t *testing.T) {
 	pages := startWithChromium(t, nil, "job-logs.mjs", "http://"+addr, dir)
 	pages.waitOutput(t, "the pages are live")
 
+	leader = c.Leader() // A busy machine can have caused an election.
+	client = c.Nodes[(slices.Index(c.Nodes, leader)+1)%len(c.Nodes)].Client()
 	leader.Kill()
 	for id := range jobs {
 		waitLines(id, 10)
@@ -74,6 +77,12 @@ func TestLogsOfJobsAreWholeAndEnd(t *testing.T) {
 		}
 	}
 	pages.waitOutput(t, "all checks passed")
+	harness.Eventually(t, stepTimeout, "the TTL of seven days", func() error {
+		if got, err := client.Head("jobs/a", nil); err != nil || got.Header.Get("Stream-TTL") != "604800" {
+			return fmt.Errorf("got %v, %v", got, err)
+		}
+		return nil
+	})
 }
 
 func TestDocumentedJobLogsAreTheExample(t *testing.T) {
