@@ -101,9 +101,11 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// useService lets an authorisation service decide about requests without a token. It adds a header to some appends.
+// useService lets an authorisation service decide about requests without a token. It adds a header to some appends,
+// and calls the user root an administrator.
 func (w *world) useService() {
 	service := httptest.NewServer(http.HandlerFunc(func(res http.ResponseWriter, r *http.Request) {
+		res.Header().Set("Is-Admin", strconv.FormatBool(r.Header.Get("Cookie") == "user=root"))
 		if r.Header.Get("Stream-Closed") != "" || r.Header.Get("X-Forwarded-Method") == http.MethodPut {
 			http.Error(res, "refused", http.StatusForbidden)
 		} else if r.Header.Get("Producer-Id") != "" {
@@ -112,7 +114,8 @@ func (w *world) useService() {
 	}))
 	w.t.Cleanup(service.Close)
 	var err error
-	w.clients.ForwardAuth, err = auth.NewForwardAuth(auth.ForwardAuthConfig{URL: service.URL, CopyHeaders: []string{"Stream-Labels"}})
+	w.clients.ForwardAuth, err = auth.NewForwardAuth(auth.ForwardAuthConfig{URL: service.URL, CopyHeaders: []string{"Stream-Labels"},
+		AdminHeader: "Is-Admin"})
 	w.must(err)
 }
 
@@ -461,6 +464,31 @@ func TestAnOpenConnectionRefusesACredentialAsSoonAsItEnds(t *testing.T) {
 			got := [3]int{standard.single(a).status, fast.single(a).status, shared.part(a).status}
 			if got != [3]int{want, want, want} || fast.fastRequests != seq+1 {
 				t.Fatalf("%s, append %d: got %v and %d requests of the fast path, want %d", test.token, seq, got, fast.fastRequests, want)
+			}
+		}
+	}
+}
+
+func TestTheServiceDecidesAboutItsHeadersOnEachWay(t *testing.T) {
+	w := newWorld(t)
+	w.useService()
+	for _, user := range []string{"ann", "root"} {
+		for _, hasFastPath := range []bool{false, true} {
+			y := w.newWay(hasFastPath)
+			for _, step := range []struct {
+				headers []string
+				want    stream.Labels
+			}{
+				{nil, ""},
+				{[]string{"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"}, "by=service"},
+			} {
+				r := y.single(wayAppend{stream: "json", body: "1", credential: []string{"Cookie", "user=" + user},
+					headers: append(step.headers, "Content-Type", "application/json", "Stream-Labels", "by=client")})
+				chunk, err := y.node.log.Read("json", stream.From{}, 1<<20)
+				w.must(err)
+				if r.status >= http.StatusBadRequest || y.isWarm != hasFastPath || chunk.Info.Labels != step.want {
+					t.Errorf("%s, fast path %v: got %v and the labels %q, want %q", user, y.isWarm, r, chunk.Info.Labels, step.want)
+				}
 			}
 		}
 	}

@@ -105,6 +105,14 @@ func (p *Pipeline) AccessRevision() uint64 {
 	return p.cfg.Authenticator.Revision()
 }
 
+// canChangeHeaders reports whether the authentication can change the headers of a request.
+func (p *Pipeline) canChangeHeaders() bool {
+	if own, ok := p.cfg.Authenticator.(*auth.Authenticator); ok {
+		return own.ForwardAuth != nil
+	}
+	return p.cfg.Authenticator != nil // of another program
+}
+
 func (c *Context) authenticate() error {
 	if c.pipeline.cfg.Authenticator == nil || c.route.Needs == nil || c.Principal != nil {
 		return nil

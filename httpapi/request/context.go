@@ -79,7 +79,7 @@ func (c *Context) Response() *Response { return &c.response }
 func (c *Context) Fields() *header.Fields {
 	if c.fields == nil {
 		c.fields = &c.response.headers().Request
-		if c.response.direct == nil || c.Principal != nil && c.Principal.RequestOnly() {
+		if c.response.direct == nil || c.pipeline.canChangeHeaders() {
 			c.fields.Set(c.request.Header)
 		}
 	}
