@@ -10,4 +10,5 @@ mainstem stream create "$log" --content-type text/plain --ttl 7d -q || exit
   status=$?
   printf '\n[exit status %d]\n' $status
   exit $status
-} | mainstem stream append "$log" --lines --lease "${LEASE:-30s}" -q
+} | mainstem stream append "$log" --content-type text/plain \
+  --lines --lease "${LEASE:-30s}" -q
