@@ -23,7 +23,7 @@ Each answer has %d tokens. Two things differ, and both cost Mainstem more than R
 - **The requests have the headers that ´fetch´ of Node.js adds.** The node must parse eight more lines for each token, and Redis has no headers.
 
 The p50 of Mainstem comes from the wait for a [shared fsync](guides/capacity.md#lower-the-cost-of-a-token). Its p99 comes from the
-[collections of the node](design/memory.md#collections-and-the-slowest-tokens), and grows quickly when the processors have less time left.
+garbage collections of the node, and grows quickly when the processors have less time left.
 With 0.4.0, it was 3.7 times that of Redis in such a load, and 1.65 times in that of the paced answers.
 A single pause of 150 ms delays 1 %% of the tokens, so the p99 of a round can differ by a factor of two or more.`
 
