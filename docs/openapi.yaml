@@ -2627,7 +2627,7 @@ components:
         holder: {type: [string, 'null']}
         retries: {type: integer, format: int64}
         next_attempt_at: {type: [integer, 'null'], format: int64, description: In Unix milliseconds.}
-        pending_since: {type: integer, format: int64, description: In Unix milliseconds.}
+        pending_since: {type: integer, format: int64, description: In Unix milliseconds. No pending stream has waited longer.}
         last_error: {type: string}
         can_wake: {type: boolean}
         wake_on:

@@ -139,6 +139,7 @@ func (n *node) checkQueue(s *subs.Subscription, links []subs.LinkInfo) {
 		}
 		return true
 	})
+	n.checkRounds(s, got)
 	for _, l := range links {
 		if l.Pending {
 			want = append(want, l.Name)

@@ -205,7 +205,7 @@ const (
 	linkExplicit     = 1 << iota
 	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
 	linkIgnoresAppends
-	linkHasTurn // Turn is the last number
+	linkHasTurn // Turn, Round and Goal are the last numbers
 )
 
 var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
@@ -226,7 +226,7 @@ func AppendLink(b []byte, l Link) []byte {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, l.AckedClose), l.ClosedDuring)
 	}
 	if l.Turn != 0 {
-		b = binary.AppendUvarint(b, l.Turn)
+		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, l.Turn), l.Round), l.Goal)
 	}
 	return b
 }
@@ -241,12 +241,12 @@ func DecodeLink(b []byte) (Link, error) {
 		return Link{}, errMalformed
 	}
 	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
-	fields := append(make([]*uint64, 0, 5), &l.Acked.Incarnation, &l.Acked.Pos)
+	fields := append(make([]*uint64, 0, 7), &l.Acked.Incarnation, &l.Acked.Pos)
 	if l.WakeOn != OnAppend {
 		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
 	}
 	if b[1]&linkHasTurn != 0 {
-		fields = append(fields, &l.Turn)
+		fields = append(fields, &l.Turn, &l.Round, &l.Goal)
 	}
 	rest := b[2:]
 	for _, field := range fields {

@@ -65,7 +65,8 @@ func sampleSubscription() *Subscription {
 		Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
-		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7}}
+		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7},
+		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
 func TestEncodingsAreGolden(t *testing.T) {
@@ -88,7 +89,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 		line(b)
 	}
 	withoutQueue := sampleSubscription() // as 0.4.0 stores it
-	withoutQueue.FirstURL, withoutQueue.FromStart, withoutQueue.Queue = "", false, Queue{}
+	withoutQueue.FirstURL, withoutQueue.FromStart, withoutQueue.Queue, withoutQueue.Rounds = "", false, Queue{}, Rounds{}
 	released := *withoutQueue // as 0.1.0 stores it
 	released.NotBefore = 0
 	for _, s := range []*Subscription{&released, withoutQueue, sampleSubscription()} {
@@ -114,7 +115,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 	}
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
-		{Turn: 300}, {WakeOn: OnClose, AckedClose: 7, Turn: 2}} {
+		{Turn: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Turn: 2}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)

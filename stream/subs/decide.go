@@ -229,9 +229,12 @@ func (d *decision) link(number uint64, name stream.Name) (Link, bool) {
 // setLink adds or replaces a link and updates the number of pending links.
 func (d *decision) setLink(s *Subscription, name stream.Name, l Link) {
 	before, had := d.link(s.Number, name)
-	isPending := d.isPending(s.Number, name, l)
-	d.countPending(s, name, had && d.isPending(s.Number, name, before), isPending)
-	d.putLink(s, name, l, isPending)
+	wasPending, isPending := had && d.isPending(s.Number, name, before), d.isPending(s.Number, name, l)
+	l.Round, l.Goal = before.Round, before.Goal
+	if wasPending && isPending && l.Acked != before.Acked && l.position(d.view.Stream(name)) >= l.Goal {
+		l = d.joinRound(s, name, s.leaveRound(l))
+	}
+	d.putLink(s, name, d.countPending(s, name, l, wasPending, isPending), isPending)
 }
 
 // putLink stores a link that is already counted, and updates its place in the queue.
@@ -245,7 +248,7 @@ func (d *decision) unlink(s *Subscription, name stream.Name) {
 	if !had {
 		return
 	}
-	d.countPending(s, name, d.isPending(s.Number, name, before), false)
+	d.countPending(s, name, before, d.isPending(s.Number, name, before), false)
 	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Removed: true})
 }
 
@@ -255,14 +258,19 @@ func (d *decision) isPending(number uint64, name stream.Name, l Link) bool {
 	return l.isPending(d.view.Feed(name).counted(number, s), s)
 }
 
-// countPending updates the number of pending links after the state of one link has changed.
-func (d *decision) countPending(s *Subscription, name stream.Name, before, after bool) {
+// countPending updates the number of pending links after the state of one link has changed. It
+// returns the link with its round.
+func (d *decision) countPending(s *Subscription, name stream.Name, l Link, before, after bool) Link {
 	switch {
 	case !before && after:
 		s.addPending(d.now, name)
+		l = d.joinRound(s, name, l)
 	case before && !after:
+		l = s.leaveRound(l)
 		s.removePending()
+		s.advanceRound()
 	}
+	return l
 }
 
 // addLink adds a link. The existing data and an earlier close are delivered only if fromStart is true.

@@ -91,7 +91,9 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		d.recount(u.Name, l, wasPending, isPending)
 		if ended && wasPending && isPending && l.Link.Turn != 0 { // A worker must learn of the new stream.
 			if s := d.edit(l.Number); s != nil {
-				d.requeue(s, u.Name)
+				link := d.joinRound(s, u.Name, s.leaveRound(l.Link))
+				link.Turn = 0
+				d.putLink(s, u.Name, link, true)
 			}
 		}
 		if !remove && u.Closes() {

@@ -145,8 +145,7 @@ func (d *decision) linkByPattern(s *Subscription, name stream.Name, state *strea
 		l = s.markClose(l)
 	}
 	isPending := l.isPending(to, state)
-	d.countPending(s, name, false, isPending)
-	d.putLink(s, name, l, isPending)
+	d.putLink(s, name, d.countPending(s, name, l, false, isPending), isPending)
 }
 
 // recount updates the pending links of a subscription if the state of its link has changed.
@@ -155,9 +154,9 @@ func (d *decision) recount(name stream.Name, l StreamLink, before, after bool) {
 		return
 	}
 	if s := d.edit(l.Number); s != nil {
-		d.countPending(s, name, before, after)
+		link := d.countPending(s, name, l.Link, before, after)
 		if s.Queue.State != NoQueue {
-			d.putLink(s, name, l.Link, after)
+			d.putLink(s, name, link, after)
 		}
 	}
 }

@@ -7,7 +7,11 @@ type Link struct {
 	Explicit bool          // requested by name; the pattern can match the stream as well
 	WakeOn   WakeOn        // of the subscription, so that an append needs only the link
 	Acked    stream.Offset // the cursor: data up to this offset is processed
-	Turn     uint64        // the place in the Queue; 0 for none
+
+	// These fields are 0 outside the Queue.
+	Turn  uint64 // the place in the Queue
+	Round uint64 // see Rounds
+	Goal  uint64 // the end of the stream when the link joined its round
 
 	// These fields are 0 with OnAppend.
 	AckedClose   uint64 // the incarnation whose close is processed

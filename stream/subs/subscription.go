@@ -43,9 +43,10 @@ type Subscription struct {
 	NotBefore   stream.Time `json:",omitempty"` // start of the last wake plus Config.MinInterval; 0 without one
 
 	Pending      uint64      `json:",omitempty"` // number of links with data after their cursor
-	PendingSince stream.Time `json:",omitempty"`
+	PendingSince stream.Time `json:",omitempty"` // no link has waited longer; see Rounds
 	Trigger      stream.Name `json:",omitempty"` // the stream that became pending last
 	Queue        Queue       `json:",omitzero"`
+	Rounds       Rounds      `json:",omitzero"`
 
 	Linking    bool        `json:",omitempty"` // existing streams are still being linked by pattern
 	LinkedUpTo stream.Name `json:",omitempty"` // the last stream that was checked for this
@@ -72,15 +73,6 @@ func (s *Subscription) hasConfig(c Config) bool {
 
 // hasSteps reports whether the subscription needs a Continue.
 func (s *Subscription) hasSteps() bool { return s.Deleted || s.Linking || s.Queue.IsWalking() }
-
-// LagsSince returns the time since which the subscription has pending links, or 0 if it has none. The
-// wait for a minimum interval is intended, so the time can be in the future.
-func (s *Subscription) LagsSince() stream.Time {
-	if s.Pending > 0 && s.WakeID == "" {
-		return max(s.PendingSince, s.NotBefore)
-	}
-	return s.PendingSince
-}
 
 // Status returns the status of §6.3.
 func (s *Subscription) Status() string {
@@ -155,7 +147,7 @@ func (s *Subscription) extendLease(now stream.Time) { s.LeaseUntil = now.Add(s.C
 func (s *Subscription) limitTimes(now stream.Time) {
 	s.LeaseUntil = min(s.LeaseUntil, now.Add(s.Config.LeaseTTL))
 	s.NotBefore = min(s.NotBefore, now.Add(s.Config.MinInterval))
-	s.PendingSince = min(s.PendingSince, now)
+	s.PendingSince, s.Rounds.Since, s.Rounds.NextSince = min(s.PendingSince, now), min(s.Rounds.Since, now), min(s.Rounds.NextSince, now)
 	if s.NextAttempt > now.Add(Backoff(math.MaxUint32, JitterMax)) {
 		s.NextAttempt = now
 	}
