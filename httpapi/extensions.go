@@ -28,10 +28,12 @@ func extensionsOf(cfg *Config) []string {
 	return []string{strings.Join(names, ", ")}
 }
 
-// currentExtensions adds labels and blocks as soon as all members support them. An older node ignores Stream-Labels,
+// currentExtensions adds labels, blocks and consumers as soon as all members support them. An older node ignores Stream-Labels,
 // so a client cannot find this out from a write.
 func (s *Server) currentExtensions() []string {
 	switch {
+	case s.cluster.Supports(stream.QueueFeatureLevel) && s.cfg.Subscriptions != nil:
+		return []string{s.extensions[0] + ", labels, blocks, consumers"}
 	case s.cluster.Supports(stream.BlocksFeatureLevel):
 		return []string{s.extensions[0] + ", labels, blocks"}
 	case s.cluster.Supports(stream.LabelsFeatureLevel):
