@@ -26,6 +26,8 @@ const (
 	wakeStreamBytes = 64 << 10
 )
 
+var errTooOld = errors.New("the cluster does not support consumers; upgrade all its nodes, and remove cluster.max_feature_level")
+
 // MessageInfo is what a handler learns about its message.
 type MessageInfo struct {
 	Stream string // name of the stream
@@ -147,7 +149,7 @@ func (k *consumer) run(ctx context.Context, wanted subscription) error {
 		switch {
 		case ctx.Err() != nil && errors.Is(err, context.Cause(ctx)):
 			return nil
-		case isOutage(err):
+		case isOutage(err), wakeStream != "" && isUnrouted(err):
 			k.report(err, nil)
 		case err != nil:
 			return fmt.Errorf("consume %s: %w", k.name, err)
@@ -158,6 +160,13 @@ func (k *consumer) run(ctx context.Context, wanted subscription) error {
 
 // subscribe creates the subscription unless it exists, and returns the name of its wake stream.
 func (k *consumer) subscribe(ctx context.Context, wanted subscription) (string, error) {
+	// An old node would ignore From. A new cluster needs a moment to reach its feature level.
+	for tries := 0; k.isTooOld(ctx); tries++ {
+		if tries%60 == 3 {
+			k.report(errTooOld, nil)
+		}
+		_ = tasks.Sleep(ctx, consumerBeat) // The next request reports the end of ctx.
+	}
 	var found subscription
 	conflict := k.client.call(ctx, request{method: http.MethodPut, url: k.url}, wanted, &found)
 	if !errors.Is(conflict, ErrConflict) {
@@ -171,6 +180,10 @@ func (k *consumer) subscribe(ctx context.Context, wanted subscription) (string, 
 			found.describe(), wanted.describe(), conflict)
 	}
 	return found.WakeStream, nil
+}
+
+func (k *consumer) isTooOld(ctx context.Context) bool {
+	return k.client.lacks(ctx, k.client.base+"any", "consumers")
 }
 
 func (s subscription) describe() string {
@@ -190,7 +203,7 @@ func (k *consumer) atEachWake(ctx context.Context, name string, work func() erro
 	for {
 		h, _, err := k.client.readBody(ctx, r)
 		switch {
-		case errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone):
+		case errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone) || responseIn(err).Reason == "INVALID_OFFSET":
 			return nil
 		case err != nil:
 			return err
@@ -208,10 +221,16 @@ func (k *consumer) claimAndRun(ctx context.Context, worker string) error {
 	// A stop does not cancel a claim, because the lease would then have no worker that gives it back.
 	claim, lease := request{method: http.MethodPost, url: k.url + "/claim"}, wakeLease{endpoint: "ack"}
 	err := k.client.call(context.WithoutCancel(ctx), claim, map[string]string{"worker": worker}, &lease)
-	if errors.Is(err, ErrConflict) {
+	switch {
+	case errors.Is(err, ErrConflict):
+		clear(k.failed) // Another process can move the cursors. No turn runs.
 		return nil
-	}
-	if err != nil {
+	case isOutage(err) || isUnrouted(err):
+		return err
+	// A claim needs the same right as the read of the wake stream before it. Only an administrator gets 404.
+	case errors.Is(err, ErrNotFound) || errors.Is(err, ErrPermission):
+		return fmt.Errorf("the subscription was deleted, and a new start of the consumer creates it again (%w)", err)
+	case err != nil:
 		return err
 	}
 	return newWakeWork(k, lease, wakeTimeMax, ctx.Done()).run(context.WithoutCancel(ctx))
@@ -232,6 +251,12 @@ func (k *consumer) report(err error, info *MessageInfo) {
 func isOutage(err error) bool {
 	failed, ok := errors.AsType[*tokenError](err)
 	return ok && failed.isTemporary || errors.Is(err, ErrUnavailable)
+}
+
+// isUnrouted reports whether an error is the response of a proxy that has no node at the moment.
+func isUnrouted(err error) bool {
+	response := responseIn(err)
+	return response.Status == http.StatusNotFound && response.Reason == ""
 }
 
 // call sends a request whose repetition is harmless, with a JSON body unless in is nil. It decodes the response.

@@ -129,8 +129,10 @@ func (w *wakeWork) work(ctx context.Context) error {
 			return err
 		}
 		if pending.Next == nil {
-			return errors.New("the cluster is too old for a consumer; upgrade all its nodes")
+			return errTooOld
 		}
+		// A page of the queue can consist of streams that are no longer pending.
+		hasNews := q.Limit != nil || *pending.Next != w.after
 		if q.Limit == nil {
 			w.after = *pending.Next
 			for _, s := range pending.Streams {
@@ -140,7 +142,7 @@ func (w *wakeWork) work(ctx context.Context) error {
 			}
 		}
 		validFor := min(time.Duration(pending.LeaseTTL)*time.Millisecond-time.Since(sentAt), consumerBeat)
-		if w.renew(ctx, validFor, q.Limit != nil || len(pending.Streams) > 0) {
+		if w.renew(ctx, validFor, hasNews) {
 			return nil
 		}
 		select {
@@ -324,7 +326,9 @@ func (w *wakeWork) send(ctx context.Context, q ackRequest) (pending ackResponse,
 	q.WakeID, q.Generation, q.After = w.lease.WakeID, w.lease.Generation, w.after
 	r := request{method: http.MethodPost, url: w.url + "/" + w.lease.endpoint, authorization: "Bearer " + w.lease.Token}
 	err = w.client.call(ctx, r, q, &pending)
-	if isOutage(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrUnauthenticated) {
+	// A restored cluster can still have the wake, but not the position in its queue.
+	isRestored := responseIn(err).Status == http.StatusBadRequest && w.after != ""
+	if isRestored || isOutage(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrUnauthenticated) {
 		err = connectionError{fmt.Errorf("the consumer has lost its lease, so some messages can be repeated: %w", err)}
 	}
 	return pending, err

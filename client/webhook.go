@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"mainstem/internal/tasks"
@@ -43,6 +44,7 @@ type webhook struct {
 	*consumer
 	timeLimit time.Duration
 	current   *wakeWork // guarded by consumer.mu
+	hasWorked atomic.Bool
 
 	keysMu   tasks.Mutex // guards the next fields
 	keys     map[string]ed25519.PublicKey
@@ -68,7 +70,11 @@ func Webhook[T any](
 
 func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	lease, err := h.verify(r)
+	if err == nil && !h.hasWorked.Load() && h.isTooOld(r.Context()) {
+		err = errTooOld
+	}
 	if err == nil {
+		h.hasWorked.Store(true)
 		work := newWakeWork(h.consumer, lease, h.timeLimit, r.Context().Done())
 		if !h.begin(work) {
 			w.WriteHeader(http.StatusServiceUnavailable)
