@@ -6,13 +6,14 @@ const emit = (event) => console.log(JSON.stringify(event))
 const [replies, stops, routes] = [new Map(), new Map(), new Map()]
 let calls = 0
 
-function start({ name, urls, token, pattern, fromNow, onClose, concurrency, leaseSeconds, seconds }) {
+function start({ name, urls, token, pattern, fromNow, onClose, concurrency, leaseSeconds, seconds, blockSeconds }) {
   const mainstem = new Mainstem({ url: urls, token: token && (() => token), retrySeconds: 60 })
   async function handler(message, info) {
     const id = ++calls
     emit({ kind: "call", name, id, message, ...info })
     const fails = await new Promise((resolve) => replies.set(id, resolve))
     replies.delete(id)
+    if (blockSeconds) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockSeconds * 1000)
     if (fails) throw new Error("bad message")
   }
   const onError = (error, info) => emit({ kind: "error", name, text: error.message, ...info })

@@ -8,6 +8,7 @@ import itertools
 import json
 import sys
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
@@ -46,6 +47,7 @@ def start(name: str, command: dict[str, Any]) -> None:
         id, reply = next(calls), Future[None]()
         replies[id] = reply
         emit("call", name, info, id=id, message=message)
+        time.sleep(command["blockSeconds"])
         return asyncio.wrap_future(reply) if is_async else reply.result()
 
     token = (lambda: command["token"]) if command["token"] else None

@@ -31,7 +31,8 @@ type consumerSettings struct {
 	OnClose      bool     `json:"onClose"`
 	Concurrency  int      `json:"concurrency"`
 	LeaseSeconds int      `json:"leaseSeconds"`
-	Seconds      float64  `json:"seconds"` // of a webhook; 0 selects the function consume
+	Seconds      float64  `json:"seconds"`      // of a webhook; 0 selects the function consume
+	BlockSeconds int      `json:"blockSeconds"` // Each call blocks the event loop for this time.
 }
 
 type consumerCommand struct {

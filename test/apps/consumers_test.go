@@ -64,6 +64,8 @@ func TestConsumersOfAllLanguages(t *testing.T) {
 		"close":    scene.wakeOnClose,
 		"settings": scene.wrongSettings,
 		"webhook":  scene.webhook,
+		"deleted":  scene.deletedWhileIdle,
+		"proxy":    scene.proxyWithoutNodes,
 	}
 	var running sync.WaitGroup // The scenes mostly wait, so they share the slot of this test.
 	for _, language := range consumerLanguages {
@@ -110,6 +112,7 @@ func (s scene) slowStream() {
 		return false
 	})
 	s.awaitAcknowledged("slow", before)
+	s.await(s.T, 3, "call", "")
 	for _, n := range []int{10, 11} {
 		s.awaitAcknowledged("other", s.append("other", n))
 	}
@@ -139,7 +142,8 @@ func (s scene) backlogsTakeTurns() {
 }
 
 func (s scene) manyFailingStreams() {
-	s.start(consumerSettings{Pattern: "many/*", Concurrency: 16}, func(consumerEvent) bool { return true })
+	const concurrency = 16
+	s.start(consumerSettings{Pattern: "many/*", Concurrency: concurrency}, func(consumerEvent) bool { return true })
 	harness.Eventually(s, stepTimeout, "a call for each stream", func() error {
 		streams := map[string]bool{}
 		for _, e := range s.of("call", "") {
@@ -150,6 +154,12 @@ func (s scene) manyFailingStreams() {
 		}
 		return nil
 	})
+	// A repetition waits behind all first turns. Only those that have begun can come later.
+	called := map[string]bool{}
+	for _, e := range s.of("call", "")[:manyStreams-concurrency] {
+		called[e.Stream] = true
+	}
+	s.equal("the streams before the first repetition", len(called), manyStreams-concurrency)
 }
 
 // A handler can go on for a second after the end of its lease, which is the time of 10 of these messages.
@@ -186,8 +196,8 @@ func (s scene) stopWithinAnAppend() {
 	first.stop()
 	close(isStopped)
 	s.equal("the error", s.await(s.T, 1, "end", "")[0].Text, "")
-	if count := len(s.of("call", "")); count < 5 || count == 50 || s.acknowledged("s") < end {
-		s.Errorf("the stop came after %d calls, with the offset %s", count, s.acknowledged("s"))
+	if count := len(s.of("call", "")); count < 5 || count == 50 || s.acknowledged(s.name+"/s") < end {
+		s.Errorf("the stop came after %d calls, with the offset %s", count, s.acknowledged(s.name+"/s"))
 	}
 	// A claim would have to wait for the lease, unless the first consumer has given it back.
 	s.manage(http.MethodPost, "/wake", "")
@@ -249,10 +259,7 @@ func (s scene) wakeOnClose() {
 	s.append("old", 9)
 	s.close("old")
 	s.start(consumerSettings{FromNow: true, OnClose: true}, nil)
-	harness.Eventually(s, stepTimeout, "the wake stream", func() error {
-		_, err := s.client.Head(s.Context(), "_wakes/"+s.name)
-		return err
-	})
+	s.awaitWakeStream()
 	s.append("open", 8)
 	s.append("run", 0, 1)
 	end := s.append("run", 2)
@@ -289,6 +296,18 @@ func (s scene) wrongSettings() {
 	})
 	s.append("s", 0)
 	endsWith("404")
+}
+
+func (s scene) deletedWhileIdle() {
+	s.start(consumerSettings{}, nil)
+	s.awaitWakeStream()
+	s.manage(http.MethodDelete, "", "")
+	// This ends the long-poll early.
+	_, err := s.client.Append(s.Context(), "_wakes/"+s.name, []byte("0"), client.AppendOptions{ContentType: "application/json"})
+	s.check(err)
+	if text := s.await(s.T, 1, "end", "")[0].Text; !strings.Contains(text, "was deleted") {
+		s.Errorf("got the error %q", text)
+	}
 }
 
 func (s scene) webhook() {
@@ -384,7 +403,7 @@ func (s scene) manage(method, action, body string) []byte {
 	return a.Body
 }
 
-func (s scene) acknowledged(stream string) string {
+func (s scene) acknowledged(path string) string {
 	var shown struct {
 		Streams []struct {
 			Path  string
@@ -393,17 +412,30 @@ func (s scene) acknowledged(stream string) string {
 	}
 	s.check(json.Unmarshal(s.manage(http.MethodGet, "", ""), &shown))
 	for _, link := range shown.Streams {
-		if link.Path == s.name+"/"+stream {
+		if link.Path == path {
 			return link.Acked
 		}
 	}
 	return ""
 }
 
+func (s scene) awaitWakeStream() {
+	s.Helper()
+	harness.Eventually(s, stepTimeout, "the wake stream", func() error {
+		_, err := s.client.Head(s.Context(), "_wakes/"+s.name)
+		return err
+	})
+}
+
 func (s scene) awaitAcknowledged(stream, offset string) {
 	s.Helper()
-	harness.Eventually(s, stepTimeout, "the acknowledgement of "+stream, func() error {
-		if got := s.acknowledged(stream); got != offset {
+	s.awaitCursor(s.name+"/"+stream, offset)
+}
+
+func (s scene) awaitCursor(path, offset string) {
+	s.Helper()
+	harness.Eventually(s, stepTimeout, "the acknowledgement of "+path, func() error {
+		if got := s.acknowledged(path); got != offset {
 			return fmt.Errorf("got %q, want %q", got, offset)
 		}
 		return nil
