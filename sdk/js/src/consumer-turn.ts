@@ -46,6 +46,8 @@ export interface Cursor {
   path: string
   /** All appends before this offset are done. */
   offset: string
+  /** The last offset that the nodes have confirmed. */
+  acked: string
   /** Whether the offset is the end of a closed stream. */
   closed: boolean
   /** The index of the next message, which can lie within the append after the offset. 0 before the first one. */

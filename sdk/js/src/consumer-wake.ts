@@ -43,12 +43,16 @@ export class WakeWork implements Schedule {
   readonly #stopAt: number
   readonly #signal: AbortSignal | undefined
   readonly #ready = new Map<string, Cursor>()
-  readonly #running = new Map<string, { turn: Promise<void>; reads: AbortController }>()
+  readonly #running = new Map<string, { cursor: Cursor; turn: Promise<void>; reads: AbortController }>()
   readonly #acks = new Map<string, Cursor>()
+  // The cursors of the request that has no response yet.
+  #sent: Cursor[] = []
   #after = ""
   // The nodes end the lease no earlier than this. Before the first response, its length is not known.
   #leaseEnd = performance.now() + times.silenceMs
   #isOver = false
+  // The lease has ended because this process sent no request in time.
+  #wasBlocked = false
   #refusal: Error | undefined
   #renewal = Promise.resolve()
   #hurry: (() => void) | undefined
@@ -70,14 +74,10 @@ export class WakeWork implements Schedule {
     try {
       await this.#work()
     } catch (error) {
-      this.#consumer.failed.clear() // An operator can have moved the cursors.
+      await this.#abandon()
       throw error
-    } finally {
-      this.#isOver = true
-      this.validUntil = 0
-      for (const { reads } of this.#running.values()) reads.abort()
-      await Promise.all([...this.#running.values()].map(({ turn }) => turn))
     }
+    this.#isOver = true
     // After a refusal, the end of a webhook's wake would cause the next one at once.
     if (this.#refusal && this.#lease.endpoint === "callback") throw this.#refusal
     // All work is acknowledged, so a lost lease repeats nothing.
@@ -100,6 +100,21 @@ export class WakeWork implements Schedule {
 
   acknowledge(cursor: Cursor): void {
     this.#acks.set(cursor.path, cursor)
+  }
+
+  async #abandon(): Promise<void> {
+    const { failed } = this.#consumer
+    const running = [...this.#running.values()]
+    this.#isOver = true
+    this.validUntil = 0
+    for (const { reads } of running) reads.abort()
+    if (!this.#wasBlocked) failed.clear() // An operator or a restore can have moved the cursors.
+    await Promise.all(running.map(({ turn }) => turn))
+    if (!this.#wasBlocked) return
+    // Without this, a handler that always blocks the event loop for so long would get the same message for ever.
+    for (const cursor of [...this.#sent, ...this.#acks.values(), ...running.map(({ cursor }) => cursor)]) {
+      failed.set(cursor.path, { ...cursor, offset: cursor.acked, closed: false })
+    }
   }
 
   async #work(): Promise<void> {
@@ -127,17 +142,19 @@ export class WakeWork implements Schedule {
       cursor.retryAt = 0
       this.acknowledge(cursor) // The stream is returned again, unless it was deleted.
     }
-    const acks = []
-    for (const { path, offset, closed } of this.#acks.values()) {
-      this.#acks.delete(path)
-      if (acks.push({ stream: path, offset, closed }) === acksMax) break
+    for (const cursor of this.#acks.values()) {
+      this.#acks.delete(cursor.path)
+      if (this.#sent.push(cursor) === acksMax) break
     }
+    const acks = this.#sent.map(({ path, offset, closed }) => ({ stream: path, offset, closed }))
     const hasRoom = this.#ready.size < readyMax && !this.#isStopping(now)
     const { streams, next } = await this.#send({ acks, ...(!hasRoom && { limit: 0 }) })
+    this.#sent.splice(0).forEach((cursor, i) => (cursor.acked = acks[i]!.offset))
     if (!hasRoom) return true
+    const hasNews = next !== this.#after // A page of the queue can consist of streams that are no longer pending.
     this.#after = next!
     for (const stream of streams) this.#add(stream)
-    return streams.length > 0
+    return hasNews
   }
 
   #add({ path, acked_offset: offset, trimmed }: Pending["streams"][number]): void {
@@ -151,7 +168,7 @@ export class WakeWork implements Schedule {
     if (trimmed && this.#ready.get(path)?.offset !== offset) {
       report(this.#consumer, new GoneError(`Messages of ${path} were removed before the handler got them.`))
     }
-    this.#ready.set(path, { path, offset, closed: false, next: 0, failures: 0, retryAt: 0 })
+    this.#ready.set(path, { path, offset, acked: offset, closed: false, next: 0, failures: 0, retryAt: 0 })
   }
 
   #startTurns(): void {
@@ -159,7 +176,7 @@ export class WakeWork implements Schedule {
       if (this.#running.size >= this.#consumer.concurrency || this.#isStopping(performance.now())) return
       const reads = new AbortController()
       this.#ready.delete(cursor.path)
-      this.#running.set(cursor.path, { reads, turn: this.#takeTurn(cursor, reads.signal) })
+      this.#running.set(cursor.path, { cursor, reads, turn: this.#takeTurn(cursor, reads.signal) })
     }
   }
 
@@ -200,6 +217,7 @@ export class WakeWork implements Schedule {
     const { endpoint, wake_id, generation, token } = this.#lease
     const headers = { "Content-Type": "application/json", Authorization: `Bearer ${token}` }
     const body = JSON.stringify({ wake_id, generation, after: this.#after, ...fields })
+    const isLate = performance.now() >= this.#leaseEnd
     for (let failures = 0; ; failures++) {
       const sentAt = performance.now()
       try {
@@ -211,9 +229,16 @@ export class WakeWork implements Schedule {
         return pending
       } catch (cause) {
         const isOutage = cause instanceof UnavailableError || cause instanceof WrongUrlError
-        if (!isOutage && !(cause instanceof ConflictError || cause instanceof AuthenticationError)) throw cause
+        // A restored cluster can still have the wake, but not the position in its queue.
+        const isRestored = cause instanceof InvalidRequestError && cause.status === 400 && this.#after !== ""
+        const isEnded = isRestored || cause instanceof ConflictError || cause instanceof AuthenticationError
+        if (!isOutage && !isEnded) throw cause
         if (!isOutage || performance.now() >= this.#leaseEnd) {
-          const text = `The consumer ${name} has lost its lease, so some messages can be repeated. ${cause.message}`
+          this.#wasBlocked = isLate && cause instanceof ConflictError
+          const detail = this.#wasBlocked
+            ? "The process was blocked. Move long work out of the event loop."
+            : cause.message
+          const text = `The consumer ${name} has lost its lease, so some messages can be repeated. ${detail}`
           throw new UnavailableError(text, { status: cause.status, reason: cause.reason, cause })
         }
       }

@@ -4,12 +4,14 @@ import { type Lease, WakeWork } from "./consumer-wake.ts"
 import {
   ConflictError,
   GoneError,
-  ignore,
   ignoreExisting,
   InvalidRequestError,
   NotFoundError,
+  PermissionError,
   UnavailableError,
+  WrongUrlError,
 } from "./errors.ts"
+import { lacks } from "./extensions.ts"
 import { escapeName } from "./names.ts"
 import { noRules } from "./reader.ts"
 import { sleep } from "./streams.ts"
@@ -86,6 +88,7 @@ interface Subscription {
 const json = { "Content-Type": "application/json" }
 // A consumer needs only the newest event of its wake stream.
 const wakeStreamBytes = 65_536
+const tooOld = "The cluster does not support consumers. Upgrade all its nodes, and remove cluster.max_feature_level."
 
 /** Checks the arguments of `mainstem.consume` or `mainstem.webhook`. */
 export function consumerOf<T>(
@@ -117,10 +120,12 @@ export async function consume(consumer: Consumer, pattern: string, options: Cons
       while (!(await events.next()).done) {
         const lease = await claim(consumer, worker)
         if (lease) await new WakeWork(consumer, lease, consumerTimes.wakeMsMax, signal).run()
+        else consumer.failed.clear() // Another process can move the cursors.
       }
     } catch (error) {
       if (signal?.aborted && error === signal.reason) return
-      if (!(error instanceof UnavailableError)) throw error
+      // A proxy can respond with 404 while it has no node.
+      if (!(error instanceof UnavailableError || (wakeStream && error instanceof WrongUrlError))) throw error
       report(consumer, error)
     }
     await sleep(times.beatMs, signal)
@@ -141,6 +146,7 @@ export function webhook(
       if (subscription_id !== consumer.name) {
         throw new WebhookError(`The webhook is for ${subscription_id}, not for ${consumer.name}. Check its URL.`)
       }
+      if (!work && (await lacks(consumer.connection, "consumers", "any"))) throw new UnavailableError(tooOld)
       // A new leader can send a wake again.
       if (work?.isActive) return new Response(null, { status: 503 })
       const lease: Lease = { endpoint: "callback", wake_id, generation, token: callback_token }
@@ -155,7 +161,8 @@ export function webhook(
 }
 
 /** Creates the subscription unless it exists, and returns the name of its wake stream. */
-async function subscribe({ connection, name, path }: Consumer, pattern: string, options: ConsumeOptions) {
+async function subscribe(consumer: Consumer, pattern: string, options: ConsumeOptions) {
+  const { connection, name, path } = consumer
   const { from = "start", wakeOn = "append", leaseSeconds = 30, signal } = options
   const wanted = {
     type: "pull-wake",
@@ -164,6 +171,11 @@ async function subscribe({ connection, name, path }: Consumer, pattern: string, 
     wake_on: [wakeOn],
     lease_ttl_ms: Math.round(leaseSeconds * 1000),
     from,
+  }
+  // An old node would ignore `from`. A new cluster needs a moment to reach its feature level.
+  for (let tries = 0; await lacks(connection, "consumers", "any", signal); tries++) {
+    if (tries % 60 === 3) report(consumer, new UnavailableError(tooOld))
+    await sleep(times.beatMs, signal)
   }
   const put = { method: "PUT", headers: json, body: JSON.stringify(wanted), signal }
   if (await connection.request(path, put).catch(ignoreExisting)) return wanted.wake_stream
@@ -191,13 +203,21 @@ async function* wakeEvents({ connection }: Consumer, name: string, signal: Abort
       yield
     }
   } catch (error) {
-    if (!(error instanceof NotFoundError || error instanceof GoneError)) throw error
+    const isRestored = error instanceof InvalidRequestError && error.reason === "INVALID_OFFSET"
+    if (!(error instanceof NotFoundError || error instanceof GoneError || isRestored)) throw error
   }
 }
 
 // A stop does not abort a claim, because the lease would then have no worker that gives it back.
-async function claim({ connection, path }: Consumer, worker: string): Promise<Lease | undefined> {
+async function claim({ connection, name, path }: Consumer, worker: string): Promise<Lease | undefined> {
   const post = { method: "POST", headers: json, body: JSON.stringify({ worker }) }
-  const lease = await connection.json<Lease>(`${path}/claim`, post).catch(ignore(ConflictError))
-  return lease && { ...lease, endpoint: "ack" }
+  try {
+    return { ...(await connection.json<Lease>(`${path}/claim`, post)), endpoint: "ack" }
+  } catch (cause) {
+    if (cause instanceof ConflictError) return undefined
+    // A claim needs the same right as the read of the wake stream before it. Only an administrator gets 404.
+    if (!(cause instanceof NotFoundError || cause instanceof PermissionError)) throw cause
+    const text = `The subscription ${name} was deleted. A new start of the consumer creates it again.`
+    throw new NotFoundError(text, { status: cause.status, reason: cause.reason, cause })
+  }
 }

@@ -1,6 +1,6 @@
 // The entry point for servers.
 export * from "./browser.ts"
-export type { ConsumeOptions, HandlerOptions, WebhookOptions } from "./consumer.ts"
+export type { ConsumeOptions, WebhookOptions } from "./consumer.ts"
 export type { MessageHandler, MessageInfo } from "./consumer-turn.ts"
 export { LeaseExpiredError } from "./errors.ts"
 export type { LabelOptions } from "./labels.ts"

@@ -3,6 +3,7 @@ import { Connection, type ConnectionOptions } from "./connection.ts"
 import { consume, type ConsumeOptions, consumerOf, webhook, type WebhookOptions } from "./consumer.ts"
 import type { Consumer, MessageHandler } from "./consumer-turn.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
+import { lacks } from "./extensions.ts"
 import { checkedHeaders } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { canonicalName, escapeName } from "./names.ts"
@@ -10,7 +11,7 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
-import { noop, sleep, within } from "./streams.ts"
+import { sleep, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
 import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
@@ -190,7 +191,7 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(async (error: unknown) => {
       // An older node takes the request for a trim, and names a header or a scope that the caller does not need.
       const isRefused = error instanceof InvalidRequestError || error instanceof PermissionError
-      if (!isRefused || !(await this.#lacks("labels", name))) throw error
+      if (!isRefused || !(await lacks(this.connection, "labels", name))) throw error
       throw new InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.", { cause: error })
     })
   }
@@ -337,16 +338,9 @@ export class Mainstem extends Reader {
   /** Explains why an older node refuses the parameter of a request. */
   #needingBlocks<T>(request: Promise<T>): Promise<T> {
     return request.catch(async (error: unknown) => {
-      if (!(error instanceof InvalidRequestError) || !(await this.#lacks("blocks", "any"))) throw error
+      if (!(error instanceof InvalidRequestError) || !(await lacks(this.connection, "blocks", "any"))) throw error
       throw new InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.", { cause: error })
     })
-  }
-
-  async #lacks(extension: string, name: string): Promise<boolean> {
-    const response = await this.connection
-      .request(this.connection.basePath + escapeName(name), { method: "OPTIONS" })
-      .catch(noop)
-    return response?.headers.get("Stream-Extensions")?.split(", ").includes(extension) === false
   }
 
   #put(name: string, options: CreateOptions, lease?: Record<string, string>): Promise<Reply> {

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _reader, _times
-from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
+from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, lacks
 from ._consumer import subscription
 from ._consumer.turn import Consumer, Handler, OnError
 from ._credentials import Token
@@ -332,7 +332,7 @@ class Mainstem:
             await self._connection.stream(Request("PATCH", path, headers))
         except (InvalidRequestError, DeniedError) as error:
             # An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-            if await _lacks("labels", self._connection, path):
+            if await lacks("labels", self._connection, path):
                 raise InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.") from error
             raise
 
@@ -713,6 +713,8 @@ class Mainstem:
                 A cancellation of the task stops the consumer in the same way, and a second one also cancels the
                 handler. The blocking client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
         """
+        if not isinstance(stop, asyncio.Event | None):
+            raise InvalidRequestError("stop is no asyncio.Event. Pass one, or cancel the task.")
         consumer = Consumer(name, handler, concurrency, on_error)
         work = subscription.consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
         await (subscription.until(stop, work) if stop else work)
@@ -839,17 +841,9 @@ async def _delete_folder(connection: Connection, path: str, *, needs_blocks: boo
     try:
         return await connection.request(Request("DELETE", path))
     except InvalidRequestError as error:
-        if needs_blocks and await _lacks("blocks", connection, connection.path_of("any")):
+        if needs_blocks and await lacks("blocks", connection, connection.path_of("any")):
             raise InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.") from error
         raise
-
-
-async def _lacks(extension: str, connection: Connection, path: str) -> bool:
-    try:
-        extensions = (await connection.request(Request("OPTIONS", path))).headers.get("Stream-Extensions")
-    except MainstemError:
-        return False
-    return extensions is not None and extension not in extensions.split(", ")
 
 
 def _settings(

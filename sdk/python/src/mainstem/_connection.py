@@ -426,6 +426,15 @@ class Connection:
             await asyncio.wait(self._tasks)
 
 
+async def lacks(extension: str, connection: Connection, path: str) -> bool:
+    """Reports whether the cluster names its extensions, and this one is missing."""
+    try:
+        extensions = (await connection.request(Request("OPTIONS", path))).headers.get("Stream-Extensions")
+    except MainstemError:
+        return False
+    return extensions is not None and extension not in extensions.split(", ")
+
+
 def impatience() -> None:
     """Lets the requests of the current task, and of the tasks that it creates, fail after `IMPATIENT_SECONDS`."""
     seconds_max.set(_times.IMPATIENT_SECONDS)

@@ -186,6 +186,8 @@ class Mainstem:
         stop: threading.Event | None = None,
     ) -> None:
         """Like `mainstem.Mainstem.consume`."""
+        if not isinstance(stop, threading.Event | None):
+            raise InvalidRequestError("stop is no threading.Event. Pass one, or omit it.")
         threaded, thread, inner_stop = ThreadedHandler(handler), self._thread, asyncio.Event()
         work = self._client.consume(
             name,

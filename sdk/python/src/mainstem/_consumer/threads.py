@@ -18,13 +18,15 @@ from .turn import Handler, MessageInfo, OnError
 # The arguments of the handler, and the future for its error.
 _Call = tuple[object, MessageInfo, asyncio.Future[Exception | None]]
 
+_NOT_BLOCKING = "The handler is async, or is no function. Pass a function that blocks."
+
 
 class ThreadedHandler:
     """Is an async handler for the loop. Its threads last, because an application can keep a connection in each."""
 
     def __init__(self, handler: Handler) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise InvalidRequestError("The handler is async, or is no function. Pass a function that blocks.")
+            raise InvalidRequestError(_NOT_BLOCKING)
         self._handler = handler
         self._lock = threading.Lock()  # guards the next fields
         self._idle: list[queue.SimpleQueue[_Call | None]] = []
@@ -61,9 +63,11 @@ class ThreadedHandler:
     def _serve(self, calls: "queue.SimpleQueue[_Call | None]") -> None:
         while call := calls.get():
             message, info, ended = call
-            error = None
+            error: Exception | None = None
             try:
-                self._handler(message, info)
+                if inspect.iscoroutine(result := self._handler(message, info)):  # Its work would never be done.
+                    result.close()
+                    error = InvalidRequestError(_NOT_BLOCKING)
             except BaseException as cause:  # SystemExit would end the loop.
                 error = cause if isinstance(cause, Exception) else RuntimeError(repr(cause))
             with self._lock:

@@ -53,6 +53,8 @@ class Cursor:
     path: str
     # All appends before this offset are done.
     offset: str
+    # The last offset that the nodes have confirmed.
+    acked: str
     # The offset is the end of a closed stream.
     closed: bool = False
     # The index of the next message, which can lie within the append after the offset. 0 before the first one.
@@ -124,15 +126,15 @@ class _Boundary(NamedTuple):
 class Turn:
     def __init__(self, wake: Schedule, cursor: Cursor) -> None:
         self.is_in_handler = False
+        self.cursor = cursor
         self._wake = wake
-        self._cursor = cursor
         self._has_failed = False
         # The start of the first call of the handler. A slow read must not use up the turn.
         self._began_at = math.inf
 
     async def take(self) -> bool:
         """Works on the stream up to its end, or until it must yield. The result is false if the handler has failed."""
-        source = _reader.batches(self._wake.connection, self._cursor.path, {"offset": self._cursor.offset}, False)
+        source = _reader.batches(self._wake.connection, self.cursor.path, {"offset": self.cursor.offset}, False)
         # The stream was deleted, replaced or trimmed. The wake lists it again if it still has data.
         with suppress(NotFoundError, GoneError):
             async with aclosing(source):
@@ -143,7 +145,7 @@ class Turn:
 
     async def _handle(self, batch: _reader.Batch) -> bool:
         """Calls the handler for the messages of a batch, and reports whether the turn goes on."""
-        cursor, wake, first = self._cursor, self._wake, batch.index
+        cursor, wake, first = self.cursor, self._wake, batch.index
         if first is None:
             raise InvalidRequestError(f"{cursor.path} is compacted, so it has no indexes. Exclude it from the pattern.")
         end = _Boundary(first + len(batch.messages), batch.offset)
@@ -196,12 +198,12 @@ class Turn:
         return not self._has_failed
 
     def _move(self, offset: str, *, closed: bool) -> None:
-        self._cursor.offset, self._cursor.closed = offset, closed
-        self._wake.acknowledge(self._cursor)
+        self.cursor.offset, self.cursor.closed = offset, closed
+        self._wake.acknowledge(self.cursor)
 
     async def _boundaries(self, index: int, end: _Boundary) -> deque[_Boundary]:
         """Returns the boundaries from the start of the append with this message to at least its end."""
-        connection, cursor = self._wake.connection, self._cursor
+        connection, cursor = self._wake.connection, self.cursor
         found: list[_Boundary] = []
         for start in range(index, end.message, _DESCRIBED_MAX):
             limit = min(end.message - start, _DESCRIBED_MAX)

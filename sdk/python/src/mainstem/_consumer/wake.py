@@ -7,9 +7,10 @@ list is current for all streams whose turn had ended before the request.
 
 import asyncio
 import json
+import math
 import time
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Literal
 from urllib.parse import quote
@@ -49,7 +50,13 @@ class WakeWork:
         self._ready: dict[str, Cursor] = {}
         self._running: dict[str, tuple[Turn, asyncio.Task[None]]] = {}
         self._acks: dict[str, Cursor] = {}
+        # The cursors of the request that has no response yet.
+        self._sent: list[Cursor] = []
         self._after = ""
+        # The nodes end the lease no earlier than this.
+        self._lease_end = math.inf
+        # The lease has ended because this process sent no request in time.
+        self._was_blocked = False
         self._refusal: Exception | None = None
         self._renewal = asyncio.Event()
         self._hurry = asyncio.Event()
@@ -59,8 +66,7 @@ class WakeWork:
         try:
             await self._work(lease)
         except BaseException as error:
-            self.consumer.failed.clear()  # An operator can have moved the cursors.
-            await self._end(cancels_handlers=not isinstance(error, Exception))
+            await self._abandon(cancels_handlers=not isinstance(error, Exception))
             raise
         self.is_over = True
         # After a refusal, the end of a webhook's wake would cause the next one at once.
@@ -109,19 +115,24 @@ class WakeWork:
             if 0 < cursor.retry_at <= now < self._stop_at:
                 cursor.retry_at = 0
                 self.acknowledge(cursor)  # The stream is returned again, unless it was deleted.
-        cursors = [self._acks.pop(path) for path in list(islice(self._acks, _ACKS_MAX))]
-        acks = [{"stream": one.path, "offset": one.offset, "closed": one.closed} for one in cursors]
+        self._sent = [self._acks.pop(path) for path in list(islice(self._acks, _ACKS_MAX))]
+        acks: list[dict[str, Any]]
+        acks = [{"stream": one.path, "offset": one.offset, "closed": one.closed} for one in self._sent]
         has_room = len(self._ready) < _READY_MAX and now < self._stop_at
         pending = await self._send(lease, acks=acks, **({} if has_room else {"limit": 0}))
         if "next" not in pending:
             raise InvalidRequestError("The cluster is too old. Upgrade all its nodes.")
-        self.valid_until = min(now + pending["lease_ttl_ms"] / 1000, time.monotonic() + _times.CONSUMER_SECONDS)
+        for cursor, ack in zip(self._sent, acks, strict=True):
+            cursor.acked = ack["offset"]
+        self._lease_end = now + pending["lease_ttl_ms"] / 1000
+        self.valid_until = min(self._lease_end, time.monotonic() + _times.CONSUMER_SECONDS)
         if not has_room:
             return True
-        self._after = pending["next"]
+        # A page of the queue can consist of streams that are no longer pending.
+        has_news, self._after = pending["next"] != self._after, pending["next"]
         for stream in pending["streams"]:
             self._add(stream["path"], stream["acked_offset"], is_trimmed=stream.get("trimmed", False))
-        return bool(pending["streams"])
+        return bool(has_news)
 
     def _add(self, path: str, offset: str, *, is_trimmed: bool) -> None:
         if path in self._running or path in self._acks:
@@ -134,7 +145,7 @@ class WakeWork:
         self.consumer.failed.pop(path, None)
         if is_trimmed:
             self.consumer.report(GoneError(f"Messages of {path} were removed before the handler got them."))
-        self._ready[path] = Cursor(path, offset)
+        self._ready[path] = Cursor(path, offset, acked=offset)
 
     def _start_turns(self) -> None:
         while self._ready and len(self._running) < self.consumer.concurrency and time.monotonic() < self._stop_at:
@@ -174,13 +185,19 @@ class WakeWork:
         if len(failed) > _FAILED_MAX:
             self.acknowledge(failed.pop(next(iter(failed))))
 
-    async def _end(self, *, cancels_handlers: bool) -> None:
+    async def _abandon(self, *, cancels_handlers: bool) -> None:
         self.is_over, self.valid_until = True, 0
-        tasks = [task for _, task in self._running.values()]
-        for turn, task in self._running.values():
+        running = list(self._running.values())
+        for turn, task in running:
             if cancels_handlers or not turn.is_in_handler:
                 task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        if not self._was_blocked:
+            self.consumer.failed.clear()  # An operator or a restore can have moved the cursors.
+        await asyncio.gather(*(task for _, task in running), return_exceptions=True)
+        # Without this, a handler that always blocks the event loop for so long would get the same message for ever.
+        if self._was_blocked:
+            for cursor in (*self._sent, *self._acks.values(), *(turn.cursor for turn, _ in running)):
+                self.consumer.failed[cursor.path] = replace(cursor, offset=cursor.acked, closed=False)
 
     async def _send(self, lease: Lease, **fields: object) -> Any:
         """The connection repeats the request during an outage, which is harmless."""
@@ -188,10 +205,16 @@ class WakeWork:
         path = f"{subscription_path(self.connection, name)}/{lease.endpoint}"
         body = json.dumps({"wake_id": lease.wake_id, "generation": lease.generation, "after": self._after, **fields})
         headers = {**JSON, "Authorization": f"Bearer {lease.token}"}
+        is_late = time.monotonic() >= self._lease_end
         try:
             return (await self.connection.request(Request("POST", path, headers, body.encode(), has_token=True))).json()
-        except (UnavailableError, ConflictError, AuthenticationError) as cause:
-            text = f"The consumer {name} has lost its lease, so some messages can be repeated. {cause}"
+        except (UnavailableError, ConflictError, AuthenticationError, InvalidRequestError) as cause:
+            # A restored cluster can still have the wake, but not the position in its queue.
+            if isinstance(cause, InvalidRequestError) and not (cause.status == 400 and self._after):
+                raise
+            self._was_blocked = is_late and isinstance(cause, ConflictError)
+            detail = "The process was blocked. Move long work out of the event loop." if self._was_blocked else cause
+            text = f"The consumer {name} has lost its lease, so some messages can be repeated. {detail}"
             raise UnavailableError(text, status=cause.status, reason=cause.reason) from cause
 
 
