@@ -80,7 +80,7 @@ class ThreadedHandler:
 
 def in_a_thread(on_error: OnError | None) -> OnError | None:
     """Returns an `on_error` that may block, and may use the client."""
-    return partial(asyncio.to_thread, on_error) if on_error else None
+    return (lambda error, info: asyncio.to_thread(on_error, error, info)) if on_error else None
 
 
 def run_until(loop: LoopThread, work: Coroutine[Any, Any, None], stop: threading.Event, inner: asyncio.Event) -> None:
