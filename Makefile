@@ -93,7 +93,7 @@ unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo un
 # go test prints its results in the order of the packages. The parts that mostly wait therefore run beside it.
 STARTED := $(shell date +%s)
 .PHONY: basic-packages basic-commands basic-nodes basic-pages basic-inputs
-test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (four to six minutes, and ten at first)
+test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (up to eight minutes, and ten at first)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
 	@test/each.sh --together basic-packages basic-commands basic-nodes basic-pages basic-inputs
@@ -243,7 +243,7 @@ soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user
 DEPLOYS := '^TestRuns'
 soak-apps: build npm-packages ##   the examples, and the console with a million streams
 	$(call soak,./test/apps -skip $(DEPLOYS))
-soak-deploys: build npm-packages ##   runs on all hosts, with deploys, kills and outages (about 35 minutes)
+soak-deploys: build npm-packages ##   runs with deploys, kills and outages (about 35 minutes)
 	$(call soak,./test/apps -run $(DEPLOYS))
 soak-chats: build ##   random chats, long answers, and the limits of memory in both packages
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
