@@ -123,7 +123,7 @@ const proxySettings = `defaults
   timeout client 90s
   timeout server 90s
 listen streams
-  bind %s ssl crt %s
+  bind %s ssl crt '%s'
   option forwardfor
   option http-no-delay
   option http-buffer-request
