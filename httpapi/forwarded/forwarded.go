@@ -26,6 +26,14 @@ var proxyHeaders = []string{
 	"Forwarded",
 }
 
+// beginsProxyHeader has the first letters of proxyHeaders in both cases. Most headers then need no further check.
+var beginsProxyHeader = func() (letters [256]bool) {
+	for _, name := range proxyHeaders {
+		letters[name[0]], letters[strings.ToLower(name)[0]] = true, true
+	}
+	return letters
+}()
+
 // Filter replaces the address of the proxy by that of the client, and removes forged headers.
 type Filter struct {
 	cfg      Config
@@ -82,7 +90,7 @@ func (f Filter) trusts(addr netip.Addr) bool {
 func (f Filter) headersOfProxies(h http.Header) (names []string) {
 	identity := auth.CGIHeader(f.identity)
 	for name := range h {
-		if identity == "" && name != "" && strings.IndexByte("XxFf", name[0]) < 0 { // the first letters of proxyHeaders
+		if identity == "" && name != "" && !beginsProxyHeader[name[0]] {
 			continue
 		}
 		canonical := auth.CGIHeader(name)
