@@ -10,19 +10,26 @@ import (
 	"testing"
 )
 
-func TestAWebhookIsCalledWhenAnAnswerEnds(t *testing.T) {
-	var wakes buffer
-	var broken atomic.Bool
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if broken.Load() {
+// startReceiver starts a webhook that fails a request if isBroken reports true. It completes each other wake, and
+// records its body as a line.
+func startReceiver(t *testing.T, isBroken func(*http.Request) bool) (receiver *httptest.Server, wakes *buffer) {
+	wakes = new(buffer)
+	receiver = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isBroken(r) {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
 		body, _ := io.ReadAll(r.Body)
-		fmt.Fprintf(&wakes, "%s\n", body)
+		fmt.Fprintf(wakes, "%s\n", body)
 		fmt.Fprint(w, `{"done":true}`)
 	}))
-	defer receiver.Close()
+	t.Cleanup(receiver.Close)
+	return receiver, wakes
+}
+
+func TestAWebhookIsCalledWhenAnAnswerEnds(t *testing.T) {
+	var broken atomic.Bool
+	receiver, wakes := startReceiver(t, func(*http.Request) bool { return broken.Load() })
 	node, base := devWith(t, []string{"DS_WEBHOOKS__ALLOW_INSECURE=true"}, "--storage-mode=memory", "--log-level=info")
 	root := strings.TrimSuffix(base, "/v1/stream")
 	command := func(args ...string) string {

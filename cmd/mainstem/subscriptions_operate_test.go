@@ -1,26 +1,13 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 )
 
 func TestAnOperatorRepairsASubscription(t *testing.T) {
-	var wakes buffer
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/new" {
-			w.WriteHeader(http.StatusBadGateway)
-			return
-		}
-		body, _ := io.ReadAll(r.Body)
-		fmt.Fprintf(&wakes, "%s\n", body)
-		fmt.Fprint(w, `{"done":true}`)
-	}))
-	defer receiver.Close()
+	receiver, wakes := startReceiver(t, func(r *http.Request) bool { return r.URL.Path != "/new" })
 	_, base := devWith(t, []string{"DS_WEBHOOKS__ALLOW_INSECURE=true"}, "--storage-mode=memory")
 	root := strings.TrimSuffix(base, "/v1/stream")
 	command := func(args ...string) string {
