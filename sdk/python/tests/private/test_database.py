@@ -20,6 +20,7 @@ from mainstem import Chats, Mainstem, ModelRun, path
 
 from cluster import ROOT
 from manual import blocks_of
+from support import files_of_tasks
 
 
 class Database(sqlite3.Connection):
@@ -46,7 +47,7 @@ async def test_each_finished_turn_reaches_the_database_once(client: Mainstem, mo
     names["User"] = Annotated[str, Depends(lambda: user)]
     names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
     code = "".join(blocks_of("docs/guides/database.md"))
-    exec(code.replace('"users/*', f'"{users}/*').replace('consume("', f'consume("{users}'), names)
+    exec(re.sub(r'(consume\(\s*")', rf"\g<1>{users}", code.replace('"users/*', f'"{users}/*')), names)
 
     # A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
     odd = f"{users}/odd/chats/c"
@@ -96,6 +97,7 @@ async def test_each_finished_turn_reaches_the_database_once(client: Mainstem, mo
         consumers.cancel()
         with suppress(asyncio.CancelledError):
             await consumers
+    assert not [file for file in files_of_tasks() if file.name == "_client.py"], "a consumer has not stopped yet"
 
     # The user is erased between the read of the history and the insert.
     folder, history = path("{}/{}/", users, "user:42"), chats.history
