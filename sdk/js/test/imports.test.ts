@@ -13,7 +13,7 @@ const source = join(import.meta.dirname, "../src")
 const entryPoints = Object.values(manifest.exports).map((file) => file.replace("./dist/", "").replace(/\.js$/, ".ts"))
 
 /** From the bottom. "client" is src itself, and "adapters" has the files that several adapters share. */
-const stack = ["client", "adapters", "format", "log", "store", "run", "routes", "attempts"]
+const stack = ["client", "adapters", "format", "log", "store", "run", "routes", "attempts", "handler"]
 const below = (floor: string) => stack.slice(0, stack.indexOf(floor))
 
 /** The floors that each floor may import beside itself. `format` and `browser` have only `plainFiles` beyond these. */

@@ -1,6 +1,6 @@
 // The entry point for the Vercel AI SDK: the interface of chats. The folder chats has their code, and
 // docs/ARCHITECTURE.md its floors. docs/chat-format.md describes what they store.
-import type { FileUIPart, UIMessage } from "ai"
+import type { FileUIPart, ToolSet, UIMessage } from "ai"
 import { Runner, type RunsControls } from "../chats/attempts/runner.ts"
 import type { RetryOptions, RunsOptions } from "../chats/attempts/settings.ts"
 import { checkPrefix, markProtected, reportingOldRuns, reportingWrapper } from "../chats/attempts/protection.ts"
@@ -16,6 +16,10 @@ import {
 } from "../chats/format/options.ts"
 import type { ChatBody, ChatRequest } from "../chats/format/request.ts"
 import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.ts"
+import { generateOf } from "../chats/handler/agent.ts"
+import { Server, serverless } from "../chats/handler/hosts.ts"
+import { type ChatHandlerOptions, handlerSettingsOf } from "../chats/handler/options.ts"
+import { checkRequest, handleOptionsOf, userOf } from "../chats/handler/request.ts"
 import { answer, conflictOf, startRun } from "../chats/routes/answering.ts"
 import { areMessages } from "../chats/routes/request.ts"
 import { resume } from "../chats/routes/resume.ts"
@@ -38,6 +42,7 @@ import {
 import type { ListChatsOptions } from "../chats/store/listing.ts"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
+import { path } from "../names.ts"
 import { guarded } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
@@ -49,7 +54,8 @@ export type { InterruptedCall } from "../chats/format/progress.ts"
 export type { AttemptInfo, RunsOptions } from "../chats/attempts/settings.ts"
 export type { ChatListPage, ChatState, ListedChat, Metadata, Versions } from "../chats/format/views.ts"
 export { directFetch } from "../chats/routes/responses.ts"
-export type { ChatBody, HandleOptions, ModelRun, Outcome }
+export type { AgentCall, AgentRun } from "../chats/handler/agent.ts"
+export type { ChatBody, ChatHandlerOptions, HandleOptions, ModelRun, Outcome }
 export type {
   AskOptions,
   FailedAction,
@@ -425,6 +431,25 @@ export interface Chats {
   ) => Promise<Response>
 }
 
+/** The result of `createChatHandler`. Call it with each request for `/api/chat` and the paths below it. */
+export interface ChatHandler<R extends Request = Request, A extends unknown[] = []> {
+  (request: R, ...more: A): Promise<Response>
+  /**
+   * Makes this server continue the runs of others, like [`runs.start`](#runsstart). The first request does
+   * so too, but a new server may wait long for one. It does nothing during `next build`, or with `serverless`.
+   */
+  start: () => Promise<void>
+  /**
+   * Does what a signal does, but lets the process live. Use it at the end of a test. You can then create
+   * another handler for the same folder.
+   */
+  handOver: () => Promise<void>
+  /** Returns the chats of a user, so that your server can [read and change them](#read-and-change-chats-on-the-server). */
+  chatsOf: (user: string) => Chats
+  /** The runs of the handler. To start an answer on your server, pass them to `chats.start`, with `data: { user }`. */
+  readonly runs: Runs
+}
+
 // A bundler can put several copies of the package into one process. Their objects know each other by these keys, and
 // exchange only public values, so that one copy has all the code of a run.
 const settingsKey = /* @__PURE__ */ Symbol.for("mainstem.settingsOfChats")
@@ -436,6 +461,57 @@ interface Linked {
   [settingsKey]?: Settings
   /** Returns nothing if `given` only stands for the runs, as a proxy does. */
   [answersKey]?: (given: unknown, settings: Settings, chats: Chats) => Answers | undefined
+}
+
+/**
+ * Returns one handler for all requests of a chat. Its defaults are safe for users whom you do not trust, and
+ * its answers [survive a deploy](guides/deploys.md). Call it once, at the top level of a module. The call sends
+ * no request.
+ *
+ * ```ts
+ * const handler = createChatHandler(mainstem, {
+ *   user: (request) => userOf(request),
+ *   agent: () => ({ model, instructions: "Be brief." }),
+ * })
+ * ```
+ *
+ * At SIGTERM or SIGINT, the handler first [hands over](#runshandover) its runs. The listeners of your server or
+ * of Next.js get the signal after that, and can finish their requests as usual. Without a listener, the process
+ * exits. A second SIGINT ends the wait. In Bun and Deno, listeners get the signal at once, so let yours await
+ * `handler.handOver()`.
+ *
+ * All bundles of a process share the runs of one folder. With `NODE_ENV=development`, a reloaded module
+ * replaces the handler, but a change of the option `runs` needs a restart.
+ *
+ * For your own loop or your own stream of chunks, use [`createChats`](#createchats) and [`createRuns`](#createruns).
+ */
+export function createChatHandler<T extends ToolSet = ToolSet, R extends Request = Request, A extends unknown[] = []>(
+  mainstem: Mainstem,
+  options: ChatHandlerOptions<T, R, A>,
+): ChatHandler<R, A> {
+  if (typeof mainstem?.writer !== "function") {
+    throw new InvalidRequestError("Pass a Mainstem as the first argument of createChatHandler.")
+  }
+  const settings = handlerSettingsOf(options as unknown as ChatHandlerOptions)
+  const generate = generateOf(options.agent)
+  const runsWith = (own: GenerateRun) => createRuns(createChats(mainstem, settings.chats), own, settings.runs)
+  runsWith(generate) // It checks the other options now, and not in the first request.
+  const host = options.serverless
+    ? serverless(settings, () => runsWith(generate))
+    : new Server(settings, generate, runsWith)
+  const chatsOf = (user: string) =>
+    createChats(mainstem, { ...settings.chats, prefix: settings.chats.prefix + path`${user}/chats/` })
+
+  async function handler(request: R, ...more: A): Promise<Response> {
+    checkRequest(request)
+    return host.serve(request, async (runs) => {
+      const user = userOf(await options.user(request, ...more))
+      if (!user) return new Response("Sign in first.", { status: 401 })
+      return chatsOf(user).handle(request, runs, handleOptionsOf(user, await options.handle?.(user, request)))
+    })
+  }
+  const methods = { start: () => host.start(), handOver: () => host.handOver(), chatsOf }
+  return Object.defineProperty(Object.assign(handler, methods), "runs", { get: () => host.runs() }) as ChatHandler<R, A>
 }
 
 /**

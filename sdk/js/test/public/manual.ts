@@ -12,6 +12,7 @@ import type * as ai from "ai"
 declare global {
   const mainstem: sdk.Mainstem, reader: sdk.Reader, chats: aiSdk.Chats, body: aiSdk.ChatRequest
   const request: Request, generate: aiSdk.GenerateAnswer, hasCredit: (user: string) => Promise<boolean>
+  const userOf: (request: Request) => Promise<string | undefined>
   const chat: ReturnType<typeof import("@mainstem/sdk/react").useSharedChat<ai.UIMessage>>
   const createChats: typeof aiSdk.createChats, path: typeof sdk.path
   const model: ai.LanguageModel, messages: ai.UIMessage[], signal: AbortSignal
@@ -28,7 +29,7 @@ declare global {
 // The further names that a snippet of a reference can use.
 const snippetContext = `
 import { createToken, InvalidRequestError, Mainstem, MainstemError, Reader, type Writer } from "@mainstem/sdk"
-import { ChatList, createRuns, directFetch } from "@mainstem/sdk/ai-sdk"
+import { ChatList, createChatHandler, createRuns, directFetch } from "@mainstem/sdk/ai-sdk"
 import type { FollowOptions, GenerateRun, ModelRun, Runs, SharedChatTransport } from "@mainstem/sdk/ai-sdk"
 import { createResumableStreamStore, type MainstemStreamStore } from "@mainstem/sdk/assistant-ui"
 import { ClaudeSessionStore } from "@mainstem/sdk/claude-agent-sdk"

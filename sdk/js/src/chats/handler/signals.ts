@@ -1,0 +1,50 @@
+// Delays SIGTERM and SIGINT until the runs of this process are handed over. A listener cannot do this, because that of
+// the host exits when its requests have ended, even in the middle of a tool.
+
+/** The parts of `process` that this file needs. Edge runtimes lack them. */
+interface Process {
+  emit: (event: string, ...args: unknown[]) => boolean
+  on: (event: string, listener: () => void) => unknown
+  off: (event: string, listener: () => void) => unknown
+  rawListeners: (event: string) => (() => void)[]
+  removeAllListeners: (event: string) => unknown
+  exit: () => void
+}
+
+const signals = ["SIGTERM", "SIGINT"]
+
+/** Calls `work` at the first signal. The listeners of the process get the signal after it. Without any, it exits. */
+export function delaySignals(work: () => Promise<unknown>): void {
+  const process = (globalThis as { process?: unknown }).process as Process
+  const emit = process.emit.bind(process)
+  let state: "waiting" | "working" | "done" = "waiting"
+
+  function begin(signal: string, pass: () => void): void {
+    const end = () => {
+      if (state === "done") return
+      state = "done"
+      for (const [name, listener] of listeners) process.off(name, listener)
+      if (process.rawListeners(signal).length) pass()
+      else process.exit()
+    }
+    // A second Ctrl-C ends the wait. A supervisor and npm can both send SIGTERM.
+    if (state === "working") return signal === "SIGINT" ? end() : undefined
+    state = "working"
+    void work().then(end, end)
+  }
+
+  // They keep the signals from killing the process. A runtime that does not call `emit` has already passed the signal on.
+  const listeners = signals.map((signal) => [signal, () => begin(signal, () => {})] as const)
+
+  process.emit = (event, ...args) => {
+    if (state === "done" || !signals.includes(event)) return emit(event, ...args)
+    begin(event, () => emit(event, ...args))
+    return true
+  }
+  // Node.js looks up `emit` when a signal gets its first listener.
+  for (const [signal, own] of listeners) {
+    const others = process.rawListeners(signal)
+    process.removeAllListeners(signal)
+    for (const listener of [own, ...others]) process.on(signal, listener)
+  }
+}
