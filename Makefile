@@ -245,11 +245,9 @@ soak-apps: build npm-packages ##   the examples, and the console with a million 
 	$(call soak,./test/apps -skip $(DEPLOYS))
 soak-deploys: build npm-packages ##   runs with deploys, kills and outages (about 35 minutes)
 	$(call soak,./test/apps -run $(DEPLOYS))
-soak-chats: build ##   random chats, long answers, and the limits of memory in both packages
+soak-chats: build ##   random chats and long answers
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(or $(SEEDS),1000) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
-	node=$$(sdk/js/setup.sh node) && SOAK_HEAP=1 "$$node" --max-old-space-size=256 --test-force-exit sdk/js/test/small-heap.test.ts
-	SOAK_MEMORY=1 sdk/python/run.sh pytest tests/public/asgi/test_small_memory.py
 # One of SEEDS stands for much less than one seed of these tests. Each seed of Python costs about five minutes.
 seeds = $$((($(or $(SEEDS),1000) + $(1) - 1) / $(1)))
 soak-prompts: build ##   the prompts of each framework after each fault (20 minutes)

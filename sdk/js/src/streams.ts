@@ -86,13 +86,13 @@ export function noop(): undefined {
 
 /** Returns the text of a body, or `undefined` as soon as it has more than `bytesMax`. */
 export async function textWithin(
-  body: ReadableStream<Uint8Array> | AsyncIterable<Uint8Array> | null,
+  body: ReadableStream<Uint8Array> | null,
   bytesMax: number,
 ): Promise<string | undefined> {
   const decoder = new TextDecoder()
   let text = ""
   let size = 0
-  for await (const bytes of body && "getReader" in body ? valuesOf(body) : (body ?? [])) {
+  for await (const bytes of body ? valuesOf(body) : []) {
     size += bytes.length
     if (size > bytesMax) return undefined
     text += decoder.decode(bytes, { stream: true })

@@ -21,13 +21,13 @@ LONG_SECONDS = 100
 LIMITS = """
     request_silence live_silence retry impatient first_contact token_call explain will cleanup rescue precedence
     unlogged stall settle local_run end release known_run blocked keep_alive tool_call flush stop closing
-    middleware_keep_alive shutdown memory_held start entry backlog
+    middleware_keep_alive shutdown start entry backlog
 """.split()  # noqa: SIM905
 # The package only waits for these times, and then looks again. They are ten times shorter.
 PAUSES = """
     backoff backoff_max retry_after_max read_reconnect follow_reconnect in_flight heartbeat tick missing_log watch
     slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal
-    late_result late_end check memory_check resend resend_max
+    late_result late_end check resend resend_max
 """.split()  # noqa: SIM905
 # These are short already, or no test waits for them.
 OTHERS = """

@@ -12,7 +12,6 @@ from ._chats.attempts.reservation import Reservation, reserve
 from ._chats.attempts.runs import Runs
 from ._chats.attempts.start import Plan, checked_data
 from ._chats.format.declared import DeclaredFormat, check_format, encoder_of
-from ._chats.format.large.garbage import return_large_blocks
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
@@ -25,7 +24,7 @@ from ._chats.routes.answering import Answering, failure_of_refusal, refusal_of_f
 from ._chats.routes.applications import AnswerResponse, response_of, until_disconnect
 from ._chats.routes.errors import reply_to_error
 from ._chats.routes.naming import id_in_path, is_folder, name_in
-from ._chats.routes.request import chat_and_question, chat_for, claimed_body, is_body, request_of
+from ._chats.routes.request import chat_and_question, chat_for, is_body, request_of
 from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
 from ._chats.run.local_runs import LocalRuns
@@ -35,12 +34,10 @@ from ._chats.run.turn import Turn
 from ._chats.store import history
 from ._chats.store.chat import Chat
 from ._chats.store.files import StoredFile, media_type_of
-from ._chats.store.large_requests import Claim
 from ._chats.store.listing import Lister
 from ._client import Mainstem
 from ._connection import impatiently
 from ._messages import listed
-from ._names import escape_name
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
 
@@ -96,8 +93,8 @@ class Chats:
             status 413. A model and a page always get at least one turn.
 
             With `None`, a model has no limit, and the page that a tab gets has 32 MiB. Set it if you do not trust
-            your users, because each request holds these bytes in memory. 8 MiB hold a long book. With this option,
-            the large requests of one folder [take turns](limits.md#large-requests-at-once).
+            your users, because each request holds these bytes [in memory](limits.md#the-memory-of-your-server).
+            8 MiB hold a long book.
         page_tools: The names of all tools that run in the browser. The server accepts a result from a browser only
             for these tools.
 
@@ -161,8 +158,6 @@ class Chats:
         self._mainstem = mainstem
         self._deadline_seconds = deadline_seconds
         self._options = Options.of(locals())
-        if self._options.max_context_bytes:
-            return_large_blocks()
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
 
@@ -646,21 +641,7 @@ class Chats:
         return Chat(self._mainstem, name, replace(self._options, **options) if options else self._options)
 
     # Returns the run of a request, or the response to a bad one.
-    async def _ask(self, name: str, argument: object, *more: Any) -> Answering | Reservation | Reply:
-        if not isinstance(argument, Request):
-            return await self._read_and_ask(name, argument, *more)
-        prefix = escape_name(name[: name.rfind("/") + 1]) if "/" in name else ""
-        claim, call = Claim(self._mainstem, prefix, self._options, "body"), None
-        try:
-            call = await self._read_and_ask(name, claimed_body(argument, claim, self._options), *more)
-            return call
-        finally:
-            if isinstance(call, Answering):
-                call.call.keep_claim(claim)
-            else:
-                claim.release()
-
-    async def _read_and_ask(
+    async def _ask(
         self,
         name: str,
         argument: object,

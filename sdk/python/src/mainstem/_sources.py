@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from . import _times
 
@@ -60,6 +60,10 @@ async def pull(
         await asyncio.wait([copying, ending])
     if not ended.is_set():
         copying.result()
+    elif copying.cancelled():
+        # Until then, the task keeps its exception, whose frames lead back to the task and to the messages of the model.
+        with suppress(asyncio.CancelledError):
+            copying.result()
 
 
 async def close(source: object) -> None:

@@ -129,7 +129,7 @@ def test_limits_are_as_long_as_in_the_releases() -> None:
         15: "request_silence token_call middleware_keep_alive",
         25: "entry",
         45: "live_silence",
-        60: "retry tool_call memory_held backlog",
+        60: "retry tool_call backlog",
     }
     want = {name: seconds for seconds, names in released.items() for name in names.split()}
     assert {name: times.DEFAULTS[name] for name in times.LIMITS} == want

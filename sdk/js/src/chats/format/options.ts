@@ -89,9 +89,8 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   /**
    * The most [bytes](limits.md#chats) of messages that a model gets from the stored history. A page of the
    * history has the same limit, and a larger user message gets status 413. A model and a page always get at
-   * least one turn. Set it if you do not trust your users, because each request holds these bytes in memory.
-   * 8 MiB hold a long book. With this option, the large requests of one prefix
-   * [take turns](limits.md#large-requests-at-once).
+   * least one turn. Set it if you do not trust your users, because each request holds these bytes
+   * [in memory](limits.md#the-memory-of-your-server). 8 MiB hold a long book.
    *
    * @defaultValue no limit for a model, and 32 MiB for the page that a tab gets.
    */

@@ -2,10 +2,10 @@
 import type { UIMessage } from "ai"
 import { lacksRoom, report } from "../../adapters/shared.ts"
 import { isBlocked, MainstemError } from "../../errors.ts"
+import { valuesOf } from "../../streams.ts"
 import { fileParameter, filesOf, showFiles } from "../format/file-parts.ts"
 import type { Chat } from "../store/chat.ts"
 import { binaryType, type FileInfo, type Files, mediaTypeOf, uploadSeconds } from "../store/files.ts"
-import { claimedBody } from "../store/large-requests.ts"
 import { refuse, responseOfError, wrongMethod } from "./errors.ts"
 
 /** Gets an upload before it is stored, and can return the response that refuses it. */
@@ -64,9 +64,8 @@ export function streamUrlOf(request: Request): string {
 
 async function upload(chat: Chat, request: Request, check?: CheckFile): Promise<Response> {
   const { files, options } = chat
-  const { chunks, release } = claimedBody(chat, request, files.bytesMax)
   try {
-    const file = await bodyOf(request, chunks, files)
+    const file = await bodyOf(request, files)
     if (!file) return refuse("BODY_INCOMPLETE", "The file is incomplete. Send it again.")
     const refusal = await check?.(file)
     if (refusal) return refusal
@@ -80,23 +79,17 @@ async function upload(chat: Chat, request: Request, check?: CheckFile): Promise<
     report(error, options)
     const remedy = error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."
     return refuse("NO_ROOM_FOR_FILE", `The store has no room for the file. ${remedy}`)
-  } finally {
-    release()
   }
 }
 
 // Returns `undefined` if the connection has ended early.
-async function bodyOf(
-  { headers }: Request,
-  body: AsyncIterable<Uint8Array<ArrayBuffer>>,
-  files: Files,
-): Promise<Blob | undefined> {
+async function bodyOf({ headers, body }: Request, files: Files): Promise<Blob | undefined> {
   const declared = Number(headers.get("Content-Length")) || 0
   files.checkSize(declared)
   const chunks = []
   let size = 0
   try {
-    for await (const chunk of body) {
+    for await (const chunk of body ? valuesOf(body) : []) {
       size += chunk.length
       if (size > files.bytesMax) break
       chunks.push(chunk)

@@ -12,7 +12,6 @@ import { parseObject } from "../log/metadata.ts"
 import type { Chat } from "../store/chat.ts"
 import { claim } from "../store/claims.ts"
 import { describe, openBranch } from "../store/history.ts"
-import { claimedBody } from "../store/large-requests.ts"
 import { waitMsOf } from "../store/listing.ts"
 import { answer, type Answerer } from "./answering.ts"
 import { refuse, responseOfError, responseOfMistake, wrongMethod } from "./errors.ts"
@@ -123,7 +122,6 @@ export async function handle<M extends UIMessage>(
   const [, parent = path, segment] = (path !== base && /^(.*)\/([^/]+)\/stream$/.exec(path)) || []
   if (base !== undefined && parent !== base) return refuse("NO_ROUTE", `The chats at ${api} have no such route.`)
   if (!segment && !["GET", "POST", "PATCH", "DELETE"].includes(method)) return wrongMethod("GET, POST, PATCH, DELETE")
-  const { chunks, release } = claimedBody(scope, request, maxBodyBytes)
   try {
     if (segment && asksForFile(request)) {
       const id = idOf(segment)
@@ -132,7 +130,7 @@ export async function handle<M extends UIMessage>(
       return await promptly(scope, id, request, serveIt)
     }
     if (method === "POST" || method === "PATCH") {
-      const body = await readBody(request, chunks, maxBodyBytes)
+      const body = await readBody(request, maxBodyBytes)
       if (body instanceof Response) return body
       checkContainers(body, maxBodyBytes)
       if (method === "POST" && !segment) return await ask(scope, body, answerer, options)
@@ -141,8 +139,6 @@ export async function handle<M extends UIMessage>(
     return await (segment ? serve(idOf(segment), request) : serveList(request))
   } catch (error) {
     return responseOfError(error)
-  } finally {
-    release()
   }
 }
 
@@ -275,11 +271,7 @@ async function fieldsOf({ body }: Request): Promise<Record<string, unknown>> {
   return parseObject(() => text) ?? {}
 }
 
-async function readBody(
-  { method, headers }: Request,
-  body: AsyncIterable<Uint8Array>,
-  bytesMax: number,
-): Promise<string | Response> {
+async function readBody({ method, headers, body }: Request, bytesMax: number): Promise<string | Response> {
   // A web page of another site can post a form or a text with the cookies of the user, but no JSON.
   const isJson = /^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")
   if (method === "POST" && headers.has("Origin") && !isJson) {

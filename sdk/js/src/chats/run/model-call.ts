@@ -9,10 +9,8 @@ import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
 import { readableMessage } from "../format/input/readable.ts"
 import { type InterruptedCall, interruptedOf } from "../format/progress.ts"
 import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
-import { sizeOf } from "../format/sizes.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
-import { takeMemory } from "../store/large-requests.ts"
 import type { Attempt, ModelCall } from "./attempt-interface.ts"
 import type { LateResults } from "./late-results.ts"
 import { plainOptions, type Prepared, type PrepareOptions } from "./prepare.ts"
@@ -117,8 +115,6 @@ interface Parts {
   recording: Recording<UIMessageChunk>
   attempt: Attempt | undefined
   data: unknown
-  /** Is aborted when the run begins to end. */
-  modelEnd: AbortSignal
   /** Reports whether the run has not begun to end. */
   isCurrent: () => boolean
   /** Is called just before `generate`, and for each of its chunks that is held back. */
@@ -189,12 +185,6 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   // A discarded steering message can be the only thing to which the model has to respond, so the first step needs it.
   // So does a message that has waited for an approval.
   if (attempt?.taken || turn.hasSteering) await steering.load()
-  if (options.maxContextBytes) {
-    const bytes = sizeOf(context.messages) + (await files.bytesFor(context.messages, recording.signal))
-    const release = await takeMemory(chat, "prompt", bytes, parts.modelEnd)
-    if (parts.modelEnd.aborted) release()
-    else parts.modelEnd.addEventListener("abort", release)
-  }
   let messages = await prompt()
   late.approved = approvedOf(messages.at(-1)).map(({ toolCallId }) => toolCallId)
   const run: ModelRun = {

@@ -321,7 +321,6 @@ export class Run implements LocalRun {
       recording,
       attempt,
       data,
-      modelEnd: this.modelEnd.signal,
       isCurrent: () => this.isCurrent,
       onCall: () => (this.#heardAt = recording.activeMs),
     })

@@ -102,15 +102,6 @@ export class Files {
     return new Room(maxContextFileBytes ?? Math.max(Math.min(32 * 2 ** 20, 2 * maxContextBytes), this.bytesMax))
   }
 
-  /** Returns the most bytes of files that a model gets with these messages. */
-  async bytesFor(messages: UIMessage[], signal: AbortSignal): Promise<number> {
-    const wanted = messages.flatMap(filesOf)
-    if (!wanted.length) return 0
-    const { files } = await this.#list(signal)
-    const total = wanted.reduce((sum, { hash }) => sum + (files.get(hash)?.size_bytes ?? 0), 0)
-    return Math.min(total, this.room().bytes)
-  }
-
   /** Throws if a file with this size is too large. */
   checkSize(bytes: number): void {
     if (bytes <= this.bytesMax) return

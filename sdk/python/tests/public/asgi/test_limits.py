@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator
 from typing import Any
 from urllib.parse import unquote, urlencode
 
-import httpx
 import pytest
 from aiohttp import web
 from calls import Call
@@ -21,7 +20,7 @@ from starlette.requests import Request
 from starlette.routing import Route
 from workers import eventually
 
-from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, Runs
 
 from support import Connect, Proxy
 
@@ -149,10 +148,11 @@ async def test_default_limits_only_the_page_of_a_tab_and_counts_objects(connect:
         ({"max_context_bytes": 1000}, message("q=" + "é" * 500), "1000 bytes"),
         ({}, message("q=" + "[" * 2_100_000), "67108864 bytes"),
         ({}, b"[" * (2**20 + 1), "1048576 objects"),
+        ({}, b"\\u007b" * (2**20 + 1), "1048576 objects"),
         ({"max_body_bytes": 2**21}, b'"",' * (2**19 + 1), "524288 strings"),
         ({"max_context_bytes": 1000}, {**large("q"), "parts": [{"type": "data-x", "data": [""] * 100}]}, "1000 bytes"),
     ],
-    ids=["context", "default", "unparsed", "unparsed strings", "strings"],
+    ids=["context", "default", "unparsed", "escaped", "unparsed strings", "strings"],
 )
 async def test_large_request_is_refused(connect: Connect, options: Any, question: Any, limit: str) -> None:
     user = User(connect(), **options)
@@ -173,22 +173,36 @@ async def test_refusal_of_head_has_no_text(connect: Connect, method: str, status
     assert (call.status, call.body) == (status, b"")
 
 
-async def test_large_runs_are_freed_although_they_have_few_objects(connect: Connect) -> None:
-    user, runs, thresholds = User(connect()), [], gc.get_threshold()
+@pytest.mark.parametrize("kind", ["model", "stopped", "runs", "job"])
+async def test_message_of_a_finished_run_does_not_wait_for_the_collector(connect: Connect, kind: str) -> None:
+    class Text(str):
+        pass
 
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        runs.append(weakref.ref(run))
+    async def model(_: ModelRun) -> AsyncIterator[str]:
         yield "a"
+        if kind == "stopped":
+            stops.append(asyncio.create_task(user.chats.stop(user.name)))
+            await asyncio.Future()
 
-    gc.set_threshold(0)
+    user, text, jobs, stops = User(connect()), Text("Hello"), [], []
+    job = jobs.append if kind == "job" else None
+    runs = Runs(user.chats, model, folder=f"runs/{user.folder}", deadline_seconds=7200, job=job)
+    reference, question = weakref.ref(text), {"id": "q", "role": "user", "parts": [{"type": "text", "text": text}]}
+    gc.disable()
     try:
-        for i in range(4):
-            # The field counts as almost 32 MiB.
-            body = {"messages": [message(f"q{i}")], "more": "[" * (2**20 - 100)}
-            await user.ask(json.dumps(body).encode(), model)
+        response = await user.chats.answer(
+            user.name, {"messages": [question]}, runs if kind in ("runs", "job") else model
+        )
+        del text, question
+        if kind == "job":
+            await eventually(lambda: jobs)
+            await runs.take(jobs[0])
+        await Call(response, "POST /")
+        await asyncio.gather(*stops)
+        await eventually(lambda: reference() is None)
     finally:
-        gc.set_threshold(*thresholds)
-    assert runs[0]() is None
+        gc.enable()
+        await runs.hand_over()
 
 
 async def test_results_of_a_browser_have_a_size(connect: Connect, errors: list[logging.LogRecord]) -> None:
@@ -250,126 +264,6 @@ async def test_files_of_a_model_follow_the_context_and_count_with_escapes(connec
         parts = [await user.chats.add_file(user.name, line * 2000, "text/plain") for line in contents]
         await user.ask({"id": f"q{i}", "role": "user", "parts": parts}, model)
     assert kinds == ["file file", "text file file", "text text text file"]
-
-
-async def test_large_requests_of_a_prefix_take_turns(connect: Connect) -> None:
-    client, gate, begun, calls = connect(), asyncio.Event(), [], []
-    ada, bob = User(client, max_context_bytes=25_000), User(client, max_context_bytes=25_000)
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        begun.append(run.messages[-1]["id"])
-        yield "a"
-        await gate.wait()
-
-    async def post(user: User, id: str, size: int) -> httpx.Response:
-        async def route(request: Request) -> Any:
-            response = await user.chats.answer(user.folder, request, model)
-            read.append(id)
-            return response
-
-        transport = httpx.ASGITransport(Starlette(routes=[Route("/", route, methods=["POST"])]))
-        async with httpx.AsyncClient(transport=transport) as http:
-            return await http.post("http://127.0.0.1/", json={"id": id, "messages": [large(id, size)]})
-
-    read: list[str] = []
-    for user, id in (ada, "a"), (ada, "b"), (ada, "third"), (ada, "small"), (ada, "fourth"), (bob, "other"):
-        calls.append(asyncio.create_task(post(user, id, 10 if id == "small" else 20_000)))
-        await eventually(lambda id=id: id == "fourth" or id in (read if id == "third" else begun))  # type: ignore[misc]
-    assert (begun, "fourth" in read) == (["a", "b", "small", "other"], False)
-    gate.set()
-    assert [response.status_code for response in await asyncio.gather(*calls)] == [200] * 6
-    assert sorted(begun[4:]) == ["fourth", "third"]
-
-
-async def test_text_with_an_emoji_counts_twice_and_waits_unparsed(connect: Connect) -> None:
-    user, gate, begun, parsed = User(connect(), max_context_bytes=25_000), asyncio.Event(), [], []
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        begun.append(run.messages[-1]["id"])
-        yield "a"
-        await gate.wait()
-
-    async def route(request: Request) -> Any:
-        response = await user.chats.answer(user.folder, request, model)
-        parsed.append(request.query_params["id"])
-        return response
-
-    def post(id: str, size: int) -> Call:
-        body = json.dumps({"id": id, "messages": [message(f"q{id}=😀{'x' * size}")]}, ensure_ascii=False).encode()
-        app = Starlette(routes=[Route("/", route, methods=["POST"])])
-        call = Call(app, f"POST /?id={id}", {"content-length": str(len(body))})
-        call.request = [{"type": "http.request", "body": body}]
-        return call
-
-    calls = [post(id, 20_000) for id in "abc"]
-    await eventually(lambda: begun and len(parsed) >= 2)
-    calls.append(post("small", 10))
-    await eventually(lambda: "qsmall" in begun and "small" in parsed)
-    assert (begun, parsed) == (["qa", "qsmall"], ["a", "b", "small"])
-    gate.set()
-    assert [(await call).status for call in calls] == [200] * 4
-
-
-async def test_body_waits_only_for_earlier_prompts_and_only_if_it_is_large(connect: Connect) -> None:
-    user, gates, read = User(connect(), max_context_bytes=25_000), {}, []
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        yield "a"
-        await gates.setdefault(run.messages[-1]["id"], asyncio.Event()).wait()
-
-    async def post(id: str, size: int) -> httpx.Response:
-        async def route(request: Request) -> Any:
-            response = await user.chats.answer(user.folder, request, fine)
-            read.append(id)
-            return response
-
-        async def chunks() -> AsyncIterator[bytes]:
-            body = json.dumps({"id": id, "messages": [large(id, size)]}).encode()
-            for start in range(0, len(body), 500):
-                yield body[start : start + 500]
-
-        transport = httpx.ASGITransport(Starlette(routes=[Route("/", route, methods=["POST"])]))
-        async with httpx.AsyncClient(transport=transport) as http:
-            return await http.post("http://127.0.0.1/", content=chunks())
-
-    for id in "abc":
-        await user.chats.answer(user.folder + id, large(id, 20_000), model)
-    await eventually(lambda: len(gates) == 2)
-    assert (await post("tiny", 10)).status_code == 200
-    waiting = asyncio.create_task(post("body", 2000))
-    assert (await post("small", 10)).status_code == 200
-    await user.chats.answer(user.folder + "later", large("later", 20_000), model)
-    assert read == ["tiny", "small"]
-    gates["a"].set()
-    await eventually(lambda: "body" in read)
-    assert "later" not in gates
-    for id in "b", "c", "later":
-        gates.setdefault(id, asyncio.Event()).set()
-    assert (await waiting).status_code == 200
-
-
-async def test_wait_for_memory_is_no_silence(connect: Connect, errors: list[logging.LogRecord]) -> None:
-    user, gate, begun = User(client := connect(), max_context_bytes=25_000), asyncio.Event(), []
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        begun.append(run.messages[-1]["id"])
-        yield "a"
-        await gate.wait()
-
-    async def has_ended(id: str) -> bool:
-        return (await user.chats.history(user.folder + id)).answer_id is None
-
-    for id in "ab":
-        await user.chats.answer(user.folder + id, large(id, 20_000), model)
-    strict = Chats(client, max_context_bytes=25_000, silence_seconds=0.3, lease_seconds=3600)
-    await strict.answer(user.folder + "held", large("held", 20_000), model)
-    # This later model is silent, so its end shows that the limit has passed.
-    await strict.answer(user.folder + "silent", large("silent", 10), model)
-    await eventually(lambda: has_ended("silent"))
-    assert not await has_ended("held")
-    assert "silent has failed" in errors.pop().getMessage()
-    gate.set()
-    await eventually(lambda: has_ended("held"))
 
 
 async def test_readers_of_an_answer_count_as_live_reads(connect: Connect, proxy: Proxy) -> None:

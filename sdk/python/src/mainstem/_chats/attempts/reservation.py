@@ -45,6 +45,7 @@ class Reservation:
     async def reply(self) -> Reply:
         """Returns the response to the request."""
         run, turn = self.run, self.run.turn
+        turn.forget()
         if run.refusal == "unavailable":
             logger.error("The user message for %s is not stored. %s", turn.chat.name, run.cause)
         if refusal := await answering.reply_to_refusal(run):

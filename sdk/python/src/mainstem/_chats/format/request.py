@@ -76,8 +76,6 @@ class ChatRequest:
     heeds_interrupts: bool = False
     # The JSON that a tab has posted. It is empty if the application has passed only a text or a message.
     body: Json = field(default_factory=dict)
-    # An estimate of the memory of the messages in this body.
-    memory: int = 0
     # The format of the events that the tab expects.
     format: Format = "sse"
     # These messages lack something of the body that a browser may not send.

@@ -4,8 +4,6 @@ import json
 
 from ...errors import InvalidRequestError
 from .fields import Json
-from .large.garbage import LARGE_BYTES
-from .large.parsing import exceeds_memory
 from .options import Options
 from .request import ChatRequest
 
@@ -20,9 +18,6 @@ _DEFAULT_PAGE_BYTES = 32 * 2**20
 _DEFAULT_MESSAGE_BYTES = 64 * 2**20
 # A body may have this number of objects and lists, however low its limit is. They need about 16 MiB.
 _FEW_CONTAINERS = 2**18
-# A parsed body may need this multiple of its limit, or of 8 MiB. A text needs at most four times its bytes.
-_MEMORY_FACTOR = 6
-_FEW_BYTES = 8 * 2**20
 
 # Unlike `encode`, it takes each number that a reader has decoded.
 _encoder = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=str, skipkeys=True)
@@ -67,43 +62,17 @@ def check_containers(body: bytes, bytes_max: int) -> None:
         raise _too_large(f"The request has more than {strings_max} strings. Send less data.")
 
 
-def check_memory(body: bytes, value: object, options: Options) -> None:
-    """Raises if a parsed body needs too much memory. Small objects need far more of it than in JavaScript."""
-    bytes_max = _MEMORY_FACTOR * max(options.max_body_bytes, _FEW_BYTES)
-    if options.max_context_bytes and len(body) >= LARGE_BYTES and exceeds_memory(value, bytes_max):
-        raise _too_large(f"The values of the request need more than {bytes_max} bytes of memory. Send fewer.")
-
-
 def size_of(value: object) -> int:
     """Returns the bytes of a value as JSON, but at least 32 for each object and list, and 16 for each string."""
-    return size_of_json(json_for_size(value))
-
-
-def size_in_turns(data: bytes) -> int:
-    """Returns the size with which JSON takes turns with other large requests: at least half of its memory."""
-    return max(size_of_json(data), memory_of_json(data) // 2)
+    try:
+        return size_of_json(_encoder.encode(value).encode(errors="backslashreplace"))
+    except (ValueError, RecursionError):
+        # No reader of a chat can use such a value, and a size must not hide the error that says so.
+        return 0
 
 
 def size_of_json(data: bytes) -> int:
     return max(len(data), _containers_in(data) * _CONTAINER_BYTES, _strings_in(data) * _STRING_BYTES)
-
-
-def memory_of_json(data: bytes) -> int:
-    """Returns an estimate of the memory that JSON needs after it is parsed."""
-    return _text_bytes_of(data) + (data.count(b",") + _containers_in(data)) * _CONTAINER_BYTES
-
-
-def json_for_size(value: object) -> bytes:
-    try:
-        return _encoder.encode(value).encode(errors="backslashreplace")
-    except (ValueError, RecursionError):
-        # No reader of a chat can use such a value, and a size must not hide the error that says so.
-        return b""
-
-
-# Python gives each character of a text the bytes of its widest one. Only those with four bytes begin with these values.
-def _text_bytes_of(data: bytes) -> int:
-    return len(data) * (1 if data.isascii() else 4 if any(first in data for first in range(0xF0, 0xF5)) else 2)
 
 
 def _too_large(text: str) -> InvalidRequestError:

@@ -10,7 +10,7 @@ _BYTES_MAX = 16 * 2**20
 
 class EntryCache:
     def __init__(self) -> None:
-        # Each entry with its memory, in the order of their reads.
+        # Each entry with its size, in the order of their reads.
         self._entries: OrderedDict[int, tuple[Json, int]] = OrderedDict()
         self._bytes = 0
 

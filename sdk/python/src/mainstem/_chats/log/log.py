@@ -15,8 +15,7 @@ from ..._messages import array_of, decode, encode
 from ..._reader import Page
 from ...errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 from ..format.fields import Json, present, type_of
-from ..format.large.parsing import parse_large
-from ..format.sizes import memory_of_json, size_of, size_of_json
+from ..format.sizes import size_of, size_of_json
 from . import DamagedError
 from .cache import EntryCache
 
@@ -44,8 +43,6 @@ class Log:
         """The end of the stored log, or None if it does not exist."""
         self.length = (page.index or 0) + len(page.messages) if page else 0
         """The number of the next entry."""
-        self.seen_bytes = 0
-        """An estimate of the memory of the entries that were added, or read after the first request."""
         self.large_sizes: dict[int, int] = {}
         """The sizes of the entries with pieces, by their number. To measure one again would need two copies of it."""
         self._mainstem = mainstem
@@ -110,9 +107,9 @@ class Log:
         if entry.get("type") == "large":
             data = await self._join(entry["pieces"])
             self._cache.trim()
-            entry = parse_large(data, decode)
+            entry = decode(data)
             self.large_sizes[number] = size_of_json(data)
-            self._keep(number, entry, memory_of_json(data))
+            self._cache.set(number, entry, self.large_sizes[number])
         return entry
 
     async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
@@ -162,7 +159,6 @@ class Log:
         entry = present(entry)
         self._cache.trim()
         data = encode(entry)
-        self.seen_bytes += memory_of_json(data)
         size = None
         if len(text := data.decode()) > _ENTRY_LENGTH_MAX:
             size = size_of_json(data)
@@ -283,11 +279,7 @@ class Log:
         for number, entry in enumerate(entries, first):
             if not self._has(number):
                 is_piece = type_of(entry) == "piece"
-                self._keep(number, entry, len(entry["text"]) if is_piece else size_of(entry))
-
-    def _keep(self, number: int, entry: Json, size: int) -> None:
-        self._cache.set(number, entry, size)
-        self.seen_bytes += size
+                self._cache.set(number, entry, len(entry["text"]) if is_piece else size_of(entry))
 
     async def _create(self, body: bytes, headers: dict[str, str], ttl_seconds: int | None) -> str | None:
         try:

@@ -10,11 +10,9 @@ from ..format.fields import Json
 from ..format.file_parts import FILE_PARAMETER, files_of, show_files
 from ..store.chat import Chat
 from ..store.files import BINARY_TYPE, FileInfo
-from ..store.large_requests import Claim
 from ..store.logger import logger
 from ..store.run_streams import lacks_room
 from .errors import refuse, wrong_method
-from .request import claimed_body
 from .responses import Headers, Reply, Request, header, json_reply
 
 # A browser shows these types without running anything of their content.
@@ -28,11 +26,7 @@ _QUOTA_REMEDY = "Delete a chat, or choose a smaller one. Files of unsent message
 async def serve_file(chat: Chat, request: Request) -> Reply:
     """Responds to a request with `FILE_PARAMETER`."""
     if request.method == "PUT":
-        claim = Claim(chat.mainstem, chat.prefix, chat.options, "body")
-        try:
-            return await _upload(chat, claimed_body(request, claim, chat.options))
-        finally:
-            claim.release()
+        return await _upload(chat, request)
     if request.method not in ("GET", "HEAD"):
         return wrong_method("GET, HEAD, PUT")
     hash = request.query[FILE_PARAMETER]

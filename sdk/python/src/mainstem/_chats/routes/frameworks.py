@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl
 
 from ...errors import InvalidRequestError
 from .applications import AnswerResponse
-from .responses import Headers, Receive, Request, Scope, Send, reader_of, take_bytes
+from .responses import Headers, Receive, Request, Scope, Send, reader_of
 
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.
 Framework = Literal["starlette", "django", "flask", "none"]
@@ -72,14 +72,14 @@ def request_of(request: Any) -> Request:
     elif framework == "django":
         request = getattr(request, "_request", request)
         path, query, headers = request.path, request.META.get("QUERY_STRING", "").encode(), _raw(request.headers)
-        read = functools.partial(_read_file, request.read, bytearray())
+        read = functools.partial(_read_file, request.read)
         parameters = request.resolver_match and request.resolver_match.kwargs
     else:
         path, query, headers = request.path, request.query_string, _raw(request.headers)
         # After `request.json`, only the cache has the body.
         cached = getattr(request, "_cached_data", None)
         stream = request.stream if cached is None else io.BytesIO(cached)
-        read = functools.partial(_read_file, stream.read, bytearray())
+        read = functools.partial(_read_file, stream.read)
         parameters = getattr(request, "view_args", None)
     fields = dict(parse_qsl(query.decode("latin-1"), keep_blank_values=True))
     return Request(request.method, path, fields, list(headers), read, (parameters or {}).get("id"))
@@ -187,11 +187,12 @@ def _in_loop_of_server(
     return lambda bytes_max: asyncio.wrap_future(asyncio.run_coroutine_threadsafe(read(bytes_max), loop))
 
 
-async def _read_file(read: Callable[[int], bytes], body: bytearray, bytes_max: int) -> bytes | None:
+async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | None:
     def read_all() -> bytes | None:
+        body = bytearray()
         while len(body) <= bytes_max and (part := read(bytes_max + 1 - len(body))):
             body.extend(part)
-        return take_bytes(body) if len(body) <= bytes_max else None
+        return bytes(body) if len(body) <= bytes_max else None
 
     return await asyncio.get_running_loop().run_in_executor(None, read_all)
 

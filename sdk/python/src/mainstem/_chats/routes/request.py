@@ -1,5 +1,6 @@
 """Checks the body that a tab has posted, or the message that an application has passed, and returns its request."""
 
+import json
 import re
 from dataclasses import replace
 from typing import Any
@@ -10,36 +11,14 @@ from ..format.declared import DeclaredFormat
 from ..format.fields import Json
 from ..format.input.permitted import permitted_message, permitted_result
 from ..format.input.user_message import check_own_message, check_user_message
-from ..format.large.garbage import note_garbage
-from ..format.large.parsing import parse_large
 from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
-from ..format.sizes import check_containers, check_memory, check_message_size, memory_of_json, size_in_turns
+from ..format.sizes import check_containers, check_message_size
 from ..store.chat import Chat
-from ..store.large_requests import Claim, small_bytes_of
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in
 from .responses import Request, header
-
-
-def claimed_body(request: Request, claim: Claim, options: Options) -> Request:
-    """Returns the request with a `read` that waits for the memory of a large body."""
-
-    async def read(bytes_max: int) -> bytes | None:
-        size, small = request.declared_bytes, small_bytes_of(options)
-        if size is None and small < bytes_max:
-            if (body := await request.read(int(small))) is not None:
-                return body
-            size = bytes_max  # A large body without a length can have any.
-        if size and size <= bytes_max:
-            await claim.take(size)
-        body = await request.read(bytes_max)
-        if body and claim.size and request.method == "POST":
-            await claim.take(size_in_turns(body))
-        return body
-
-    return replace(request, read=read)
 
 
 async def chat_and_question(name: str, argument: object, options: Options) -> tuple[str, object, bool]:
@@ -49,7 +28,9 @@ async def chat_and_question(name: str, argument: object, options: Options) -> tu
     the tab.
     """
     posted = await _read_body(argument, options.max_body_bytes) if isinstance(argument, Request) else argument
-    value = _parsed(posted, options) if isinstance(posted, bytes) else _plain(posted)
+    if isinstance(posted, bytes):
+        check_containers(posted, options.max_body_bytes)
+    value = _plain(posted)
     is_posted = isinstance(posted, bytes) or is_body(value)
     return name_in(name, id_in_body(value)) if is_folder(name) and is_posted else name, value, is_posted
 
@@ -116,8 +97,8 @@ def request_in(body: Json, bytes_max: int = BODY_BYTES_MAX) -> ChatRequest:
     resume = body.get("resume") if format == "ag-ui" and isinstance(body.get("messages"), list) else None
     if last is None and not (isinstance(resume, list) and resume):
         raise InvalidRequestError(f"The request has no question. Post up to {bytes_max} bytes of JSON with messages.")
-    # It also raises an error for the numbers that Python reads and JSON cannot hold.
-    memory = memory_of_json(encode([messages, resume]))
+    # It raises an error for the numbers that Python reads and JSON cannot hold.
+    encode([messages, resume])
     role = last.get("role") if isinstance(last, dict) else None
     if format == "ai-sdk":
         seen = body["seen"] if isinstance(body.get("seen"), list) else None
@@ -129,7 +110,7 @@ def request_in(body: Json, bytes_max: int = BODY_BYTES_MAX) -> ChatRequest:
         request = ChatRequest([message_of(last)])
     if any(message["role"] == "system" for message in request.messages[-1:]):
         raise InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
-    return replace(request, body=body, memory=memory, format=format)
+    return replace(request, body=body, format=format)
 
 
 def format_of_body(body: Json) -> Format:
@@ -159,13 +140,6 @@ async def _read_body(request: Request, bytes_max: int) -> bytes:
     return body
 
 
-def _parsed(body: bytes, options: Options) -> object:
-    check_containers(body, options.max_body_bytes)
-    note_garbage(memory_of_json(body))
-    check_memory(body, value := _plain(body), options)
-    return value
-
-
 def _has_context(request: ChatRequest) -> bool:
     return request.format == "ai-sdk" and request.has_all_messages
 
@@ -192,6 +166,6 @@ def _plain(argument: Any) -> Any:
     if not isinstance(argument, bytes):
         return argument
     try:
-        return parse_large(argument)
+        return json.loads(argument)
     except (ValueError, RecursionError):
         raise InvalidRequestError("The body is no JSON. Post JSON with messages.") from None

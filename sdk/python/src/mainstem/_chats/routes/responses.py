@@ -1,5 +1,6 @@
 """Requests and responses without a framework."""
 
+import json
 import re
 from collections.abc import (
     AsyncGenerator,
@@ -16,7 +17,6 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ..._messages import encode
-from ..format.large.parsing import parse_large
 from ..format.sizes import check_containers
 
 Headers = list[tuple[bytes, bytes]]
@@ -69,7 +69,7 @@ class Request:
     query: Mapping[str, str]
     headers: Headers
     read: Callable[[int], Awaitable[bytes | None]]
-    """Returns the body, or None if it has more than this number of bytes. A call with a higher limit continues."""
+    """Returns the body, or None if it has more than this number of bytes."""
     id: object = None
     """The parameter `id` of the route, in which the framework has found the ID of the chat."""
 
@@ -87,7 +87,7 @@ class Request:
         body = await self.read(bytes_max) or b""
         check_containers(body, bytes_max)
         with suppress(ValueError, RecursionError):
-            return parse_large(body)
+            return json.loads(body)
         return None
 
 
@@ -109,25 +109,16 @@ class Reply:
 
 def reader_of(parts: AsyncIterator[bytes | None]) -> Callable[[int], Coroutine[Any, Any, bytes | None]]:
     """Returns `Request.read` for the parts of a body. The part None means that the client has left."""
-    body, has_left = bytearray(), False
 
     async def read(bytes_max: int) -> bytes | None:
-        nonlocal has_left
+        body = bytearray()
         async for part in parts:
-            has_left = part is None
             body.extend(part or b"")
-            if len(body) > bytes_max:
-                break
-        return None if has_left or len(body) > bytes_max else take_bytes(body)
+            if part is None or len(body) > bytes_max:
+                return None
+        return bytes(body)
 
     return read
-
-
-def take_bytes(body: bytearray) -> bytes:
-    """Empties the buffer of a request, which outlives its read."""
-    whole = bytes(body)
-    body.clear()
-    return whole
 
 
 def text_reply(

@@ -28,11 +28,9 @@ from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import COMPLETE, SAVED
-from ..format.sizes import json_for_size, size_in_turns
-from ..store.large_requests import Claim
 from ..store.logger import logger
 from .memory import CanTake, Memory, Messages, Step
-from .run import Run, State
+from .run import Run
 
 T = TypeVar("T")
 Source = AsyncIterable[object] | Iterable[object] | Awaitable[AsyncIterable[object]]
@@ -250,12 +248,6 @@ class ModelCall:
         self._has_had_loop = False
         # A loop of the application has ended its step during a hand-over.
         self._is_due = False
-        self._release_body: Callable[[], None] = lambda: None
-
-    def keep_claim(self, claim: Claim) -> None:
-        """Lets the body count until the prompt has its memory, or the message waits in the log."""
-        self._release_body = claim.release
-        self.run.task.add_done_callback(lambda _: claim.release())
 
     async def drive(self, model: Model) -> None:
         """Calls the model if the log takes the request. It raises the exception of the model."""
@@ -459,28 +451,12 @@ class ModelCall:
         self.run.end("failed")
 
     async def _begin(self) -> ModelRun | None:
-        await self.run.placed()
-        if self.run.state is State.WAITING:
-            self._release_body()
         await self.run.ready()
         await self._open()
-        if self.run.is_active and self.run.turn.chat.options.max_context_bytes:
-            await self._take_memory()
         if self.run.is_active:
             await self.run.from_store(self.run.turn.load_files())
         self._argument = ModelRun(self) if self.run.is_active else None
         return self._argument
-
-    async def _take_memory(self) -> None:
-        run, chat, messages = self.run, self.run.turn.chat, self.run.turn.stored_prompt
-        size = size_in_turns(json_for_size(messages)) + await run.from_store(chat.files.bytes_for(messages))
-        claim = Claim(chat.mainstem, chat.prefix, chat.options, "prompt")
-        run.task.add_done_callback(lambda _: claim.release())
-        with run.held():
-            # The run can have ended meanwhile, and nothing would release its claim.
-            if run.is_active:
-                await claim.take(size, lambda: run.is_active)
-        self._release_body()
 
     def _finish(self) -> None:
         if self.run.is_active:
@@ -492,9 +468,14 @@ class ModelCall:
         if self.run.is_active:
             self._abandon()
         self._plan_previews()
+        self.run.task.add_done_callback(lambda _: self._forget())
         self.ended.set()
         self.run.tools.is_over = True
         self.run.notify()
+
+    def _forget(self) -> None:
+        self.body, self._argument = {}, None
+        self.run.turn.forget()
 
     def _add_all(self, records: list[Json]) -> None:
         for record in records:

@@ -28,7 +28,6 @@ from ..._tasks import both, is_set_within, keep
 from ..._writer import InnerWriter
 from ...errors import MainstemError
 from ..format.events import Events
-from ..format.large.garbage import note_garbage
 from ..format.records import WILL, Outcome
 from ..format.refusals import REFUSAL_TEXTS, Refusal
 from ..log.log import Log
@@ -319,7 +318,6 @@ class Run:
         finally:
             watching.cancel()
             self._move(State.ENDED)
-            note_garbage(self.turn.size)
 
     # The time in which a request waits for another run is no silence of its model.
     async def _until_end(self) -> None:

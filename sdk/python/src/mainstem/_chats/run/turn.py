@@ -111,12 +111,6 @@ class Turn:
         return self._log.offset if self._log else None
 
     @property
-    def size(self) -> int:
-        """An estimate of the memory that this turn holds: its request, its messages and their files."""
-        files = sum(len(url) for _, url in self._files.values() if url)
-        return self.request.memory + (self._log.seen_bytes if self._log else 0) + files
-
-    @property
     def running_id(self) -> str | None:
         """The last run of the log, as this turn has last seen it."""
         return self._log.run.get("id") if self._log else None
@@ -169,6 +163,16 @@ class Turn:
             await self._window.load_older(self.chat, limit)
             self.context = self._window.messages
             await self.load_files()
+
+    def forget(self) -> None:
+        """Drops all content after the end of the run and its model. A response only needs the kind of the request.
+
+        The objects of a run refer to each other, and the garbage collector counts objects and not bytes. So it could
+        leave the messages of hundreds of runs in memory.
+        """
+        last = [{**message, "parts": []} for message in self.request.messages[-1:]]
+        self.request = dataclasses.replace(self.request, messages=last, body=dict.fromkeys(self.request.body))
+        self.context, self._window, self._log, self._files = None, None, None, {}
 
     async def create_stream(self) -> InnerWriter | None:
         """Returns the writer of the run, or None if a stop or the same request has created its stream."""

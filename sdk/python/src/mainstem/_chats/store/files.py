@@ -106,12 +106,6 @@ class Files:
         usual = min(_CONTEXT_BYTES_MAX, 2 * (options.max_context_bytes or _CONTEXT_BYTES_MAX))
         return Room(options.max_context_file_bytes or max(usual, options.max_file_bytes))
 
-    async def bytes_for(self, messages: list[Json]) -> int:
-        """Returns the most bytes of files that a model gets with these messages."""
-        wanted = files_of(messages)
-        stored = (await self._list())[1] if wanted else {}
-        return min(sum(stored[hash].size_bytes for _, hash in wanted if hash in stored), self.room().bytes)
-
     @property
     def too_large(self) -> str:
         return f"The file is larger than {_size_text(self._options.max_file_bytes)}. Choose a smaller one."

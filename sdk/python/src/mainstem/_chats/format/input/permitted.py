@@ -10,7 +10,6 @@ from typing import Any
 
 from ..fields import Json, type_of
 from ..file_parts import FILE_TYPES
-from ..large.parsing import parse_large
 from .file_urls import is_permitted_url
 from .user_message import TABLE, Flaw, read_part, well_formed
 
@@ -83,7 +82,7 @@ def _output_of(output: object, file_urls: FileUrls) -> object:
     if not isinstance(output, str) or not re.match(r"\s*[\[{]", output):
         return _value_of(output, file_urls, 0)
     try:
-        parsed = parse_large(output)
+        parsed = json.loads(output)
     except ValueError:
         return well_formed(output)
     except RecursionError:

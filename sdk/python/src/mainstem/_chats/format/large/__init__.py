@@ -1,1 +1,0 @@
-"""The memory of values with many megabytes."""
