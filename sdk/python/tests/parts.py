@@ -33,6 +33,7 @@ PARTS = {
     "frameworks": [
         "public/test_celery.py::test_the_tab_ends_with_the_last_attempt",
         "public/asgi/test_agent_attempts.py",
+        "public/asgi/test_agents_as_tools.py",
         "public/asgi/test_celery_runs.py",
         "public/asgi/test_continued_answers.py",
         "public/asgi/test_frameworks.py",

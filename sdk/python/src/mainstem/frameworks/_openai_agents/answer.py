@@ -115,6 +115,9 @@ class Answer(RunHooks[Any]):
     async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
         if id := self._open_id(context):
             await self._loop.start_tool(id)
+        # An agent within the tool inherits this configuration, and its steps are not those of the answer.
+        if getattr(context, "run_config", None):
+            context.run_config = replace(self.config, call_model_input_filter=self._next_filter)
         self._running.start(context, tool)
         if self._own:
             await self._own.on_tool_start(context, agent, tool)
@@ -136,9 +139,9 @@ class Answer(RunHooks[Any]):
         return id if self._response and any(call["call_id"] == id for call in self._response.open_calls) else None
 
     async def _filter(self, data: CallModelData[Any]) -> ModelInputData:
-        # An agent within a tool inherits the filter.
-        if self.result.current_turn != self._turn:
-            self._turn = self.result.current_turn
+        # The guardrail of a tool can run another agent with this filter.
+        if data.agent is self.result.current_agent:
+            self._turn += 1
             if self._is_repetition:
                 self._prompt = data.model_data.input
                 return data.model_data

@@ -1,4 +1,4 @@
-"""Rebuilds what a `Session` and a `RunState` of the OpenAI Agents SDK would have.
+"""Builds the items of a chat, and the position of its loop, for the OpenAI Agents SDK.
 
 The own messages of a step are entries with these fields:
 
@@ -81,7 +81,7 @@ class History:
                     self._add(_converted(parts), parts, step, i in of_answer)
             else:
                 for entry in step.own:
-                    self._add_entry(entry, step, i in of_answer)
+                    self._add_entry(self._without_earlier_step(entry), step, i in of_answer)
         for id in reopened if self.answer else ():
             self.answer[-1].results.pop(id, None)
 
@@ -121,6 +121,18 @@ class History:
         same = {id(one) for one, origin in zip(self.answer, origins, strict=False) if one.end.get("origin") == origin}
         others = [one for one in self._all if isinstance(one, Response) and id(one) not in same]
         return {item["id"]: one.end.get("origin", "") for one in others for item in one.output if _is_of_openai(item)}
+
+    # With version 0.30 of the SDK, 0.4.0 has stored a step with an agent as a tool in the entry of the next step.
+    def _without_earlier_step(self, entry: Json) -> Json:
+        key, last = "kept" if "kept" in entry else "output", self._all[-1] if self._all else None
+        own = [call["call_id"] for call in last.calls] if key == "kept" and isinstance(last, Response) else []
+        items = entry.get(key, [])
+        ends = [i + 1 for i, item in enumerate(items) if item.get("type") == RESULT and item["call_id"] not in own]
+        for one in reversed(self._all) if ends else ():
+            if isinstance(one, Response) and items[ends[-1] - 1]["call_id"] in (call["call_id"] for call in one.calls):
+                one.end = {"origin": one.end.get("origin", ""), "kept": items[: ends[-1]], "goes_on": True}
+                return {**{name: entry[name] for name in entry if name != "input"}, key: items[ends[-1] :]}
+        return entry
 
     def _add_entry(self, entry: Json, step: Step, is_of_answer: bool) -> None:
         if "output" in entry:
