@@ -18,18 +18,25 @@ const (
 	differencesFile = "test/releases/differences.txt"
 	// stepsMax is the number of steps with one change above which a failure proposes the step *.
 	stepsMax = 4
-	// loss is the kind of the breaks with which 0.3.0 was released.
-	loss = "loss"
-	// lossesDigest closes their list. Never change it: a new break needs a change of the code.
-	lossesDigest = "dc34778d4ff35e01d8ac6202778318dd21b555abd9c9a2ba5a11137a55acfaeb"
-	// lossesHeading begins their section in docs/releases.md.
-	lossesHeading = "\n#### Losses\n"
+	// loss is the kind of the breaks with which 0.3.0 and 0.4.0 were released. upgradeStep is that of their other instructions.
+	loss, upgradeStep = "loss", "step"
+	// closedDigest closes their list. Never change it: a new break needs a change of the code.
+	closedDigest = "f8a8ed2e21da2d736de4d91b17ae25eb7a650b93cd15602fa3a04e8c1d6c7d4b"
+	// In docs/releases.md, the list yields all text between these headings.
+	lossesHeading, olderHeading = "\n### Losses\n", "\n### From 0.1.0 with level 7\n"
+	// olderDigest closes the rest of the page, which is about the releases before the list.
+	olderDigest = "cc127c624e543fa8ae2d2299e0cc13b33f5cfef0312d7b964fc77f2489601e15"
 )
 
-var linkTargetForm = regexp.MustCompile(`\]\([^ )]*\)`)
+var (
+	linkTargetForm = regexp.MustCompile(`\]\([^ )]*\)`)
+	versionForm    = regexp.MustCompile("(?m)^\\| ([\\d.]+) \\| \\d+ \\| `(\\w+)` \\|$")
+)
 
-// kinds are the differences that a release may have, with their titles in the notes.
-var kinds = []struct{ word, title string }{{"correction", "Corrected results"}, {"addition", "Additions"}}
+// kinds are the notes in the section of a release, with their titles.
+var kinds = []struct{ word, title string }{
+	{upgradeStep, "Check these points"}, {"correction", "Corrected results"}, {"addition", "Additions"},
+}
 
 // note is a change that users can notice, with the differences that it causes.
 type note struct {
@@ -43,23 +50,28 @@ func readDifferences(t *testing.T) map[string][]note {
 	if err != nil {
 		t.Fatalf("%s: %v", differencesFile, err)
 	}
-	if digestOfLosses(notes) != lossesDigest {
+	if digestOfLosses(notes) != closedDigest {
 		t.Fatalf("%s: the list of losses is closed. Restore it, and keep the behaviour of the release", differencesFile)
 	}
 	return notes
 }
 
-// digestOfLosses covers the release, the text and the lines of each loss. It omits the targets of links, because pages move.
+// digestOfLosses covers the release, the text and the lines of each loss, and of each other note that could hide one.
 func digestOfLosses(notes map[string][]note) string {
-	digest := sha256.New()
+	var text strings.Builder
 	for _, commit := range slices.Sorted(maps.Keys(notes)) {
 		for _, n := range notes[commit] {
-			if n.kind == loss {
-				fmt.Fprintf(digest, "%q %q %q\n", commit, linkTargetForm.ReplaceAllString(n.text, "]"), n.lines)
+			if n.kind == loss || n.kind == upgradeStep || len(n.lines) == 0 {
+				fmt.Fprintf(&text, "%s %s %s %q\n", commit, n.kind, n.text, n.lines)
 			}
 		}
 	}
-	return fmt.Sprintf("%x", digest.Sum(nil))
+	return digestOf(text.String())
+}
+
+// digestOf omits the targets of links, because pages move.
+func digestOf(text string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(linkTargetForm.ReplaceAllString(text, "]"))))
 }
 
 func parseDifferences(text string) (map[string][]note, error) {
@@ -72,7 +84,7 @@ func parseDifferences(text string) (map[string][]note, error) {
 		case word == "from":
 			commit = rest
 			notes[commit] = append(notes[commit], []note{}...)
-		case commit != "" && rest != "" && (word == "addition:" || word == "correction:" || word == loss+":"):
+		case commit != "" && rest != "" && slices.Contains([]string{"addition:", "correction:", loss + ":", upgradeStep + ":"}, word):
 			notes[commit] = append(notes[commit], note{kind: strings.TrimSuffix(word, ":"), text: rest})
 		case !slices.ContainsFunc(suites, func(s suite) bool { return s.name == word }):
 			err = errors.New(`want "from COMMIT", "addition: TEXT", "correction: TEXT" or a line that the test has printed`)
@@ -88,8 +100,8 @@ func parseDifferences(text string) (map[string][]note, error) {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
 	}
-	for _, n := range slices.Concat(slices.Collect(maps.Values(notes))...) {
-		if len(n.lines) == 0 && n.kind != loss { // No test had shown some of the losses.
+	for _, n := range notes[commit] { // No test had shown some of the earlier notes.
+		if len(n.lines) == 0 {
 			return nil, fmt.Errorf("no difference follows %q; let a scenario show it", n.text)
 		}
 	}
@@ -142,48 +154,62 @@ If this can fail a program that works with the release, change the code. Otherwi
 
 func keys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
 
-// TestNotesOfTheReleaseHaveTheDifferences compares the marked parts of docs/releases.md with the list, or writes them.
+// TestNotesOfTheReleaseHaveTheDifferences compares the notes in docs/releases.md with the list, or writes them.
 func TestNotesOfTheReleaseHaveTheDifferences(t *testing.T) {
 	all, path := readDifferences(t), filepath.Join(harness.Root(t), "docs", "releases.md")
 	if _, ok := all[lastRelease(t)]; !ok {
 		t.Fatalf("add the line \"from %s\" to %s", lastRelease(t), differencesFile)
 	}
 	page := readFile(t, path)
-	if !strings.Contains(page, "| `"+lastRelease(t)+"` |") {
-		t.Fatalf("add %s to the table of versions in docs/releases.md", lastRelease(t))
-	}
-	want := withLosses(t, page, slices.Concat(slices.Collect(maps.Values(all))...))
-	for commit, notes := range all {
-		begin, end := "<!-- differences from "+commit+" -->\n", "<!-- end of differences -->"
-		before, rest, _ := strings.Cut(want, begin)
-		_, after, found := strings.Cut(rest, end)
-		if !found {
-			t.Fatalf("add a section for the upgrade from %s to docs/releases.md, with these lines:\n%s%s", commit, begin, end)
-		}
-		want = before + begin + markdownOf(notes) + end + after
+	want, err := withNotes(page, all)
+	if err != nil {
+		t.Fatalf("docs/releases.md: %v", err)
 	}
 	if *update {
 		writeFile(t, path, want)
 	} else if page != want {
-		t.Fatalf("docs/releases.md differs from %s; run make docs", differencesFile)
+		t.Fatalf("docs/releases.md differs from %s; change only the list, and run make docs", differencesFile)
 	}
 }
 
-// withLosses replaces all text between the heading of the losses and the next one, so that the page cannot get a further loss.
-func withLosses(t *testing.T, page string, notes []note) string {
+// withNotes replaces all notes of the page, so that it cannot get one that the list lacks.
+func withNotes(page string, all map[string][]note) (string, error) {
 	before, rest, _ := strings.Cut(page, lossesHeading)
-	_, after, found := strings.Cut(rest, "\n#")
-	if !found || strings.Contains(rest, lossesHeading) {
-		t.Fatalf("docs/releases.md needs exactly one heading %q, and another heading after it", lossesHeading)
+	_, older, _ := strings.Cut(rest, olderHeading)
+	if digestOf(older) != olderDigest || strings.Contains(before, "\n### From ") {
+		return "", fmt.Errorf("restore %q and the sections from %q on, and add notes to %s", lossesHeading, olderHeading, differencesFile)
 	}
-	return before + lossesHeading + "\n<!-- make docs writes this section -->\n\n" + itemsOf(notes, loss) + "\n#" + after
+	var losses, sections string
+	missing := maps.Clone(all)
+	for _, row := range versionForm.FindAllStringSubmatch(before, -1) {
+		version, commit := row[1], row[2]
+		notes, ok := all[commit]
+		if !ok {
+			continue
+		}
+		delete(missing, commit)
+		summary := "Programs that work with %s need no change, unless they rely on a wrong result or on a [loss](#losses) of a later release."
+		if sections == "" {
+			summary = "Programs that work with %s need no change, unless they rely on a wrong result."
+		}
+		if items := itemsOf(notes, loss); items != "" {
+			losses += "\nIf you upgrade from " + version + " or an earlier release:\n\n" + items
+			summary = "Some programs that work with %s fail with later releases. Check the [losses](#losses) first."
+		}
+		sections += "\n### From " + version + "\n\n" + fmt.Sprintf(summary, version) + "\n" + markdownOf(notes)
+	}
+	if len(missing) > 0 {
+		return "", fmt.Errorf("add %s to the table of versions", slices.Sorted(maps.Keys(missing)))
+	}
+	const intro = "\n<!-- make docs writes this section and those of the releases from 0.2.0 on -->\n\n" +
+		"These changes can fail a program of an earlier release. To undo them would fail the programs of the later ones.\n"
+	return before + lossesHeading + intro + losses + sections + olderHeading + older, nil
 }
 
-func markdownOf(notes []note) string {
-	text := "\n"
+func markdownOf(notes []note) (text string) {
 	for _, kind := range kinds {
 		if items := itemsOf(notes, kind.word); items != "" {
-			text += kind.title + ":\n\n" + items + "\n"
+			text += "\n" + kind.title + ":\n\n" + items
 		}
 	}
 	return text
@@ -198,6 +224,23 @@ func itemsOf(notes []note, kind string) (items string) {
 	return items
 }
 
+func TestThePageHasNoPlaceForANoteOfItsOwn(t *testing.T) {
+	all, page := readDifferences(t), readFile(t, filepath.Join(harness.Root(t), "docs", "releases.md"))
+	const prose = "\nIt fails now.\n"
+	changed := map[string]string{
+		"the end":     page + prose,
+		"new section": strings.Replace(page, lossesHeading, "\n### From 9.0.0\n"+prose+lossesHeading, 1),
+	}
+	for _, heading := range regexp.MustCompile(`\n### (Losses|From .*)\n`).FindAllString(page, -1) {
+		changed[heading] = strings.Replace(page, heading, heading+prose, 1)
+	}
+	for place, text := range changed {
+		if got, err := withNotes(text, all); err == nil && strings.Contains(got, prose) {
+			t.Errorf("%q: the page keeps a note that the list lacks", place)
+		}
+	}
+}
+
 func TestTheListOfLossesIsClosed(t *testing.T) {
 	const first, line = "loss: **SIGHUP no longer stops a node.**", "  commands defaults in 256 MiB: + limits.max_live_readers = 5471\n"
 	text := readFile(t, filepath.Join(harness.Root(t), differencesFile))
@@ -208,6 +251,8 @@ func TestTheListOfLossesIsClosed(t *testing.T) {
 	}{
 		"new loss":              {text + "loss: It fails.\n  live read: - x\n", false},
 		"new loss of 0.3.0":     {replace(first, "loss: It fails.\n"+first), false},
+		"new step":              {text + "step: Change it.\n  live read: - x\n", false},
+		"loss as an old note":   {replace(first, "correction: It fails.\n"+first), false},
 		"swapped loss":          {regexp.MustCompile(regexp.QuoteMeta(first)+".*").ReplaceAllString(text, "loss: It fails."), false},
 		"further sentence":      {replace(first, first+" Nor does SIGINT."), false},
 		"further line":          {replace(line, line+"  live read: - x\n"), false},
@@ -220,7 +265,7 @@ func TestTheListOfLossesIsClosed(t *testing.T) {
 		if err != nil || change.text == text {
 			t.Fatalf("%s: got %v, want a valid list with a change", name, err)
 		}
-		if got := digestOfLosses(notes) == lossesDigest; got != change.isAllowed {
+		if got := digestOfLosses(notes) == closedDigest; got != change.isAllowed {
 			t.Errorf("%s: is allowed: %t, want %t", name, got, change.isAllowed)
 		}
 	}
