@@ -14,7 +14,7 @@ BUILD_FLAGS := -trimpath -vet=off
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-.PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
+.PHONY: help build dev cluster chat docs check test test-all test-tools promises newest chaos soak mutants fuzz
 .PHONY: image release bench bench-limits bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
 help: ## list the targets
@@ -223,6 +223,9 @@ test-release: build ##   the files of a release
 
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises')
+
+newest: build ## run the tests of both packages with the newest versions of the frameworks, in a copy of the checkout
+	@test/newest.sh python; status=$$?; test/newest.sh javascript && exit $$status
 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)

@@ -44,6 +44,7 @@ import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { guarded } from "./shared.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "../chats/browser/chat-list.ts"
@@ -583,6 +584,7 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
  * `prefix`, `ttlSeconds`, `leaseSeconds`, `waitUntil`, `onError` and `storedOnly`.
  */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
+  warnIfUntested("ai")
   checkOptions(options)
   checkPollSeconds(options)
   const scope = new ChatScope(mainstem, options)

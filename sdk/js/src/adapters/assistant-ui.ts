@@ -14,6 +14,7 @@ import { settleHere, stopAnswer } from "./recording.ts"
 import type { AnswerOptions, BackgroundOptions, DeliveryOptions } from "./options.ts"
 import { elect, entriesFrom, failForUser, forUser, guarded, prefixOf, ttlOf } from "./shared.ts"
 import { incompleteText } from "./texts.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"
@@ -59,6 +60,7 @@ const isError = (message: Message): message is { error: string } =>
  * [options of all adapters](#options-of-all-adapters), except `waitUntil`.
  */
 export function createResumableStreamStore(mainstem: Mainstem, options: StoreOptions = {}): MainstemStreamStore {
+  warnIfUntested("assistant-stream")
   const nameOf = (streamId: string) => prefixOf(options, "assistant-ui/") + path`${streamId}`
   const producers = new Map<string, Producer>()
   const stopped = new WeakSet<ResumableStreamLease>()

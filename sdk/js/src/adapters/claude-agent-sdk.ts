@@ -11,6 +11,7 @@ import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { copyOf, type Items, type SessionOptions, Sessions, type State } from "./sessions/items.ts"
 import { digestOf, isHash, segmentOf } from "./sessions/names.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export type { SessionOptions }
 
@@ -31,6 +32,7 @@ export class ClaudeSessionStore implements SessionStore {
   readonly #failed = new Map<string, { text: string; salt: string }>()
 
   constructor(mainstem: Mainstem, { prefix = "claude-sessions/", ttlSeconds }: SessionOptions = {}) {
+    warnIfUntested("@anthropic-ai/claude-agent-sdk")
     this.#mainstem = mainstem
     this.#sessions = new Sessions(mainstem, prefix, ttlSeconds)
   }

@@ -24,6 +24,7 @@ import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
 import type { AnswerOptions, DeliveryOptions } from "./options.ts"
 import { entriesOf, failForUser, forUser, numbered, prefixOf, report, ttlOf } from "./shared.ts"
 import { incompleteText } from "./texts.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { newId } from "./new-ids.ts"
@@ -105,6 +106,7 @@ export class MainstemPubSub extends PubSub {
 
   constructor(mainstem: Mainstem, options: MainstemPubSubOptions = {}) {
     super()
+    warnIfUntested("@mastra/core")
     this.#mainstem = mainstem
     this.#options = { ...options, ttlSeconds: options.ttlSeconds === undefined ? 7 * 86_400 : options.ttlSeconds }
     this.#others = options.others ?? new EventEmitterPubSub()

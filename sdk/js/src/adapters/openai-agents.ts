@@ -4,6 +4,7 @@ import { ConflictError, InvalidRequestError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { copyOf, type SessionOptions, Sessions } from "./sessions/items.ts"
 import { checkKey, digestOf } from "./sessions/names.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export type { SessionOptions }
 
@@ -26,6 +27,7 @@ export class OpenAISession implements Session {
   readonly #keys: [string]
 
   constructor(mainstem: Mainstem, sessionId: string, { prefix = "openai-sessions/", ttlSeconds }: SessionOptions = {}) {
+    warnIfUntested("@openai/agents")
     // With a missing ID, all conversations would share one session.
     if (!checkKey(sessionId)) throw new InvalidRequestError("sessionId is empty. Pass the ID of the conversation.")
     this.#sessions = new Sessions(mainstem, prefix, ttlSeconds)

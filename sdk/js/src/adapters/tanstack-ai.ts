@@ -23,6 +23,7 @@ import {
   ttlOf,
 } from "./shared.ts"
 import { incompleteText } from "./texts.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
@@ -67,6 +68,7 @@ export function mainstemStream(
   source: Request | { runId: string; offset?: string | null },
   options: RunOptions = {},
 ): Run {
+  warnIfUntested("@tanstack/ai")
   const given = "headers" in source ? identify(source) : source
   const resumeOffset = given.offset ?? null
   const runId = given.runId ?? (resumeOffset && parseOffset(resumeOffset).runId) ?? crypto.randomUUID()

@@ -11,6 +11,7 @@ import { type CreateOptions, leaseHeaders } from "../writer.ts"
 import type { StorageOptions } from "./options.ts"
 import { entriesOf, forUser, numbered, prefixOf, stopOrPrevent } from "./shared.ts"
 import { incompleteText } from "./texts.ts"
+import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
@@ -41,6 +42,7 @@ class IncompleteError extends MainstemError {}
 
 /** Returns the `streams` of a world. Its options are `prefix`, `ttlSeconds` and `idleSeconds`. */
 export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}): Streamer["streams"] {
+  warnIfUntested("@workflow/world")
   const folderOf = (runId: string) => prefixOf(options, "workflow/") + path`${runId}/`
   const nameOf = (runId: string, name: string) => folderOf(runId) + path`${name}`
   const lease = leaseHeaders({ leaseSeconds: options.idleSeconds ?? 0, will: { error: incompleteText } })

@@ -15,6 +15,7 @@ from packaging.requirements import Requirement
 from test_manual import PROGRAM, localized, run
 
 import mainstem
+from mainstem.frameworks._versions import TESTED
 
 from cluster import ROOT, Cluster
 
@@ -82,7 +83,10 @@ def test_manual_and_extras_name_the_tested_versions() -> None:
         assert installed.startswith(f"{version}."), name
         own = [one for one in requirements if one.name == name and one.marker.evaluate({"extra": extra})]
         assert all(installed in one.specifier for one in own), name
-        assert not extra or any(f">={version}" in str(one.specifier) for one in own), name
+        if extra:
+            *first, last = TESTED[name]
+            assert [*first, last] == [*map(int, version.split("."))][: 2 if version.startswith("0.") else 1], name
+            assert any(f"<{'.'.join(map(str, [*first, last + 1]))}," in str(one.specifier) for one in own), name
 
 
 def test_each_module_can_be_imported() -> None:

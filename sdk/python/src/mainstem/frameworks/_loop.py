@@ -28,6 +28,7 @@ from typing import Any, TypeVar
 
 from .. import ModelRun
 from .._chats.run.memory import CanTake, Messages, Step
+from ._versions import warn_if_untested
 
 __all__ = ["Loop", "Step"]
 
@@ -41,6 +42,7 @@ class Loop:
         With `starts_tools`, the adapter calls `start_tool` before each tool. A crash before the first one then drops
         the call of the model whole, and no call counts as unknown that has never started.
         """
+        warn_if_untested("pydantic-ai-slim" if framework == "pydantic-ai" else framework)
         self._starts_tools = starts_tools
         self._run = run
         self._call = run._call

@@ -14,6 +14,7 @@ from .._client import Mainstem
 from .._messages import decode, encode
 from .._reader import StreamEntry
 from ..errors import InvalidRequestError, MainstemError
+from ..frameworks._versions import warn_if_untested
 from ._items import Items, add, check_options, copy_of
 from ._names import folder_of, is_hash, segment_of
 
@@ -47,6 +48,7 @@ class ClaudeSessionStore:
     def __init__(self, mainstem: Mainstem, *, prefix: str = "claude-sessions/", ttl_seconds: int | None = None) -> None:
         from claude_agent_sdk import fold_session_summary
 
+        warn_if_untested("claude-agent-sdk")
         self._ttl_seconds = check_options(mainstem, ttl_seconds)
         self._mainstem = mainstem
         self._prefix = folder_of(prefix)

@@ -6,6 +6,7 @@ from typing import Any
 from .._chats.log.log import Log
 from .._client import Mainstem
 from ..errors import InvalidRequestError
+from ..frameworks._versions import warn_if_untested
 from ._items import Items, add, check_options, copy_of, last_entries
 from ._names import folder_of, segment_of
 
@@ -41,6 +42,7 @@ class OpenAISession:
         ttl_seconds: int | None = None,
         session_settings: Any = None,
     ) -> None:
+        warn_if_untested("openai-agents")
         ttl_seconds = check_options(mainstem, ttl_seconds)
         # With a missing ID, all conversations would share one session.
         if session_id == "":
