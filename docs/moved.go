@@ -20,6 +20,9 @@ var movedSections = map[string]map[string]string{
 		"heavy-users": "benchmarks.md",
 		"long-run":    "benchmarks.md",
 	},
+	"chat-behaviour.md": {
+		"what-differs-from-the-framework-alone": "chat-behaviour.md#what-a-later-attempt-gets",
+	},
 	"guides/ai.md": {
 		"resume-and-stop-an-answer": "older-interfaces.md#resume-and-stop-an-answer",
 	},
@@ -71,6 +74,9 @@ var movedSections = map[string]map[string]string{
 	},
 	"python-chats.md": {
 		"jobs-from-version-020": "older-interfaces.md#jobs-from-version-020",
+	},
+	"releases.md": {
+		"other-changes": "releases.md#from-020",
 	},
 }
 

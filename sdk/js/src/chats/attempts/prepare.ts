@@ -1,7 +1,9 @@
 // `run.prepare` for an attempt: the options with which `streamText` keeps the order of steps.ts.
 import type { StopCondition, ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
-import { type Execute, type Prepared, type PrepareOptions, withExecute } from "../run/prepare.ts"
+import { nameOf } from "../format/results.ts"
+import { type Execute, type Prepared, type PrepareOptions, withFields } from "../run/prepare.ts"
+import { callsOfModel } from "./earlier-steps.ts"
 import type { ModelRetry } from "./model-retry.ts"
 import { Position, type StepOptions } from "./position.ts"
 import { modelOf, Repetition } from "./repetition.ts"
@@ -16,8 +18,7 @@ export async function prepare<T extends ToolSet>(
 ): Promise<Prepared<T>> {
   const toolOf = (call: Call) =>
     Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
-  const waits = (call: Call) => !!toolOf(call)?.execute
-  await steps.onPrepare(waits)
+  await steps.onPrepare(toolOf)
   const repetition = new Repetition(steps, messages, onError)
   const { interrupted, unstarted } = steps.kept
   for (const call of [...interrupted, ...unstarted]) {
@@ -39,7 +40,7 @@ export async function prepare<T extends ToolSet>(
   const prepareStep: Prepared<T>["prepareStep"] = async (step) => {
     await steps.settle()
     await position.noteLast(step.steps)
-    if (!(await steps.onStep(waits, step.steps.length > position.hidden))) return lastStep(step)
+    if (!(await steps.onStep(toolOf, step.steps.length > position.hidden))) return lastStep(step)
     const merged = repetition.merge(step.messages)
     const repeating = repetition.takeStep(step)
     if (repeating) {
@@ -60,12 +61,32 @@ export async function prepare<T extends ToolSet>(
   }
   return {
     tools: Object.fromEntries(
-      Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start, abortSignal)]),
+      Object.entries(await withFoundTools(tools, steps, onError)).map(([name, tool]) => [
+        name,
+        waiting(name, tool, start, abortSignal),
+      ]),
     ) as T,
     messages,
     abortSignal,
     prepareStep,
     ...(own.stopWhen && { stopWhen }),
+  }
+}
+
+// The AI SDK keeps what `toolSearch` has found only in memory. The results of the earlier searches have the names.
+async function withFoundTools(tools: ToolSet, steps: Steps, onError: (error: unknown) => void): Promise<ToolSet> {
+  const searches = Object.keys(tools).filter((name) => Symbol.for("vercel.ai.toolSearch") in tools[name]!)
+  const parts = searches.length ? callsOfModel(...(await steps.position())).flat() : []
+  if (parts.length && Object.values(tools).some((tool) => "experimental_toolCaller" in tool))
+    onError(new Error("This attempt lacks the tools that a search within code has found. The model must search again."))
+  const found = parts.flatMap((part) => {
+    const isSearch = "output" in part && searches.includes(nameOf(part))
+    return (isSearch && (part.output as { tools?: { name: string }[] } | undefined)?.tools) || []
+  })
+  const names = found.map(({ name }) => name).filter((name) => Object.hasOwn(tools, name))
+  return {
+    ...tools,
+    ...Object.fromEntries(names.map((name) => [name, withFields(tools[name]!, { deferLoading: false })])),
   }
 }
 
@@ -94,7 +115,7 @@ function waiting(
     return outputOf(execute(input, options), signal)
   }
   const value = Object.prototype.toString.call(tool.execute) === "[object AsyncGeneratorFunction]" ? streaming : plain
-  return withExecute(tool, value)
+  return withFields(tool, { execute: value })
 }
 
 // `signal` is that of the run. After a timeout of the tool, the AI SDK takes its last output as the result.

@@ -15,6 +15,7 @@ import type { StartRecord } from "../format/starts.ts"
 import type { Turn } from "../run/turn.ts"
 import { Boundaries } from "./boundaries.ts"
 
+type ToolOf = (call: Call) => { execute?: unknown } | undefined
 type OwnRecord = StartRecord | { mainstem: "saved" } | ({ mainstem: "step"; number: number } & StepNote)
 
 /** Returns the calls of a message that its user has approved, and that have no result. */
@@ -54,11 +55,12 @@ export class Steps {
   readonly #boundaries = new Boundaries()
   // The tools wait for the store by themselves.
   #isPrepared = false
-  // Reports whether the tool of a call waits. It exists if the loop of the AI SDK asks here for each step.
-  #waits: ((call: Call) => boolean) | undefined
+  // Returns the prepared tool of a call. It exists if the loop of the AI SDK asks here for each step.
+  #toolOf: ToolOf | undefined
   // The approved calls of the continued message that are not held yet.
   #approved: Call[] = []
-  readonly #held = new Set<string>()
+  // The held calls, and whether their tools run in a browser.
+  readonly #held = new Map<string, boolean>()
   // The calls that have the record "started", and whose tools still wait for the store.
   readonly #starting = new Set<string>()
   // A tool has started in the current step.
@@ -103,7 +105,7 @@ export class Steps {
 
   /** The number of events so far, if a source without `prepareStep` has ended a step and has begun no other one. */
   get rest(): number | undefined {
-    return !this.#waits && !this.#calls.size && this.#boundaries.isAtRest ? this.#pump.count : undefined
+    return !this.#toolOf && !this.#calls.size && this.#boundaries.isAtRest ? this.#pump.count : undefined
   }
 
   /** The calls whose tools can be running. */
@@ -187,18 +189,18 @@ export class Steps {
   }
 
   /** Takes note that some tools wait for the store, and holds their approved calls. */
-  async onPrepare(waits: (call: Call) => boolean): Promise<void> {
+  async onPrepare(toolOf: ToolOf): Promise<void> {
     this.#isPrepared = true
     const calls = this.#approved
       .splice(0)
-      .filter((call) => waits(call) && this.#calls.get(call.toolCallId) === "stored")
+      .filter((call) => toolOf(call)?.execute && this.#calls.get(call.toolCallId) === "stored")
     for (const { toolCallId } of calls) await this.#add({ mainstem: "held", toolCallId })
     if (calls.length) await this.stored()
   }
 
   /** Is called when the loop asks for a step. It returns `false` if the attempt has ended, or leaves the run now. */
-  async onStep(waits: (call: Call) => boolean, followsStep: boolean): Promise<boolean> {
-    this.#waits = waits
+  async onStep(toolOf: ToolOf, followsStep: boolean): Promise<boolean> {
+    this.#toolOf = toolOf
     if (this.#isHalted) return false
     // A step in which no tool has run stays only with the record "saved".
     if (followsStep && !this.#hasStartedTool) {
@@ -228,7 +230,9 @@ export class Steps {
       // The record keeps the call of the model, so it must follow all events of that call.
       if (this.#held.delete(toolCallId)) await this.#drain()
       if (!this.kept.interrupted.some((call) => call.toolCallId === toolCallId)) this.#starting.add(toolCallId)
-      await this.#add({ mainstem: "started", toolCallId })
+      // A tab can have started its tools of this response too.
+      const ofBrowser = [...this.#held].flatMap(([id, isOfBrowser]) => (isOfBrowser && this.#held.delete(id) ? id : []))
+      for (const id of [toolCallId, ...ofBrowser]) await this.#add({ mainstem: "started", toolCallId: id })
       await this.#flush()
       this.#starting.delete(toolCallId)
       return this.#throwIfEnded()
@@ -310,7 +314,7 @@ export class Steps {
   // Without `prepareStep`, only the first event of a step shows that the loop goes on.
   #isDueToLeave(event: UIMessageChunk): boolean {
     const followsStep = this.#boundaries.add(event)
-    return followsStep && !this.#waits && this.#owner.isLeaving()
+    return followsStep && !this.#toolOf && this.#owner.isLeaving()
   }
 
   async #leavesBefore(event: UIMessageChunk): Promise<boolean> {
@@ -388,7 +392,7 @@ export class Steps {
       return []
     }
     if (this.#holds(event)) {
-      this.#held.add(event.toolCallId)
+      this.#held.set(event.toolCallId, event.type === "tool-input-available" && !this.#toolOf!(event)!.execute)
       return [{ mainstem: "held", toolCallId: event.toolCallId } as unknown as UIMessageChunk, event]
     }
     if (event.type !== "start") return [event]
@@ -398,10 +402,10 @@ export class Steps {
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
   }
 
-  // No tool runs for an invalid call.
-  #holds(event: UIMessageChunk): event is UIMessageChunk & { toolCallId: string } {
-    if (!this.#waits) return false
-    return event.type === "tool-input-error" || (event.type === "tool-input-available" && this.#waits(event))
+  // No tool runs for an invalid call. That of a browser is held too, or a crash would keep half a response.
+  #holds(event: UIMessageChunk): event is Extract<UIMessageChunk, { type: `tool-input-${"available" | "error"}` }> {
+    if (!this.#toolOf) return false
+    return event.type === "tool-input-error" || (event.type === "tool-input-available" && !!this.#toolOf(event))
   }
 
   async #store(event: UIMessageChunk): Promise<void> {

@@ -6,7 +6,7 @@ import { answerTimes } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import type { Late } from "../format/open-calls.ts"
 import { endedCallOf } from "../format/progress.ts"
-import { type Execute, withExecute } from "./prepare.ts"
+import { type Execute, withFields } from "./prepare.ts"
 
 export class LateResults {
   /** The approved calls of the message that the run continues. */
@@ -43,7 +43,7 @@ export class LateResults {
         this.#add(output.then(keep))
         return output
       }
-      return [name, withExecute(tool, reporting)]
+      return [name, withFields(tool, { execute: reporting })]
     })
     return Object.fromEntries(watched) as T
   }

@@ -1,5 +1,6 @@
 // The function of the application that answers, and its arguments.
 import type { TextStreamPart, ToolSet, UIMessage, UIMessageChunk } from "ai"
+import * as ai from "ai"
 import type { Recording } from "../../adapters/recording.ts"
 import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared.ts"
 import { noop } from "../../streams.ts"
@@ -20,6 +21,11 @@ import type { Turn } from "./turn.ts"
 
 /** The result of `streamText`, or the chunks of a UI message. */
 export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
+
+interface Result {
+  toUIMessageStream?: (options?: object) => Source<UIMessageChunk>
+  stream?: ReadableStream<TextStreamPart<ToolSet>>
+}
 
 /** The answer for which `generate` is called. */
 export interface RunningAnswer {
@@ -98,8 +104,8 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
    * [your own loop](#tools-in-your-own-loop). A tool that yields its results has no late result, because its
    * last one can be a fragment. Any other tool should throw if the abort has cut its work.
    *
-   * The prompt of a later attempt [differs in a few details](#what-the-stored-answer-changes) from that of
-   * the AI SDK alone.
+   * A later attempt gets the messages and the steps, but
+   * [not all state of the loop](chat-behaviour.md#what-a-later-attempt-gets).
    */
   prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
 }
@@ -138,7 +144,7 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
     async start(onError) {
       onCall()
       const answer = await generate(signal, ...loaded)
-      const isOfFramework = "toUIMessageStream" in answer
+      const isOfFramework = isResult(answer)
       const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
       const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
       return { ...turn.withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source), isOfFramework }
@@ -148,17 +154,18 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
   return withFewerPreviews(source ?? sourceOf([]), onCall)
 }
 
+function isResult(answer: Answer): answer is Exclude<Answer, Source<unknown>> {
+  return "toUIMessageStream" in answer || ("stream" in answer && "consumeStream" in answer)
+}
+
 // `messageMetadata` gets each part. The option `onError` would also replace the texts that the user and the model get.
-function chunksOf(
-  result: Exclude<Answer, Source<unknown>>,
-  onError?: (error: unknown) => void,
-): Source<UIMessageChunk> {
-  if (!onError) return result.toUIMessageStream()
+function chunksOf(result: Result, onError?: (error: unknown) => void): Source<UIMessageChunk> {
   const messageMetadata = ({ part }: { part: TextStreamPart<ToolSet> }) =>
-    part.type === "error" ? onError(part.error) : undefined
-  return (result as { toUIMessageStream: (options: object) => Source<UIMessageChunk> }).toUIMessageStream({
-    messageMetadata,
-  })
+    part.type === "error" ? onError!(part.error) : undefined
+  const options = onError && { messageMetadata }
+  // Version 7 deprecates the method. Versions 5 and 6 lack the function, whose import would fail their builds.
+  if (result.toUIMessageStream) return result.toUIMessageStream(options)
+  return Reflect.get(ai, "toUIMessageStream")({ stream: result.stream!, ...options })
 }
 
 // Waits for a read that the model needs. If the nodes are away, the next attempt repeats it.

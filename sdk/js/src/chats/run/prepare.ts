@@ -141,9 +141,12 @@ function withDenials(message: ModelMessage): ModelMessage {
   return { ...message, content }
 }
 
-/** Returns a tool with another function. It keeps the getters and the class of the tool. */
-export function withExecute(tool: ToolSet[string], value: Execute): ToolSet[string] {
-  const properties = { ...Object.getOwnPropertyDescriptors(tool), execute: { value, enumerable: true, writable: true } }
+/** Returns a tool with other fields. It keeps the getters and the class of the tool. */
+export function withFields(
+  tool: ToolSet[string],
+  fields: { execute?: Execute; deferLoading?: false },
+): ToolSet[string] {
+  const properties = { ...Object.getOwnPropertyDescriptors(tool), ...Object.getOwnPropertyDescriptors(fields) }
   return Object.create(Object.getPrototypeOf(tool) as object, properties) as ToolSet[string]
 }
 

@@ -62,23 +62,20 @@ async def stream(
     Approvals work only for function tools. If a hosted tool or an agent within a tool asks for one, the answer
     fails. The browser gets the calls of function tools and handoffs, but not those of hosted tools.
 
-    In later turns, the model gets the items that a `Session` would have, with reasoning and hosted tools. Another
-    model gets only their texts, calls and results. A model does not get a text or a result that a guardrail has
-    refused. The browser has got such a text already, and keeps it in the failed answer.
+    In later turns, the model gets the SDK's own items, with reasoning and hosted tools. Another model gets only their
+    texts, calls and results. A model does not get a text or a result that a guardrail has refused. The browser has got
+    such a text already, and keeps it in the failed answer.
 
     Later turns lack reasoning without `encrypted_content` after 29 days, because OpenAI would refuse the reference.
-    With `store=False`, they lack it at once. They keep some calls that a `Session` would forget, although they have
-    run. These are the calls with a reused ID, and the calls of a step in which a tool has raised an exception.
+    With `store=False`, they lack it at once.
 
     At a stop, the outcome of a tool in a thread is unknown if an async tool with `failure_error_function=None` runs
     beside it. The SDK can cancel such a tool only together with its whole step.
 
-    In a [run that continues](#runs-that-continue), these details differ:
-
-    - The context is not stored. So `usage` begins anew in each attempt, and `on_agent_start` is called again.
-    - After a crash in the first step, parallel input guardrails run again, because their verdict can have been open.
-    - A function in `tool_use_behavior` gets the results from before a crash or an approval in the form that the LLM
-      gets. If it then raises an exception, the loop goes on.
+    A later attempt [lacks the context](chat-behaviour.md#what-a-later-attempt-gets), and calls `on_agent_start` again.
+    After a crash in the first step, parallel input guardrails run again, because their verdict can have been open.
+    A function in `tool_use_behavior` gets the results from before a crash or an approval in the form that the LLM
+    gets. If it then raises an exception, the loop goes on.
 
     Args:
         run_config: The configuration for the run of the agent.
