@@ -1,10 +1,19 @@
-// The table of user messages. sdk/python/tests/public/asgi/test_browser_input.py sends its cases to both packages.
+// The check of user messages. sdk/python/tests/public/asgi/test_browser_input.py sends the shared cases to both packages.
 import assert from "node:assert/strict"
 import { readdirSync, readFileSync } from "node:fs"
 import { describe, it } from "node:test"
 import ts from "typescript"
 import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
-import { table } from "../src/chats/format/input/user-message.ts"
+
+// What the check was written for. A further field or part can name a file at a provider.
+const known: Record<string, string[]> = {
+  message: ["id", "role", "metadata", "parts"],
+  text: ["text", "state", "providerMetadata"],
+  file: ["url", "mediaType", "filename", "providerMetadata", "providerReference"],
+  "data-*": ["id", "data"],
+}
+const ignoredParts = ["custom", "source-document", "source-url", "step-start"]
+const answerParts = ["tool-*", "dynamic-tool", "reasoning", "reasoning-file"]
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8")
 const typesOf = (name: string) =>
@@ -13,7 +22,7 @@ const typesOf = (name: string) =>
     .map((file) => read(`../node_modules/${name}/dist/${file}`))
     .find((text) => text.includes("type UIMessagePart<"))!
 
-/** Returns the parts and the fields of a message in the declarations of the AI SDK that the table lacks. */
+/** Returns the parts and the fields of a message in the declarations of the AI SDK that are not known. */
 function missingIn(declarations: string): string[] {
   const { statements } = ts.createSourceFile("index.d.ts", declarations, ts.ScriptTarget.Latest, true)
   const named = statements.filter((one) => ts.isTypeAliasDeclaration(one) || ts.isInterfaceDeclaration(one))
@@ -26,28 +35,24 @@ function missingIn(declarations: string): string[] {
     const target = named.find((one) => one.name.text === name?.getText())
     return [...(target ? [target] : []), ...node.getChildren()].flatMap(fieldsOf)
   }
-  const lacking = (owner: string, fields: ts.PropertySignature[], rules: object) =>
+  const lacking = (owner: string, fields: ts.PropertySignature[]) =>
     fields
       .map(({ name }) => name.getText())
-      .filter((name) => name !== "type" && !(name in rules) && !(`${name}?` in rules))
+      .filter((name) => name !== "type" && !known[owner]!.includes(name))
       .map((name) => `${owner}.${name}`)
   const union = (find("UIMessagePart") as ts.TypeAliasDeclaration).type as ts.UnionTypeNode
   const ofParts = union.types.flatMap((part) => {
     const fields = fieldsOf(part)
     const literal = fields.find(({ name }) => name.getText() === "type")!.type!.getText()
     const type = literal.slice(1, -1).replace(/\$\{.*/, "*")
-    if ([...table.ignoredParts, ...table.answerParts].includes(type)) return []
-    return type in table.parts ? lacking(type, fields, table.parts[type] as object) : [type]
+    if ([...ignoredParts, ...answerParts].includes(type)) return []
+    return type in known ? lacking(type, fields) : [type]
   })
-  return [...lacking("message", fieldsOf(find("UIMessage")), table.message), ...ofParts]
+  return [...lacking("message", fieldsOf(find("UIMessage"))), ...ofParts]
 }
 
-describe("the table of user messages", () => {
-  it("is that of both packages", () => {
-    assert.deepEqual(table, (JSON.parse(read("../../user-messages.json")) as { table: unknown }).table)
-  })
-
-  it("has each part and field of the AI SDK", () => {
+describe("the check of user messages", () => {
+  it("knows each part and field of the AI SDK", () => {
     for (const name of ["ai", "ai-6", "ai-5"]) assert.deepEqual(missingIn(typesOf(name)), [], name)
   })
 

@@ -1,25 +1,19 @@
-"""The table of user messages. public/asgi/test_browser_input.py sends its cases to both packages."""
+"""The check of user messages. public/asgi/test_browser_input.py sends the shared cases to both packages."""
 
 import base64
 import inspect
-import json
 import tracemalloc
-from pathlib import Path
 
 from mainstem._chats.format.input.file_urls import data_url_of
-from mainstem._chats.format.input.user_message import TABLE
+from mainstem._chats.format.input.user_message import REMOVED_PARTS
 
 
-def test_table_is_that_of_both_packages() -> None:
-    assert json.loads((Path(__file__).parents[3] / "user-messages.json").read_text())["table"] == TABLE
-
-
-def test_table_has_each_data_part_that_pydantic_ai_reads_in_a_user_message() -> None:
+def test_check_removes_each_data_part_that_pydantic_ai_reads_in_a_user_message() -> None:
     from pydantic_ai.ui.vercel_ai import _adapter
 
     source = inspect.getsource(_adapter._load_user_data_part)
     read = {value for name, value in vars(_adapter).items() if name.endswith("_DATA_TYPE") and name in source}
-    assert read == set(TABLE["removedParts"])
+    assert read and all(map(REMOVED_PARTS.fullmatch, read))
 
 
 def test_escapes_of_a_data_url_need_little_memory() -> None:

@@ -47,7 +47,9 @@ def blocks_of(parts: list[Json], text_type: str, block_of: Callable[[Json], Json
     blocks = []
     for part in parts:
         if part["type"] == "file":
-            blocks.append(block_of(part) or {"type": text_type, "text": _text_of_file(part)})
+            # A provider cannot load a file by a key of the application.
+            block = block_of(part) if re.match(r"[\w+.-]+:", str(part.get("url"))) else None
+            blocks.append(block or {"type": text_type, "text": _text_of_file(part)})
         elif part["type"] == "text" and part.get("text", "").strip():
             blocks.append({"type": text_type, "text": part["text"]})
     return blocks

@@ -236,7 +236,8 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
     for message in _with_decisions_apart(prompt_of([dict(one) for one in messages])):
         parts = []
-        for part in content_of(message["parts"]) if message["role"] == "user" else message["parts"]:
+        is_user = message["role"] == "user"
+        for part in [{**one, "state": None} for one in content_of(message["parts"])] if is_user else message["parts"]:
             with suppress(ValidationError):
                 parts.append(_PART.validate_python(_with_files(_with_denial(part, "approval")), extra="ignore"))
         converted.append(

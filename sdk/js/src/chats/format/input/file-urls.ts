@@ -3,19 +3,30 @@ import { toBase64 } from "../../../base64.ts"
 import { inUtf8 } from "./charsets.ts"
 import { bytesOf, hashOf, referenceOf } from "../file-parts.ts"
 
-const defaultPrefixes = ["http://", "https://", "/"]
-const urlLengthMax = 16_384
-const spaces = [0x20, 0x09, 0x0d, 0x0a]
-// A parser of URLs removes control characters, and then resolves the segment "..".
-// eslint-disable-next-line no-control-regex
-const leavesPrefix = /[\x00-\x1f]|^[^?#]*[/\\](\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)|\p{Surrogate}/iu
+/** The option `fileUrls`. */
+export type FileUrls = readonly string[] | undefined
 
-/** Reports whether a URL refers to a file of the chat, or begins with a prefix of the option `fileUrls`. */
-export function isPermittedUrl(url: string, prefixes: readonly string[] = defaultPrefixes): boolean {
-  if (url.length > urlLengthMax) return false
+const spaces = [0x20, 0x09, 0x0d, 0x0a]
+// A provider resolves these with the rights of the application, or they are invalid forms of what the package reads.
+const closedSchemes =
+  /^(s3[an]?|gs|gcs|r2|oss|cos|tos|obs|oci|az|azure|abfss?|wasbs?|arn|ms|mm_file|fileid|file|blob|ftp|data|mainstem-file):/i
+// The IDs of files at OpenAI, Azure and Gemini, which converters take in place of a URL.
+const closedIds = /^((file|assistant)-[^./]*|files\/[a-z\d]{12})$/
+// A parser of URLs removes spaces and control characters, and then resolves the segment "..".
+// eslint-disable-next-line no-control-regex
+const leavesPrefix = /^ |[\x00-\x1f]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)|\p{Surrogate}/iu
+
+/** Reports whether a URL refers to a file of the chat, or the option `fileUrls` permits it. */
+export function isPermittedUrl(url: string, fileUrls: FileUrls): boolean {
   const hash = hashOf(url)
   if (hash && url === referenceOf(hash)) return true
-  return prefixes.some((prefix) => url.startsWith(prefix)) && !leavesPrefix.test(url)
+  if (!url || leavesPrefix.test(url)) return false
+  return fileUrls ? fileUrls.some((prefix) => url.startsWith(prefix)) : !closedSchemes.test(url) && !closedIds.test(url)
+}
+
+/** Reports whether a browser may name the files in the application's account at a provider. */
+export function permitsReferences(fileUrls: FileUrls): boolean {
+  return !!fileUrls?.includes("providerReference")
 }
 
 /** Reports whether a text can be a prefix in `fileUrls`. Without a slash after its host, it permits other hosts. */

@@ -3,11 +3,10 @@
 import type { FileUIPart, UIMessage } from "ai"
 import { type Fields, isFields } from "../fields.ts"
 import { isFile } from "../file-parts.ts"
-import { isPermittedUrl } from "./file-urls.ts"
-import { Flaw, readPart, table, wellFormed } from "./user-message.ts"
+import { type FileUrls, isPermittedUrl, permitsReferences } from "./file-urls.ts"
+import { depthMax, Flaw, readPart, wellFormed } from "./user-message.ts"
 
 type Part = UIMessage["parts"][number]
-type FileUrls = readonly string[] | undefined
 
 const omitted = { type: "text", text: "[A file is omitted, because its source is not permitted.]" } as const
 // The values by which the AI SDK and Pydantic AI know a file in the output of a tool.
@@ -47,8 +46,8 @@ function isKept(given: unknown, kept: unknown): boolean {
 function userParts(given: unknown[], fileUrls: FileUrls): Part[] {
   return given.flatMap((one): Part[] => {
     if (!isFields(one) || typeof one.type !== "string") return []
-    const part = readPart(one as Fields & { type: string }, { fileUrls, isStrict: false }) as Part | Flaw | undefined
-    if (part instanceof Flaw) return part.kind === "invalid" ? [] : [{ ...omitted }]
+    const part = readPart(one as Fields & { type: string }, fileUrls) as Part | Flaw | undefined
+    if (part instanceof Flaw) return part.isInvalid ? [] : [{ ...omitted }]
     return !part ? [] : [part.type === "file" && "url" in part ? withMediaType(part) : part]
   })
 }
@@ -64,7 +63,7 @@ function withMediaType(part: FileUIPart): FileUIPart {
 // The metadata of such a file has signatures, which its provider needs.
 function fileOfAnswer(given: FileUIPart, fileUrls: FileUrls): Part {
   const part = { ...given }
-  delete part.providerReference
+  if (!permitsReferences(fileUrls)) delete part.providerReference
   return isPermitted(part.url, fileUrls) ? part : { ...omitted }
 }
 
@@ -103,14 +102,14 @@ function outputOf(output: unknown, fileUrls: FileUrls): unknown {
 function valueOf(value: unknown, fileUrls: FileUrls, depth: number): unknown {
   if (typeof value === "string") return wellFormed(value)
   if (typeof value !== "object" || value === null || "toJSON" in Object(Object.getPrototypeOf(value))) return value
-  if (depth >= table.limits.depth) return null
+  if (depth >= depthMax) return null
   if (Array.isArray(value)) return value.map((one) => valueOf(one, fileUrls, depth + 1))
   const { type, kind, data, url } = value as Fields
   const names = [type, kind].filter((name) => typeof name === "string")
   const hasUrl = names.some((name) => namesUrl.test(name)) && url !== undefined
   const source = type === "file" && isFields(data) ? data : {}
   const isReference = names.some((name) => namesReference.test(name)) && referenceFields.some((field) => field in value)
-  if (isReference || source.type === "reference") return { ...omitted }
+  if ((isReference || source.type === "reference") && !permitsReferences(fileUrls)) return { ...omitted }
   if (isFetched(hasUrl ? url : source.type === "url" ? source.url : undefined, fileUrls)) return { ...omitted }
   const entries = Object.entries(value).filter(([key]) => !hasUrl || key !== "force_download")
   return Object.fromEntries(entries.map(([key, one]) => [wellFormed(key), valueOf(one, fileUrls, depth + 1)]))

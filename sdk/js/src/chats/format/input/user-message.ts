@@ -1,174 +1,64 @@
-// The table of the parts and fields of a user message, and the check of a new one. It equals the table in
-// sdk/user-messages.json. What the table lacks belongs to the application, and stays.
+// The check of a browser's user message. It covers the fields that the converters of both packages read, and those that
+// name a file at a provider. All else belongs to the application, and stays. sdk/user-messages.json has the cases.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../../errors.ts"
 import { type Fields, isFields } from "../fields.ts"
 import type { ChatsOptions } from "../options.ts"
-import { base64Of, dataUrlOf, isPermittedUrl } from "./file-urls.ts"
+import { base64Of, dataUrlOf, type FileUrls, isPermittedUrl, permitsReferences } from "./file-urls.ts"
 
-/**
- * "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in `named`. "url" is the URL of
- * a file. A "removed" field is left out, and a "refused" one makes its object invalid. A list has alternatives. An
- * object has fields: "?" marks the optional ones, and "*" stands for all others.
- */
-type Rule = string | Rule[] | { [field: string]: Rule }
+export const depthMax = 200
+const partsMax = 1000
+const lengthsMax = { mediaType: 255, filename: 1024 }
+// With these, a browser would control Pydantic AI.
+const removedParts = /^data-(compaction|(capability-load|model-settings|tool-availability)-delta)$/
+// The context of the store refuses these, because tabs would take them for the model's.
+const answerParts = /^tool-|^(dynamic-tool|reasoning|reasoning-file|steering-message)$/
+// The content of AG-UI, Anthropic and LangChain, and that of OpenAI, with the fields that lead to a file.
+const mediaParts = /^(image|audio|video|document|binary|container_upload)$/
+const mediaFields = /^(url|source)$/
+const openAiParts = /^((image|audio|video)_url|input_image|input_file|file)$/
+const openAiFields = /^(url|(image|audio|video|file)_url|file_data|file)$/
+const providerId = /^(file[-_]|assistant-|files\/)|:\/\//
+// The provider openaiCompatible copies its options over the part.
+const replacingOptions = ["type", "role", "content", "text", "file", "image_url", "video_url"]
 
-interface Table {
-  limits: { depth: number; parts: number }
-  message: Record<string, Rule>
-  /** The parts of the AI SDK that a model gets. */
-  parts: Record<string, Rule>
-  /** The content of AG-UI, OpenAI and Anthropic, which Python passes on. */
-  otherParts: Record<string, Rule>
-  /** The parts of the AI SDK that no converter reads in a user message. */
-  ignoredParts: string[]
-  /** With these, a browser would control Pydantic AI. */
-  removedParts: string[]
-  /** The context of the store refuses these, because tabs would take them for the model's. */
-  answerParts: string[]
-  named: Record<string, Rule>
-}
+/** A part has an invalid field, or a URL that is not permitted. */
+export class Flaw extends Error {
+  readonly isInvalid: boolean
 
-export const table: Table = {
-  limits: { depth: 200, parts: 1000 },
-  message: { id: "text:1024", role: "=user", "metadata?": "json", parts: "json" },
-  parts: {
-    text: {
-      text: "text",
-      "state?": ["=streaming", "=done"],
-      "providerMetadata?": "@providerMetadata",
-      "provider_metadata?": "removed",
-      "citations?": "json",
-      "cache_control?": "@cache",
-    },
-    file: {
-      url: "url",
-      "mediaType?": "text:255",
-      "filename?": "text:1024",
-      "providerMetadata?": "@providerMetadata",
-      "provider_metadata?": "removed",
-      "providerReference?": "removed",
-    },
-    "data-*": { "id?": "text:1024", "data?": "json" },
-  },
-  otherParts: {
-    image: "@media",
-    audio: "@media",
-    video: "@media",
-    document: "@media",
-    binary: { "mimeType?": "text:255", "url?": "url", "data?": "base64", "filename?": "text:1024" },
-    file: { file: { "file_id?": "refused", file_data: "url", "filename?": "text:1024" }, "file_id?": "refused" },
-    image_url: { "image_url?": "@link" },
-    audio_url: { "audio_url?": "@link" },
-    video_url: { "video_url?": "@link" },
-    input_audio: { input_audio: { data: "base64", format: "text:16" } },
-    input_text: { text: "text" },
-    input_image: { "file_id?": "refused", image_url: "url" },
-    input_file: { "file_id?": "refused", "file_data?": "url", "file_url?": "url", "filename?": "text:1024" },
-    container_upload: { "file_id?": "refused" },
-  },
-  ignoredParts: ["custom", "source-document", "source-url", "step-start"],
-  removedParts: [
-    "data-capability-load-delta",
-    "data-compaction",
-    "data-model-settings-delta",
-    "data-tool-availability-delta",
-  ],
-  answerParts: ["tool-*", "dynamic-tool", "reasoning", "reasoning-file", "steering-message"],
-  named: {
-    cache: { type: "=ephemeral", "ttl?": ["=5m", "=1h"] },
-    detail: ["=auto", "=low", "=high", "=original"],
-    media: {
-      "source?": [
-        { type: "=data", value: "base64", mimeType: "text:255" },
-        { type: "=url", value: "url", "url?": "url", "mimeType?": "text:255" },
-        { type: "=base64", data: "base64", media_type: "text:255", "value?": "refused" },
-        { type: "=text", data: "text", media_type: "=text/plain", "value?": "refused" },
-        { type: "=url", url: "url", "value?": "refused" },
-        { "type?": "refused", "value?": "refused" },
-        "text",
-      ],
-      "url?": "url",
-      "file_id?": "refused",
-      "source_type?": ["=base64", "=text", "=url"],
-      "metadata?": "@pydantic",
-    },
-    providerMetadata: {
-      "anthropic?": {
-        "cacheControl?": "@cache",
-        "citations?": { enabled: "boolean" },
-        "title?": "text:1024",
-        "context?": "text",
-      },
-      "bedrock?": { "cachePoint?": { type: "=default", "ttl?": ["=5m", "=1h"] }, "citations?": { enabled: "boolean" } },
-      "openai?": { "imageDetail?": "@detail" },
-      "openrouter?": { "cacheControl?": "@cache" },
-      "openaiCompatible?": {
-        "type?": "removed",
-        "role?": "removed",
-        "content?": "removed",
-        "text?": "removed",
-        "file?": "removed",
-        "image_url?": "removed",
-        "video_url?": "removed",
-      },
-      "pydantic_ai?": "@pydantic",
-      "*": {},
-    },
-    link: ["url", { url: "url" }],
-    pydantic: { "file_id?": "removed", "force_download?": "removed", "vendor_metadata?": {}, "filename?": "text:1024" },
-  },
-}
-
-/** The reason for which a value does not fit its rule. */
-export class Flaw {
-  readonly kind: "invalid" | "unpermitted"
-  field = ""
-
-  constructor(kind: Flaw["kind"]) {
-    this.kind = kind
+  constructor(field?: string) {
+    super(
+      field
+        ? `A part of the user message has an invalid ${field}. Send its type, such as a string, within its limit.`
+        : "A file of the message has a URL that is not permitted. Attach the file itself, or list the URL in fileUrls.",
+    )
+    this.isInvalid = !!field
   }
 }
 
-interface Reading {
-  fileUrls: readonly string[] | undefined
-  /** An invalid optional field is a flaw. Otherwise, it is left out. */
-  isStrict: boolean
-}
-
-/** Throws if a message that a browser has sent last is a user message that does not fit the table. */
+/** Throws if a message that a browser has sent last is a user message with a flaw. */
 export function checkUserMessage(
   message: UIMessage,
   { fileUrls, context }: Pick<ChatsOptions, "fileUrls" | "context">,
   isRevision: boolean,
 ): void {
   if (message.role !== "user") return
-  if (message.parts.length > table.limits.parts) {
-    throw new InvalidRequestError(`The user message has too many parts. Send at most ${table.limits.parts}.`)
+  if (message.parts.length > partsMax) {
+    throw new InvalidRequestError(`The user message has too many parts. Send at most ${partsMax}.`)
   }
   // A browser that supplies the context can also send whole answers.
   if (context === "store") checkAnswerParts(message)
   for (const part of message.parts) {
     if (!part.type) throw new InvalidRequestError("A part of the user message has no type. Give it one, such as text.")
-    const flaw = readPart(part, { fileUrls, isStrict: true })
-    if (!(flaw instanceof Flaw)) continue
-    if (flaw.kind === "invalid") {
-      throw new InvalidRequestError(
-        `A part of the user message has an invalid ${flaw.field}. Send its type, such as a string, within its limit.`,
-      )
-    }
+    const flaw = readPart(part, fileUrls, true)
     // An edit or a regeneration repeats the files of a stored message.
-    if (flaw.kind === "unpermitted" && !isRevision) {
-      throw new InvalidRequestError(
-        "A file of the message has a URL that is not permitted. Attach the file itself, or list the URL in fileUrls.",
-      )
-    }
+    if (flaw instanceof Flaw && (flaw.isInvalid || !isRevision)) throw new InvalidRequestError(flaw.message)
   }
 }
 
 /** Throws if a user message has a part that only a model makes. */
 export function checkAnswerParts({ role, parts }: UIMessage): void {
-  if (role === "user" && parts.some(isOfAnswer)) {
+  if (role === "user" && parts.some((part) => "toolCallId" in part || answerParts.test(part.type))) {
     throw new InvalidRequestError(
       "The user message has a part of an answer, such as a tool call. Send text, files and data.",
     )
@@ -184,21 +74,30 @@ export function checkJson(message: UIMessage): void {
     }
     // With a set, a message that contains itself cannot multiply.
     const owners = [...new Set(level.filter((value) => typeof value === "object" && value !== null))]
-    if (owners.length && depth >= table.limits.depth) {
+    if (owners.length && depth >= depthMax) {
       throw new InvalidRequestError(`A message exceeds a limit. Give it at most ${depth} levels of JSON.`)
     }
     level = owners.flatMap((owner) => Object.values(owner) as unknown[])
   }
 }
 
-/** Returns a part as a chat stores it, or `undefined` if it is removed. */
-export function readPart(part: Fields & { type: string }, reading: Reading): Fields | Flaw | undefined {
-  const { type } = part
-  if (table.removedParts.includes(type)) return undefined
-  const key = type.startsWith("data-") ? "data-*" : type
-  const isOther = !Object.hasOwn(table.parts, key) || (type === "file" && "file" in part && !("url" in part))
-  const rules = isOther ? table.otherParts : table.parts
-  return Object.hasOwn(rules, key) ? (read(part, rules[key]!, reading) as Fields | Flaw) : part
+/** Returns a part as a chat stores it, or `undefined` if it is removed. Unless `isStrict`, an invalid name is left out. */
+export function readPart(part: Fields & { type: string }, fileUrls: FileUrls, isStrict = false) {
+  const { type, text, file } = part
+  try {
+    if (removedParts.test(type)) return undefined
+    if (type === "text" && typeof text !== "string") return new Flaw("text")
+    if (type === "text") return withOptions({ ...part, text: wellFormed(text as string) }, fileUrls)
+    const isOfOpenAi = !("url" in part) && isFields(file) && ("file_data" in file || "file_id" in file)
+    if (type === "file" && !isOfOpenAi) return withOptions(fileOf(part, fileUrls, isStrict), fileUrls)
+    if (openAiParts.test(type)) return contentOf(part, openAiFields, fileUrls)
+    if (!mediaParts.test(type)) return part
+    const media = contentOf(part, mediaFields, fileUrls)
+    return isFields(part.metadata) ? { ...media, metadata: forPydanticAi(part.metadata, fileUrls) } : media
+  } catch (error) {
+    if (error instanceof Flaw) return error
+    throw error
+  }
 }
 
 /** Replaces each half of a surrogate pair that stands alone. The clients of providers cannot encode it. */
@@ -207,48 +106,63 @@ export function wellFormed(text: string): string {
   return new TextDecoder("utf-8", { ignoreBOM: true }).decode(new TextEncoder().encode(text))
 }
 
-function isOfAnswer(part: { type: string }): boolean {
-  return "toolCallId" in part || table.answerParts.includes(part.type.startsWith("tool-") ? "tool-*" : part.type)
+function fileOf(given: Fields, fileUrls: FileUrls, isStrict: boolean): Fields {
+  const file = without(given, permitsReferences(fileUrls) ? [] : ["providerReference"])
+  if (!isFields(file.providerReference) || file.url !== "") file.url = urlOf(file.url, "url", fileUrls)
+  for (const [field, lengthMax] of Object.entries(lengthsMax)) {
+    const value = file[field]
+    if (typeof value === "string" && value.length <= lengthMax) file[field] = wellFormed(value)
+    else if (isStrict && value !== undefined && value !== null) throw new Flaw(field)
+    else delete file[field]
+  }
+  return file
 }
 
-// Returns a value as a chat stores it, or its flaw.
-function read(value: unknown, rule: Rule, reading: Reading): unknown {
-  if (Array.isArray(rule)) {
-    const results = rule.map((one) => read(value, one, reading))
-    const flaws = results.filter((result) => result instanceof Flaw)
-    if (flaws.length < results.length) return results.find((result) => !(result instanceof Flaw))
-    return flaws.find(({ kind }) => kind !== "invalid") ?? flaws[0]
+function contentOf(given: Fields, leadsToFile: RegExp, fileUrls: FileUrls, depth = 0): Fields {
+  const content = { ...given }
+  const { type, value, data } = given
+  const id = given.source_type === "id" || type === "binary" ? given.id : given.file_id
+  const isReference = (typeof id === "string" && providerId.test(id)) || (type === "file" && "value" in given)
+  if (isReference && !permitsReferences(fileUrls)) throw new Flaw("value" in given ? "source" : "file_id")
+  if (depth >= depthMax) throw new Flaw("source")
+  const inner = (one: unknown) => (isFields(one) ? contentOf(one, leadsToFile, fileUrls, depth + 1) : one)
+  for (const [field, one] of Object.entries(given)) {
+    if (!leadsToFile.test(field) || one === null || one === undefined) continue
+    const isHolder = isFields(one) ? field !== "url" : field === "source" || field === "file"
+    content[field] = isHolder ? inner(one) : urlOf(one, field, fileUrls)
   }
-  if (typeof rule !== "string") return isFields(value) ? readFields(value, rule, reading) : new Flaw("invalid")
-  if (rule.startsWith("@")) return read(value, table.named[rule.slice(1)]!, reading)
-  if (rule === "json" || (rule === "boolean" && typeof value === "boolean")) return value
-  if (typeof value !== "string") return new Flaw("invalid")
-  if (rule === "base64") return base64Of(value) ?? new Flaw("invalid")
-  if (rule === "url" && value.startsWith("data:")) return dataUrlOf(value) ?? new Flaw("invalid")
-  if (rule === "url") return isPermittedUrl(value, reading.fileUrls) ? value : new Flaw("unpermitted")
-  const [name, lengthMax = Infinity] = rule.split(":")
-  const fits = name === "text" ? value.length <= Number(lengthMax) : rule === `=${value}`
-  return fits ? wellFormed(value) : new Flaw("invalid")
+  if (type === "content" && Array.isArray(given.content)) content.content = given.content.map(inner)
+  if (type === "url" && "value" in given) content.value = urlOf(value, "source", fileUrls)
+  if (type === "data" && typeof value === "string") content.value = base64Of(value) ?? invalid("source")
+  if (type === "binary" && typeof data === "string") content.data = base64Of(data) ?? invalid("data")
+  return content
 }
 
-function readFields(fields: Fields, rules: Record<string, Rule>, reading: Reading): Fields | Flaw {
-  const result = new Map(Object.entries(fields))
-  const { "*": other, ...named } = rules
-  const others = other ? [...result.keys()].filter((field) => !Object.hasOwn(named, `${field}?`)) : []
-  for (const [key, rule] of [...Object.entries(named), ...others.map((field) => [`${field}?`, other!] as const)]) {
-    const field = key.replace(/\?$/, "")
-    const given = result.get(field)
-    if (rule === "removed" || (field !== key && (given === undefined || (given === null && rule !== "json")))) {
-      result.delete(field)
-      continue
-    }
-    // Providers and applications add values to metadata over time, so it causes no refusal.
-    const isStrict = reading.isStrict && !/metadata$/i.test(field)
-    const value = read(given, rule, { ...reading, isStrict })
-    if (!(value instanceof Flaw)) result.set(field, value)
-    else if (field === key || isStrict || rule === "refused" || value.kind !== "invalid") {
-      return Object.assign(value, { field })
-    } else result.delete(field)
-  }
-  return Object.fromEntries(result)
+function urlOf(url: unknown, field: string, fileUrls: FileUrls): string {
+  if (typeof url !== "string") return invalid(field)
+  if (url.startsWith("data:")) return dataUrlOf(url) ?? invalid(field)
+  if (isPermittedUrl(url, fileUrls)) return url
+  throw new Flaw()
+}
+
+// The AI SDK takes only an object for each provider.
+function withOptions(given: Fields, fileUrls: FileUrls): Fields {
+  if (!isFields(given.providerMetadata)) return without(given, ["provider_metadata", "providerMetadata"])
+  const options = Object.fromEntries(Object.entries(given.providerMetadata).filter(([, one]) => isFields(one)))
+  if (isFields(options.openaiCompatible)) options.openaiCompatible = without(options.openaiCompatible, replacingOptions)
+  if (isFields(options.pydantic_ai)) options.pydantic_ai = forPydanticAi(options.pydantic_ai, fileUrls)
+  return { ...without(given, ["provider_metadata"]), providerMetadata: options }
+}
+
+function forPydanticAi(options: Fields, fileUrls: FileUrls): Fields {
+  const wrong = isFields(options.vendor_metadata) ? [] : ["vendor_metadata"]
+  return without(options, ["force_download", ...wrong, ...(permitsReferences(fileUrls) ? [] : ["file_id"])])
+}
+
+function without(fields: Fields, names: string[]): Fields {
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => !names.includes(name)))
+}
+
+function invalid(field: string): never {
+  throw new Flaw(field)
 }

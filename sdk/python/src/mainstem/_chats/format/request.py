@@ -11,14 +11,13 @@ from ...errors import InvalidRequestError
 from .fields import Json, type_of
 from .file_parts import refer_to_files
 from .input.file_urls import length_of
-from .input.user_message import TABLE
+from .input.user_message import DEPTH_MAX
 from .records import Format
 from .results import approved_of, tools_of
 
 # Each append repeats the ID of the first user message.
 _ID_LENGTH_MAX = 1024
 # Python copies and decodes with recursion, and could store a message that it cannot read.
-_DEPTH_MAX = TABLE["limits"]["depth"]
 _RESULT_STATES = ("output-available", "output-error", "output-denied")
 # These names are part of the stored format.
 _STORED_FIELDS = (
@@ -135,7 +134,7 @@ def message_of(value: object) -> Json:
         has_parts = all(type_of(part) and isinstance(part.get("toolCallId", ""), str) for part in parts)
         if has_parts and isinstance(id, str) and message.get("role") in ("user", "assistant", "system"):
             if length_of(id) > _ID_LENGTH_MAX or _is_too_deep(message):
-                limits = f"{_ID_LENGTH_MAX} characters in its ID, and {_DEPTH_MAX} levels of JSON"
+                limits = f"{_ID_LENGTH_MAX} characters in its ID, and {DEPTH_MAX} levels of JSON"
                 raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
             return refer_to_files({**message, "id": id})
     raise InvalidRequestError("A message is invalid. Give it the role user or assistant, and parts or content.")
@@ -145,13 +144,13 @@ def check_other_fields(body: Json) -> None:
     """Raises an InvalidRequestError unless a later attempt can get the fields beside the messages from the store."""
     fields = {name: value for name, value in body.items() if name not in ("messages", "message")}
     if _is_too_deep(fields):
-        raise InvalidRequestError(f"The body is nested too deeply. Give it at most {_DEPTH_MAX} levels of JSON.")
+        raise InvalidRequestError(f"The body is nested too deeply. Give it at most {DEPTH_MAX} levels of JSON.")
     encode(fields)
 
 
 def _is_too_deep(message: Json) -> bool:
     level: list[Json | list[object]] = [message]
-    for _ in range(_DEPTH_MAX):
+    for _ in range(DEPTH_MAX):
         values = [value for one in level for value in (one.values() if isinstance(one, dict) else one)]
         # JavaScript would read it as infinite.
         if any(type(value) is int and abs(value) > sys.float_info.max for value in values):

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 
 from ...errors import ConflictError, GoneError, InvalidRequestError
 from ..format.fields import Json, present
-from ..format.input.permitted import FileUrls, permitted_message
+from ..format.input.file_urls import FileUrls
+from ..format.input.permitted import permitted_message
 from ..format.sizes import size_of
 from .log import Log
 

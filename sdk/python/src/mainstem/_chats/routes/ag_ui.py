@@ -118,9 +118,15 @@ def _content_of(parts: list[Json]) -> str | list[Json]:
 
 # The content of Anthropic and the parts of an application can have the same types, with other fields.
 def _is_media(part: Json) -> bool:
+    source = part.get("source")
     if part["type"] == "binary":
-        return "mimeType" in part and any(part.get(field) for field in ("url", "data", "id"))
-    return part["type"] in _MEDIA and isinstance(part.get("source"), dict) and bool(part["source"].get("value"))
+        texts = [part.get(field) for field in ("url", "data", "id", "filename")]
+        is_valid = isinstance(part.get("mimeType"), str) and all(isinstance(one, str | None) for one in texts)
+        return is_valid and any(texts[:3])
+    if part["type"] not in _MEDIA or not isinstance(source, dict) or source.get("type") not in ("data", "url", "file"):
+        return False
+    has_type = isinstance(source.get("mimeType"), str if source["type"] == "data" else str | None)
+    return has_type and isinstance(source.get("value"), str) and source["value"] != ""
 
 
 # Returns the texts, calls and results of some messages, however they are divided.

@@ -8,23 +8,37 @@ from urllib.parse import unquote_to_bytes
 from ..file_parts import hash_of, reference_of
 from .charsets import in_utf8
 
-_DEFAULT_PREFIXES = ("http://", "https://", "/")
-_URL_LENGTH_MAX = 16_384
-# A parser of URLs removes control characters, and then resolves the segment "..".
+FileUrls = Collection[str] | None
+
+# A provider resolves these with the rights of the application, or they are invalid forms of what the package reads.
+_CLOSED_SCHEMES = re.compile(
+    "(?ai)(s3[an]?|gs|gcs|r2|oss|cos|tos|obs|oci|az|azure|abfss?|wasbs?|arn|ms|mm_file|fileid|file|blob|ftp|data"
+    "|mainstem-file):"
+)
+# The IDs of files at OpenAI, Azure and Gemini, which converters take in place of a URL.
+_CLOSED_IDS = re.compile("(file|assistant)-[^./]*|files/[a-z0-9]{12}")
+# A parser of URLs removes spaces and control characters, and then resolves the segment "..".
 _LEAVES_PREFIX = re.compile(
-    r"[\x00-\x1f\ud800-\udfff]|^[^?#]*[/\\](\.|%2e){2}([/\\?# ]|$)|^https?://([/\\?# ]|$)", re.IGNORECASE
+    r"^ |[\x00-\x1f\ud800-\udfff]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?://([/\\?# ]|$)", re.IGNORECASE
 )
 _DIGITS = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 _TO_STANDARD = bytes.maketrans(b"-_", b"+/")
 
 
-def is_permitted_url(url: str, prefixes: Collection[str] | None) -> bool:
-    """Reports whether a URL refers to a file of the chat, or begins with a prefix of the option `file_urls`."""
-    if length_of(url) > _URL_LENGTH_MAX:
-        return False
+def is_permitted_url(url: str, file_urls: FileUrls) -> bool:
+    """Reports whether a URL refers to a file of the chat, or the option `file_urls` permits it."""
     if (hash := hash_of(url)) and url == reference_of(hash):
         return True
-    return url.startswith(_DEFAULT_PREFIXES if prefixes is None else tuple(prefixes)) and not _LEAVES_PREFIX.search(url)
+    if not url or _LEAVES_PREFIX.search(url):
+        return False
+    if file_urls is None:
+        return not (_CLOSED_SCHEMES.match(url) or _CLOSED_IDS.fullmatch(url))
+    return url.startswith(tuple(file_urls))
+
+
+def permits_references(file_urls: FileUrls) -> bool:
+    """Reports whether a browser may name the files in the application's account at a provider."""
+    return "providerReference" in (file_urls or ())
 
 
 def is_url_prefix(text: object) -> bool:

@@ -5,15 +5,13 @@ It applies where they enter, so the messages of the server never pass it.
 
 import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 from ..fields import Json, type_of
 from ..file_parts import FILE_TYPES
-from .file_urls import is_permitted_url
-from .user_message import TABLE, Flaw, read_part, well_formed
-
-FileUrls = Collection[str] | None
+from .file_urls import FileUrls, is_permitted_url, permits_references
+from .user_message import DEPTH_MAX, FlawError, read_part, well_formed
 
 _OMITTED = {"type": "text", "text": "[A file is omitted, because its source is not permitted.]"}
 _BINARY_TYPE = "application/octet-stream"
@@ -41,11 +39,11 @@ def permitted_result(result: Json, file_urls: FileUrls) -> Json:
 
 def _user_parts(given: list[Any], file_urls: FileUrls) -> Iterator[Json]:
     for one in filter(type_of, given):
-        part = read_part(one, file_urls, is_strict=False)
-        if isinstance(part, Flaw):
-            yield from [] if part.kind == "invalid" else [{**_OMITTED}]
-        elif part:
-            yield _with_media_type(part) if part["type"] == "file" and "url" in part else part
+        try:
+            if part := read_part(one, file_urls):
+                yield _with_media_type(part) if part["type"] == "file" and "url" in part else part
+        except FlawError as flaw:
+            yield from [] if flaw.field else [{**_OMITTED}]
 
 
 # Converters take the type from the part or from its data URL, so both need one.
@@ -64,7 +62,7 @@ def _part_of_answer(part: Json, file_urls: FileUrls) -> Json:
     if part["type"] not in FILE_TYPES:
         return permitted_result(part, file_urls) if "toolCallId" in part else part
     # The metadata of such a file has signatures, which its provider needs.
-    file = {field: value for field, value in part.items() if field != "providerReference"}
+    file = {field: value for field, value in part.items() if field != "providerReference" or permits_references(file_urls)}
     return file if _is_permitted(part.get("url"), file_urls) else {**_OMITTED}
 
 
@@ -98,7 +96,7 @@ def _value_of(value: object, file_urls: FileUrls, depth: int) -> object:
         return well_formed(value)
     if not isinstance(value, dict | list):
         return value
-    if depth >= TABLE["limits"]["depth"]:
+    if depth >= DEPTH_MAX:
         return None
     if isinstance(value, list):
         return [_value_of(one, file_urls, depth + 1) for one in value]
@@ -107,7 +105,8 @@ def _value_of(value: object, file_urls: FileUrls, depth: int) -> object:
     source = value["data"] if value.get("type") == "file" and isinstance(value.get("data"), dict) else {}
     is_reference = any(map(_NAMES_REFERENCE.fullmatch, names)) and _REFERENCE_FIELDS & value.keys()
     owner = value if has_url else source if source.get("type") == "url" else {}
-    if is_reference or source.get("type") == "reference" or ("url" in owner and _is_fetched(owner["url"], file_urls)):
+    is_closed = (is_reference or source.get("type") == "reference") and not permits_references(file_urls)
+    if is_closed or ("url" in owner and _is_fetched(owner["url"], file_urls)):
         return {**_OMITTED}
     entries = ((key, one) for key, one in value.items() if not has_url or key != "force_download")
     return {well_formed(str(key)): _value_of(one, file_urls, depth + 1) for key, one in entries}

@@ -1,163 +1,69 @@
-"""The table of the parts and fields of a user message, and the check of a new one.
+"""The check of a browser's user message. sdk/user-messages.json has the cases.
 
-It equals the table in sdk/user-messages.json. What the table lacks belongs to the application, and stays.
+It covers the fields that the converters of both packages read, and those that name a file at a provider. All else
+belongs to the application, and stays.
 """
 
 import re
 from collections.abc import Collection
-from dataclasses import dataclass
-from typing import Any, Literal
 
 from ....errors import InvalidRequestError
 from ..fields import Json
-from .file_urls import base64_of, data_url_of, is_permitted_url, length_of
+from .file_urls import FileUrls, base64_of, data_url_of, is_permitted_url, length_of, permits_references
 
-# "text:N" is a string of at most N characters, "=A" the string A, and "@A" the rule A in "named". "url" is the URL of a
-# file. A "removed" field is left out, and a "refused" one makes its object invalid. A list has alternatives. An object
-# has fields: "?" marks the optional ones, and "*" stands for all others.
-#
-# parts        the parts of the AI SDK that a model gets
-# otherParts   the content of AG-UI, OpenAI and Anthropic
-# ignoredParts the parts of the AI SDK that no converter reads in a user message
-# removedParts with these, a browser would control Pydantic AI
-# answerParts  the context of the store refuses these, as tabs would take them for the model's
-TABLE: Json = {
-    "limits": {"depth": 200, "parts": 1000},
-    "message": {"id": "text:1024", "role": "=user", "metadata?": "json", "parts": "json"},
-    "parts": {
-        "text": {
-            "text": "text",
-            "state?": ["=streaming", "=done"],
-            "providerMetadata?": "@providerMetadata",
-            "provider_metadata?": "removed",
-            "citations?": "json",
-            "cache_control?": "@cache",
-        },
-        "file": {
-            "url": "url",
-            "mediaType?": "text:255",
-            "filename?": "text:1024",
-            "providerMetadata?": "@providerMetadata",
-            "provider_metadata?": "removed",
-            "providerReference?": "removed",
-        },
-        "data-*": {"id?": "text:1024", "data?": "json"},
-    },
-    "otherParts": {
-        "image": "@media",
-        "audio": "@media",
-        "video": "@media",
-        "document": "@media",
-        "binary": {"mimeType?": "text:255", "url?": "url", "data?": "base64", "filename?": "text:1024"},
-        "file": {"file": {"file_id?": "refused", "file_data": "url", "filename?": "text:1024"}, "file_id?": "refused"},
-        "image_url": {"image_url?": "@link"},
-        "audio_url": {"audio_url?": "@link"},
-        "video_url": {"video_url?": "@link"},
-        "input_audio": {"input_audio": {"data": "base64", "format": "text:16"}},
-        "input_text": {"text": "text"},
-        "input_image": {"file_id?": "refused", "image_url": "url"},
-        "input_file": {"file_id?": "refused", "file_data?": "url", "file_url?": "url", "filename?": "text:1024"},
-        "container_upload": {"file_id?": "refused"},
-    },
-    "ignoredParts": ["custom", "source-document", "source-url", "step-start"],
-    "removedParts": [
-        "data-capability-load-delta",
-        "data-compaction",
-        "data-model-settings-delta",
-        "data-tool-availability-delta",
-    ],
-    "answerParts": ["tool-*", "dynamic-tool", "reasoning", "reasoning-file", "steering-message"],
-    "named": {
-        "cache": {"type": "=ephemeral", "ttl?": ["=5m", "=1h"]},
-        "detail": ["=auto", "=low", "=high", "=original"],
-        "media": {
-            "source?": [
-                {"type": "=data", "value": "base64", "mimeType": "text:255"},
-                {"type": "=url", "value": "url", "url?": "url", "mimeType?": "text:255"},
-                {"type": "=base64", "data": "base64", "media_type": "text:255", "value?": "refused"},
-                {"type": "=text", "data": "text", "media_type": "=text/plain", "value?": "refused"},
-                {"type": "=url", "url": "url", "value?": "refused"},
-                {"type?": "refused", "value?": "refused"},
-                "text",
-            ],
-            "url?": "url",
-            "file_id?": "refused",
-            "source_type?": ["=base64", "=text", "=url"],
-            "metadata?": "@pydantic",
-        },
-        "providerMetadata": {
-            "anthropic?": {
-                "cacheControl?": "@cache",
-                "citations?": {"enabled": "boolean"},
-                "title?": "text:1024",
-                "context?": "text",
-            },
-            "bedrock?": {
-                "cachePoint?": {"type": "=default", "ttl?": ["=5m", "=1h"]},
-                "citations?": {"enabled": "boolean"},
-            },
-            "openai?": {"imageDetail?": "@detail"},
-            "openrouter?": {"cacheControl?": "@cache"},
-            "openaiCompatible?": {
-                "type?": "removed",
-                "role?": "removed",
-                "content?": "removed",
-                "text?": "removed",
-                "file?": "removed",
-                "image_url?": "removed",
-                "video_url?": "removed",
-            },
-            "pydantic_ai?": "@pydantic",
-            "*": {},
-        },
-        "link": ["url", {"url": "url"}],
-        "pydantic": {
-            "file_id?": "removed",
-            "force_download?": "removed",
-            "vendor_metadata?": {},
-            "filename?": "text:1024",
-        },
-    },
-}
-
+DEPTH_MAX = 200
+_PARTS_MAX = 1000
+_LENGTHS_MAX = {"mediaType": 255, "filename": 1024}
+# With these, a browser would control Pydantic AI.
+REMOVED_PARTS = re.compile("data-(compaction|(capability-load|model-settings|tool-availability)-delta)")
+# The context of the store refuses these, because tabs would take them for the model's.
+_ANSWER_PARTS = re.compile("(?s)tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message")
+# The content of AG-UI, Anthropic and LangChain, and that of OpenAI, with the fields that lead to a file.
+_MEDIA_PARTS = ("image", "audio", "video", "document", "binary", "container_upload")
+_MEDIA_FIELDS = ("url", "source")
+_OPENAI_PARTS = ("image_url", "audio_url", "video_url", "input_image", "input_file", "file")
+_OPENAI_FIELDS = ("url", "image_url", "audio_url", "video_url", "file_url", "file_data", "file")
+_PROVIDER_ID = re.compile("^(file[-_]|assistant-|files/)|://")
+# The provider openaiCompatible of the AI SDK copies its options over the part.
+_REPLACING_OPTIONS = ("type", "role", "content", "text", "file", "image_url", "video_url")
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
-@dataclass(frozen=True)
-class Flaw:
-    """The reason for which a value does not fit its rule."""
+class FlawError(Exception):
+    """A part has an invalid field, or without one, a URL that is not permitted."""
 
-    kind: Literal["invalid", "unpermitted"]
-    field: str = ""
+    def __init__(self, field: str = "") -> None:
+        self.field = field
 
 
 def check_user_message(
-    message: Json, file_urls: Collection[str] | None, *, is_revision: bool = False, trusts_browser: bool = False
+    message: Json, file_urls: FileUrls, *, is_revision: bool = False, trusts_browser: bool = False
 ) -> None:
-    """Raises an error if a message that a browser has sent last is a user message that does not fit the table."""
+    """Raises an error if a message that a browser has sent last is a user message with a flaw."""
     if message["role"] != "user":
         return
-    if len(message["parts"]) > TABLE["limits"]["parts"]:
-        raise InvalidRequestError(f"The user message has too many parts. Send at most {TABLE['limits']['parts']}.")
+    if len(message["parts"]) > _PARTS_MAX:
+        raise InvalidRequestError(f"The user message has too many parts. Send at most {_PARTS_MAX}.")
     # A browser that supplies the context can also send whole answers.
     if not trusts_browser:
         check_answer_parts(message)
     for part in message["parts"]:
-        flaw = read_part(part, file_urls, is_strict=True)
-        if not isinstance(flaw, Flaw):
-            continue
-        if flaw.kind == "invalid":
-            cause = f"A part of the user message has an invalid {flaw.field}."
-            raise InvalidRequestError(f"{cause} Send its type, such as a string, within its limit.")
-        # An edit or a regeneration repeats the files of a stored message.
-        if flaw.kind == "unpermitted" and not is_revision:
-            cause = "A file of the message has a URL that is not permitted."
-            raise InvalidRequestError(f"{cause} Attach the file itself, or list the URL in file_urls.")
+        try:
+            read_part(part, file_urls, is_strict=True)
+        except FlawError as flaw:
+            if flaw.field:
+                cause = f"A part of the user message has an invalid {flaw.field}."
+                raise InvalidRequestError(f"{cause} Send its type, such as a string, within its limit.") from None
+            # An edit or a regeneration repeats the files of a stored message.
+            if not is_revision:
+                cause = "A file of the message has a URL that is not permitted."
+                raise InvalidRequestError(f"{cause} Attach the file itself, or list the URL in file_urls.") from None
 
 
 def check_answer_parts(message: Json) -> None:
     """Raises an error if a user message has a part that only a model makes."""
-    if message["role"] == "user" and any(map(_is_of_answer, message["parts"])):
+    parts = message["parts"] if message["role"] == "user" else ()
+    if any("toolCallId" in part or _ANSWER_PARTS.fullmatch(part["type"]) for part in parts):
         cause = "The user message has a part of an answer, such as a tool call."
         raise InvalidRequestError(f"{cause} Send text, files and data.")
 
@@ -171,20 +77,22 @@ def check_own_message(message: Json) -> None:
                 raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
 
 
-def read_part(part: Json, file_urls: Collection[str] | None, *, is_strict: bool) -> Json | Flaw | None:
-    """Returns a part as a chat stores it, or None if it is removed.
-
-    With `is_strict`, an invalid optional field is a flaw. Otherwise, it is left out.
-    """
-    kind = part["type"]
-    if kind in TABLE["removedParts"]:
+def read_part(part: Json, file_urls: FileUrls, *, is_strict: bool = False) -> Json | None:
+    """Returns a part as a chat stores it, or None if it is removed. Unless `is_strict`, an invalid name is left out."""
+    kind, text, file = part["type"], part.get("text"), part.get("file")
+    if REMOVED_PARTS.fullmatch(kind):
         return None
-    key = "data-*" if kind.startswith("data-") else kind
-    is_other = key not in TABLE["parts"] or (kind == "file" and "file" in part and "url" not in part)
-    if not (rule := TABLE["otherParts" if is_other else "parts"].get(key)):
-        return part
-    fields: Json | Flaw = _read(part, rule, file_urls, is_strict)
-    return fields
+    if kind == "text":
+        if not isinstance(text, str):
+            raise FlawError("text")
+        return _with_options({**part, "text": well_formed(text)}, file_urls)
+    is_of_openai = "url" not in part and isinstance(file, dict) and ("file_data" in file or "file_id" in file)
+    if kind == "file" and not is_of_openai:
+        return _with_options(_file_of(part, file_urls, is_strict), file_urls)
+    if kind not in _MEDIA_PARTS:
+        return _content_of(part, _OPENAI_FIELDS, file_urls) if kind in _OPENAI_PARTS else part
+    media, metadata = _content_of(part, _MEDIA_FIELDS, file_urls), part.get("metadata")
+    return {**media, "metadata": _for_pydantic_ai(metadata, file_urls)} if isinstance(metadata, dict) else media
 
 
 def well_formed(text: str) -> str:
@@ -194,51 +102,69 @@ def well_formed(text: str) -> str:
     return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 
 
-def _is_of_answer(part: Json) -> bool:
-    kind = part["type"]
-    return "toolCallId" in part or ("tool-*" if kind.startswith("tool-") else kind) in TABLE["answerParts"]
+def _file_of(given: Json, file_urls: FileUrls, is_strict: bool) -> Json:
+    file = _without(given, () if permits_references(file_urls) else ("providerReference",))
+    if not isinstance(file.get("providerReference"), dict) or file.get("url") != "":
+        file["url"] = _url_of(file.get("url"), "url", file_urls)
+    for field, length_max in _LENGTHS_MAX.items():
+        if isinstance(value := file.get(field), str) and length_of(value) <= length_max:
+            file[field] = well_formed(value)
+        elif file.pop(field, None) is not None and is_strict:
+            raise FlawError(field)
+    return file
 
 
-# Returns a value as a chat stores it, or its flaw.
-def _read(value: Any, rule: Any, file_urls: Collection[str] | None, is_strict: bool) -> Any:
-    if isinstance(rule, list):
-        results = [_read(value, one, file_urls, is_strict) for one in rule]
-        return min(results, key=lambda one: 1 + (one.kind == "invalid") if isinstance(one, Flaw) else 0)
-    if isinstance(rule, dict):
-        return _read_fields(value, rule, file_urls, is_strict) if isinstance(value, dict) else Flaw("invalid")
-    if rule.startswith("@"):
-        return _read(value, TABLE["named"][rule[1:]], file_urls, is_strict)
-    if rule == "json" or (rule == "boolean" and isinstance(value, bool)):
-        return value
-    if not isinstance(value, str):
-        return Flaw("invalid")
-    if rule == "base64":
-        return Flaw("invalid") if (data := base64_of(value)) is None else data
-    if rule == "url" and value.startswith("data:"):
-        return data_url_of(well_formed(value)) or Flaw("invalid")
-    if rule == "url":
-        return value if is_permitted_url(value, file_urls) else Flaw("unpermitted")
-    name, _, length_max = rule.partition(":")
-    fits = (not length_max or length_of(value) <= int(length_max)) if name == "text" else rule == f"={value}"
-    return well_formed(value) if fits else Flaw("invalid")
+def _content_of(given: Json, leading_to_file: Collection[str], file_urls: FileUrls) -> Json:
+    def inner(one: object) -> object:
+        return _content_of(one, leading_to_file, file_urls) if isinstance(one, dict) else one
+
+    content, kind = {**given}, given.get("type")
+    id = given.get("id" if given.get("source_type") == "id" or kind == "binary" else "file_id")
+    is_reference = (isinstance(id, str) and _PROVIDER_ID.search(id)) or (kind == "file" and "value" in given)
+    if is_reference and not permits_references(file_urls):
+        raise FlawError("source" if "value" in given else "file_id")
+    for field, one in given.items():
+        if field in leading_to_file and one is not None:
+            is_holder = field != "url" if isinstance(one, dict) else field in ("source", "file")
+            content[field] = inner(one) if is_holder else _url_of(one, field, file_urls)
+    if kind == "content" and isinstance(given.get("content"), list):
+        content["content"] = [*map(inner, given["content"])]
+    if kind == "url" and "value" in given:
+        content["value"] = _url_of(given["value"], "source", file_urls)
+    field = "value" if kind == "data" else "data"
+    if kind in ("data", "binary") and isinstance(given.get(field), str):
+        content[field] = base64_of(given[field])
+        if content[field] is None:
+            raise FlawError("source" if kind == "data" else "data")
+    return content
 
 
-def _read_fields(fields: Json, rules: Json, file_urls: Collection[str] | None, is_strict: bool) -> Json | Flaw:
-    result, named = {**fields}, {key: rule for key, rule in rules.items() if key != "*"}
-    others = {f"{field}?": rules["*"] for field in fields} if "*" in rules else {}
-    for key, rule in (others | named).items():
-        field = key.removesuffix("?")
-        is_absent = field not in fields or (fields[field] is None and rule != "json")
-        if rule == "removed" or (field != key and is_absent):
-            result.pop(field, None)
-            continue
-        # Providers and applications add values to metadata over time, so it causes no refusal.
-        is_checked = is_strict and not field.lower().endswith("metadata")
-        value = _read(fields.get(field), rule, file_urls, is_checked)
-        if not isinstance(value, Flaw):
-            result[field] = value
-        elif field == key or is_checked or rule == "refused" or value.kind != "invalid":
-            return Flaw(value.kind, field)
-        else:
-            del result[field]
-    return result
+def _url_of(url: object, field: str, file_urls: FileUrls) -> str:
+    if isinstance(url, str) and not url.startswith("data:"):
+        if is_permitted_url(url, file_urls):
+            return url
+        raise FlawError
+    if isinstance(url, str) and (normal := data_url_of(well_formed(url))):
+        return normal
+    raise FlawError(field)
+
+
+# The AI SDK takes only an object for each provider.
+def _with_options(given: Json, file_urls: FileUrls) -> Json:
+    if not isinstance(given.get("providerMetadata"), dict):
+        return _without(given, ("provider_metadata", "providerMetadata"))
+    options = {provider: one for provider, one in given["providerMetadata"].items() if isinstance(one, dict)}
+    if "openaiCompatible" in options:
+        options["openaiCompatible"] = _without(options["openaiCompatible"], _REPLACING_OPTIONS)
+    if "pydantic_ai" in options:
+        options["pydantic_ai"] = _for_pydantic_ai(options["pydantic_ai"], file_urls)
+    return {**_without(given, ("provider_metadata",)), "providerMetadata": options}
+
+
+def _for_pydantic_ai(options: Json, file_urls: FileUrls) -> Json:
+    wrong = () if isinstance(options.get("vendor_metadata"), dict) else ("vendor_metadata",)
+    return _without(options, ("force_download", *wrong, *(() if permits_references(file_urls) else ("file_id",))))
+
+
+def _without(fields: Json, names: Collection[str]) -> Json:
+    return {name: value for name, value in fields.items() if name not in names}
