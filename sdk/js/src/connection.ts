@@ -122,6 +122,8 @@ const finished = new Error("The request has ended.")
 export class Connection {
   readonly nodes: string[]
   readonly basePath: string
+  /** Gets the bodies of a response with status 413 and of its request. If it returns `true`, the request is repeated. */
+  makeRoom?: (refusal: string, body: RequestInit["body"]) => Promise<boolean>
   readonly #options: ConnectionOptions
   readonly #failover: Failover
   readonly #credentials: Credentials | undefined
@@ -206,6 +208,7 @@ export class Connection {
         bearer = undefined
         continue
       }
+      if (status === 413 && (await this.makeRoom?.(await response!.clone().text(), init.body))) continue
       if (response && (!isTemporary(response.status) || (await refusesLabels(headers, response)))) return response
 
       refreshed = false

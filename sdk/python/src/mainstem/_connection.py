@@ -11,7 +11,7 @@ import random
 import re
 import time
 import weakref
-from collections.abc import AsyncGenerator, Coroutine, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
 from ssl import SSLContext, SSLError
@@ -162,6 +162,8 @@ class Cluster:
         self.ssl = ssl
         self.current = 0
         self.was_contacted = False
+        # Gets a response with status 413 and the size of its request. If it returns True, the request is repeated.
+        self.make_room: Callable[[Connection, Response, int], Awaitable[bool]] | None = None
 
     def leave(self, node: int) -> None:
         if self.current == node:
@@ -258,6 +260,9 @@ class Connection:
             if isinstance(outcome, Response):
                 if token and self._renews(outcome.status, token, is_new=bool(rejected)):
                     rejected = token
+                    continue
+                make_room = outcome.status == 413 and cluster.make_room
+                if make_room and await make_room(self, outcome, len(request.body)):
                     continue
                 # An upgrade can take days, and the caller may do without labels.
                 lacks_labels = "Stream-Labels" in headers and b'"UPGRADE_UNFINISHED"' in outcome.body

@@ -12,6 +12,7 @@ import { importOldFormat } from "./compat/old-format.ts"
 import { keepTime } from "./compat/old-times.ts"
 import { Files } from "./files.ts"
 import { RunStreams } from "./run-streams.ts"
+import { reclaimSpareFiles } from "./spare-files.ts"
 
 // The last turn and the state fit into this number of entries.
 const tailEntries = 16
@@ -42,6 +43,7 @@ export class Chat {
   constructor(mainstem: Mainstem, prefix: string, id: string, options: ChatsOptions) {
     if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
     this.mainstem = mainstem
+    reclaimSpareFiles(mainstem)
     this.options = options
     this.prefix = prefix
     this.id = id

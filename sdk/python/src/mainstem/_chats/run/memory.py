@@ -135,7 +135,7 @@ class Memory:
             if len(data) <= _INLINE_BYTES_MAX:
                 note["messages"] = decode(data)
             else:
-                url = await self._from_store(chat.files.add(data, "application/json"), is_optional=True)
+                url = await self._from_store(chat.files.add(data, "application/json", is_spare=True), is_optional=True)
                 note |= {"file": url, "size": len(data)}
         except Exception as error:
             logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)

@@ -32,6 +32,7 @@ from ..format.options import Options
 from ..format.own_messages import notes_of
 from ..format.sizes import size_in_prompt
 from .run_streams import is_blocked
+from .spare_files import SPARE_LABEL, make_room
 
 # The label with the media type. The list of chats omits the streams that have it.
 FILE_LABEL = "file"
@@ -100,6 +101,7 @@ class Files:
         self._chat_name = chat_name
         self._log_name = log_name
         self._options = options
+        mainstem._cluster.make_room = make_room
 
     def room(self) -> Room:
         options = self._options
@@ -110,7 +112,7 @@ class Files:
     def too_large(self) -> str:
         return f"The file is larger than {_size_text(self._options.max_file_bytes)}. Choose a smaller one."
 
-    async def add(self, data: bytes, content_type: str, seconds: int | None = None) -> str:
+    async def add(self, data: bytes, content_type: str, seconds: int | None = None, *, is_spare: bool = False) -> str:
         """Stores a file unless the chat has it, and returns its reference.
 
         Without a message, it expires after `seconds`. The default outlasts the stream of a run, whose end can enter the
@@ -127,11 +129,12 @@ class Files:
             return reference_of(hash)
         log = await self._entry_of(self._log_name)
         lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
+        labels = present({"charset": _charset_of(content_type), SPARE_LABEL: "true" if is_spare else None})
         headers = {
             "Content-Type": BINARY_TYPE,
             "Stream-TTL": str(min(seconds or _times.FILE_SPARE_SECONDS + options.ttl_seconds, lifetime)),
             "Stream-TTL-After-Close": str(lifetime),
-            **label_headers({FILE_LABEL: media_type, **present({"charset": _charset_of(content_type)})}),
+            **label_headers({FILE_LABEL: media_type, **labels}),
         }
         try:
             await self._send("PUT", hash, headers, data)

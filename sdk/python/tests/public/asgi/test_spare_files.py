@@ -1,0 +1,105 @@
+"""The hidden images of tools give way to all other data in a folder with a quota."""
+
+import asyncio
+import random
+from asyncio.subprocess import DEVNULL, PIPE
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from pydantic_ai import Agent, BinaryContent, ToolReturn
+from pydantic_ai.models.function import DeltaToolCall, FunctionModel
+
+from mainstem import Chats, Mainstem, MainstemError, path
+from mainstem.frameworks import pydantic_ai
+
+from cluster import PROGRAM, ROOT, free_address
+
+ADA = path("users/{}/", "ada/é 100%")
+# With Base64, three screenshots fit into a quota, and four do not.
+SCREENSHOT_BYTES = 210_000
+UPLOAD = """
+import { createChats, Mainstem } from "./src/adapters/ai-sdk.ts"
+const [url, prefix, size] = process.argv.slice(1)
+const chats = createChats(new Mainstem({ url, retrySeconds: 120 }), { prefix, history: true, onError() {} })
+const request = new Request("http://localhost/?mainstem-file", { method: "PUT", body: "a".repeat(size) })
+console.log(`${(await chats.serve("c", request)).status}`)
+"""
+
+
+@pytest.fixture
+async def url(tmp_path: Path) -> AsyncIterator[str]:
+    address, config = free_address(), tmp_path / "node.toml"
+    config.write_text('[[streams.quotas]]\nfolders = "users/*/"\nmax_bytes = "1MiB"\n')
+    arguments = "dev", "--addr", address, "--config", config
+    node = await asyncio.create_subprocess_exec(PROGRAM, *arguments, stdout=DEVNULL, stderr=DEVNULL)
+    yield f"http://{address}"
+    node.kill()
+    await node.wait()
+
+
+class Screens:
+    """An agent that takes a numbered screenshot in each turn."""
+
+    def __init__(self, client: Mainstem) -> None:
+        self.chats, self.count, self.seen = Chats(client, lease_seconds=3600), 0, []
+        self.agent = Agent(FunctionModel(stream_function=self.llm), tools=[self.look])
+
+    async def llm(self, messages: list[Any], _: object) -> AsyncIterator[Any]:
+        if any(part.part_kind == "tool-return" for part in messages[-1].parts):
+            yield "I see it."
+            return
+        lists = [part.content for one in messages for part in one.parts if part.part_kind == "user-prompt"]
+        self.seen = [item.data[0] for one in lists for item in one if isinstance(item, BinaryContent)]
+        yield {0: DeltaToolCall("look", "{}", tool_call_id=f"call-{self.count}")}
+
+    async def look(self) -> ToolReturn:
+        self.count += 1
+        data = bytes([self.count]) + random.Random(self.count).randbytes(SCREENSHOT_BYTES)
+        return ToolReturn("Done.", content=[BinaryContent(data, media_type="image/png")])
+
+    async def ask(self, name: str, times: int = 1) -> list[int]:
+        """Returns the numbers of the earlier screenshots in the last turn."""
+        for _ in range(times):
+            id = await self.chats.reserve(name, "Look.", format="ai-sdk")
+            outcome = await self.chats.write(name, id, lambda run: pydantic_ai.stream(self.agent, run), is_last=True)
+            assert outcome == "finished"
+        return self.seen
+
+
+async def upload_in_javascript(url: str, prefix: str, size: int) -> bool:
+    setup = await asyncio.create_subprocess_exec(ROOT / "sdk/js/setup.sh", "node", stdout=PIPE)
+    program = (await setup.communicate())[0].decode().strip()
+    arguments = "--input-type=module", "-e", UPLOAD, url, prefix, str(size)
+    node = await asyncio.create_subprocess_exec(program, *arguments, stdout=PIPE, cwd=ROOT / "sdk/js")
+    return {b"200": True, b"413": False}[(await node.communicate())[0].strip()]
+
+
+@pytest.mark.parametrize("write", ["upload", "message", "javascript"])
+async def test_oldest_screenshots_give_way(url: str, write: str) -> None:
+    async def fits(size: int) -> bool:
+        if write == "javascript":
+            return await upload_in_javascript(url, f"{ADA}other/", size)
+        try:
+            if write == "upload":
+                await screens.chats.add_file(f"{ADA}other/c", b"a" * size, "image/png")
+            else:
+                await screens.chats.add_messages(f"{ADA}other/c", [{"role": "user", "content": "a" * size}])
+        except MainstemError as error:
+            assert error.reason == "QUOTA_EXCEEDED"
+            return False
+        return True
+
+    async with Mainstem(url, retry_seconds=120) as client:
+        screens = Screens(client)
+        await screens.ask("users/bob/chats/c")
+        own = await screens.chats.add_file(f"{ADA}chats/c", b"{}", "application/json")
+        assert await screens.ask(f"{ADA}chats/c", 5) == [3, 4, 5]
+        # A file that cannot fit removes nothing. A message is written in pieces.
+        assert write == "message" or not await fits(1_100_000)
+        assert await screens.ask(f"{ADA}chats/c") == [4, 5, 6]
+        assert await fits(600_000)
+        assert await screens.ask(f"{ADA}chats/c") == [7]
+        assert await screens.chats.read_file(f"{ADA}chats/c", own["url"])
+        assert await screens.ask("users/bob/chats/c") == [1]
