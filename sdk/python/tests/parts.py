@@ -94,6 +94,8 @@ PARTS = {
         "public/test_sessions.py::test_each_key_has_its_own_stream_in_both_languages",
         "public/asgi/test_browser_input.py",
         "public/asgi/test_javascript.py",
+        "public/asgi/test_spare_files.py",
+        "public/asgi/test_text_files.py",
     ],
 }
 PART_OF = {entry: part for part, entries in PARTS.items() for entry in entries}

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from .._chats.format.fields import Json
-from .._chats.format.input.charsets import decoded
+from .._chats.format.input.charsets import titled_text
 from .._chats.format.input.readable import content_of, unreadable_text
 from .._chats.format.messages import settle_earlier_tools
 from .._chats.format.prompts import inline_data_of, is_call, prompt_of, steps_of
@@ -15,7 +15,7 @@ from .._chats.format.prompts import inline_data_of, is_call, prompt_of, steps_of
 IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
 PDF = "application/pdf"
 # Browsers give the last two types to Markdown and to CSV.
-_TEXT_TYPES = ("text/", "application/json", "application/xml", "application/octet-stream", "application/vnd.ms-excel")
+_TEXT_TYPES = re.compile(r"text/|application/(json|xml|(x-)?csv|octet-stream|vnd\.ms-excel)")
 # Pydantic AI gives these to some models of OpenAI as text.
 _STRUCTURED_TEXT = re.compile(r"application/(x-)?(xml|yaml|toml)|.*\+(json|xml|yaml)")
 # What a provider takes through Pydantic AI, besides images and PDFs.
@@ -80,8 +80,7 @@ def with_readable_files(message: Json, provider: str) -> Json:
 
 def _text_of_file(file: Json) -> str:
     media_type, data = str(file.get("mediaType")), inline_data_of(file)
-    if data and media_type.startswith(_TEXT_TYPES):
+    if data and _TEXT_TYPES.match(media_type):
         with suppress(ValueError):
-            if (text := decoded(base64.b64decode(data))) is not None:
-                return f"[File {file.get('filename') or media_type}]\n{text}"
+            return titled_text(file.get("filename") or media_type, base64.b64decode(data)) or unreadable_text(file)
     return unreadable_text(file)

@@ -283,7 +283,7 @@ async def test_pydantic_ai_gives_anthropic_only_what_it_reads(client: Mainstem, 
             await eventually(is_idle)
         await model.client.close()
     assert (len(provider.prompts), provider.refusals) == (2, [])
-    texts = "a,b", "zip is omitted", "plain is omitted", "c: d", "<svg/>"
+    texts = "a,b", "zip is omitted", "can be wrong)]\\n\\u00e9", "c: d", "<svg/>"
     assert all(text in json.dumps(provider.prompts[1]) for text in texts)
 
 

@@ -1,6 +1,6 @@
 // Replaces the content of user messages that a provider rejects. It would fail each later answer of the chat.
 import type { FileUIPart, UIMessage } from "ai"
-import { textOf } from "./charsets.ts"
+import { titledText } from "./charsets.ts"
 import { isFields } from "../fields.ts"
 import { bytesOf } from "../file-parts.ts"
 import type { FileOptions } from "../options.ts"
@@ -12,7 +12,7 @@ const imageTypes = /^image\/(png|jpeg|gif|webp)$/
 // The first bytes of these images, in Base64.
 const imageStarts = /^data:[^,]*,(iVBORw|\/9j\/|R0lGOD|UklGR)/
 // Browsers give the last two types to Markdown and to CSV.
-const textTypes = /^text\/|^application\/(json|xml|octet-stream|vnd\.ms-excel)$/
+const textTypes = /^text\/|^application\/(json|xml|(x-)?csv|octet-stream|vnd\.ms-excel)$/
 
 /** Returns a message as a model gets it. */
 export function readableMessage<M extends UIMessage>(message: M, { commonFiles }: FileOptions): M {
@@ -60,9 +60,8 @@ function commonFile(file: FileUIPart): Part {
   const isImage = imageTypes.test(mediaType) && (!isInline || imageStarts.test(url))
   if ((isImage || mediaType === "application/pdf") && (isInline ? !url.endsWith(",") : URL.canParse(url))) return file
   const bytes = isInline && textTypes.test(mediaType) ? bytesOf(url) : undefined
-  const text = bytes && textOf(bytes)
-  if (text !== undefined) return noteOf(`[File ${filename || mediaType}]\n${text}`)
-  return noteOf(`[A file of the type ${mediaType} is omitted, because the model cannot read it.]`)
+  const text = bytes && titledText(filename || mediaType, bytes)
+  return noteOf(text ?? `[A file of the type ${mediaType} is omitted, because the model cannot read it.]`)
 }
 
 function isEmptyImage(part: Part): boolean {
