@@ -1,4 +1,4 @@
-// The check of user messages. sdk/python/tests/public/asgi/test_browser_input.py sends the shared cases to both packages.
+// The check of user messages. sdk/python/tests/public/asgi/test_browser_input.py sends its cases to both packages.
 import assert from "node:assert/strict"
 import { readdirSync, readFileSync } from "node:fs"
 import { describe, it } from "node:test"
@@ -8,12 +8,12 @@ import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
 // What the check was written for. A further field or part can name a file at a provider.
 const known: Record<string, string[]> = {
   message: ["id", "role", "metadata", "parts"],
-  text: ["text", "state", "providerMetadata"],
+  text: ["text", "state", "providerMetadata", "citations"],
   file: ["url", "mediaType", "filename", "providerMetadata", "providerReference"],
   "data-*": ["id", "data"],
 }
 const ignoredParts = ["custom", "source-document", "source-url", "step-start"]
-const answerParts = ["tool-*", "dynamic-tool", "reasoning", "reasoning-file"]
+const answerParts = ["tool-*", "dynamic-tool", "reasoning", "reasoning-file", "steering-message"]
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8")
 const typesOf = (name: string) =>

@@ -128,8 +128,10 @@ class Chats:
             twice `max_context_bytes` if that is less. The model gets the newest files, and a short note in place of
             each older one.
         file_urls: The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your
-            server or the provider downloads such a file. `None` means `http://`, `https://` and `/`. **Pass `[]`,**
-            unless you keep [files in your own storage](guides/attachments.md#files-with-a-url).
+            server or the provider downloads such a file. `None` means all URLs and keys, except those of buckets and of
+            files at a provider. **Pass `[]`,** unless you keep
+            [files in your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"`
+            permits [files at the provider](chat-behaviour.md#files-that-a-browser-names).
     """
 
     def __init__(

@@ -25,9 +25,10 @@ export interface FileOptions {
   /**
    * The prefixes of the URLs that a browser may give to a file, besides uploads and data URLs. Your server
    * or the provider downloads such a file. **Pass `[]`,** unless you keep
-   * [files in your own storage](guides/attachments.md#files-with-a-url).
+   * [files in your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"`
+   * permits [files at the provider](chat-behaviour.md#files-that-a-browser-names).
    *
-   * @defaultValue `["http://", "https://", "/"]`.
+   * @defaultValue all URLs and keys, except those of buckets and of files at a provider.
    */
   fileUrls?: readonly string[]
   /**

@@ -14,13 +14,13 @@ const closedSchemes =
 const closedIds = /^((file|assistant)-[^./]*|files\/[a-z\d]{12})$/
 // A parser of URLs removes spaces and control characters, and then resolves the segment "..".
 // eslint-disable-next-line no-control-regex
-const leavesPrefix = /^ |[\x00-\x1f]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)|\p{Surrogate}/iu
+const leavesPrefix = /^ |[\x00-\x1f]|^([^?#]*[/\\])?(\.|%2e){2}([/\\?# ]|$)|^https?:\/\/([/\\?# ]|$)/i
 
 /** Reports whether a URL refers to a file of the chat, or the option `fileUrls` permits it. */
 export function isPermittedUrl(url: string, fileUrls: FileUrls): boolean {
   const hash = hashOf(url)
   if (hash && url === referenceOf(hash)) return true
-  if (!url || leavesPrefix.test(url)) return false
+  if (!url || leavesPrefix.test(url) || /\p{Surrogate}/u.test(url)) return false
   return fileUrls ? fileUrls.some((prefix) => url.startsWith(prefix)) : !closedSchemes.test(url) && !closedIds.test(url)
 }
 

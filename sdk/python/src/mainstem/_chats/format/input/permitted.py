@@ -62,7 +62,9 @@ def _part_of_answer(part: Json, file_urls: FileUrls) -> Json:
     if part["type"] not in FILE_TYPES:
         return permitted_result(part, file_urls) if "toolCallId" in part else part
     # The metadata of such a file has signatures, which its provider needs.
-    file = {field: value for field, value in part.items() if field != "providerReference" or permits_references(file_urls)}
+    file = {
+        field: value for field, value in part.items() if field != "providerReference" or permits_references(file_urls)
+    }
     return file if _is_permitted(part.get("url"), file_urls) else {**_OMITTED}
 
 
