@@ -34,12 +34,14 @@ export function Chat({ id, user }: { id: string; user: string }) {
 
   function show(message: UIMessage) {
     const [isLast, versions] = [message === messages.at(-1), chat.versions[message.id]]
+    const isIncomplete = chat.outcomes[message.id] || chat.endings[message.id]?.finishReason === "length"
     const remove = () => api("DELETE", `chat/${id}/messages/${encodeURIComponent(message.id)}`)
     return (
       <Message
         key={message.id}
         message={message}
         outcome={chat.outcomes[message.id]}
+        ending={chat.endings[message.id]}
         isRunning={isLast && isAnswering}
         approve={isLast && !isAnswering ? (approvalId, approved) => void chat.approve(approvalId, approved) : undefined}
       >
@@ -48,7 +50,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
         {versions && <Versions {...versions} show={isAnswering ? undefined : (i) => void chat.showVersion(message.id, i)} />}
         {!isAnswering && (
           <>
-            {isLast && chat.outcomes[message.id] && <button onClick={() => void chat.continueAnswer()}>Continue</button>}
+            {isLast && isIncomplete && <button onClick={() => void chat.continueAnswer()}>Continue</button>}
             {message.role === "user" ? (
               <button onClick={() => setEditing(message)}>Edit</button>
             ) : (

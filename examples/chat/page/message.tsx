@@ -7,6 +7,7 @@ import { Answer, Question } from "./parts.tsx"
 interface Props extends Omit<ComponentProps<typeof Answer>, "parts"> {
   message: UIMessage
   outcome?: keyof typeof endings
+  ending?: SharedChatState["endings"][string]
   /** The line below the message. */
   children: ReactNode
 }
@@ -17,11 +18,12 @@ const endings = {
   lost: "The answer is incomplete, because its server has failed.",
 }
 
-export function Message({ message: { role, parts }, outcome, children, ...answer }: Props) {
+export function Message({ message: { role, parts }, outcome, ending, children, ...answer }: Props) {
   return (
     <article className={role}>
       {role === "user" ? <Question parts={parts} /> : <Answer parts={parts} {...answer} />}
-      {outcome && <p className={`ending ${outcome}`}>{endings[outcome]}</p>}
+      {outcome && <p className={`ending ${outcome}`}>{endings[outcome]} {outcome === "failed" && ending?.errorText}</p>}
+      {ending?.finishReason === "length" && <p className="ending">The answer has reached the limit of tokens.</p>}
       <div className="actions">{children}</div>
     </article>
   )

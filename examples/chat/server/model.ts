@@ -10,6 +10,7 @@ const script = `I am a **script**, not a language model. Mainstem stores each wo
 3. **Attach a picture, or edit your message.** The chat keeps each version.
 4. **Ask for an email.** My tool waits for your approval on any device.
 5. **Ask for a long task, and restart the server.** The new server continues it.
+6. **Ask for a story.** It reaches the limit of tokens, and Continue adds the rest.
 
 For real answers, start the application with any server that has the API of OpenAI:
 
@@ -42,6 +43,9 @@ function replyTo(question: string, step: number) {
     return [...chunksOf("text", `Step ${step + 1} of ${topics.length}: I am looking into ${topic}.`), callOf("research", { topic })]
   }
   if (step) return chunksOf("text", "That is settled.")
+  if (/\bstory/i.test(question)) return chunksOf("text", "Once upon a time, a model had so much to tell that")
+  // The package adds this request when the user continues an answer that was cut.
+  if (/limit of tokens/.test(question)) return chunksOf("text", "it needed a second response.")
   if (/e-?mail/i.test(question)) return [callOf("sendEmail", { subject: "Hello", text: "This email has waited for your approval." })]
   return [...chunksOf("reasoning", reasoning), ...chunksOf("text", script)]
 }
@@ -53,7 +57,8 @@ export const scriptedModel = new MockLanguageModelV3({
     const question = prompt[index]
     const text = question?.role === "user" ? question.content.map((part) => (part.type === "text" ? part.text : "")).join("") : ""
     const step = prompt.slice(index + 1).filter(({ role }) => role === "tool").length
-    const finish = { type: "finish" as const, finishReason: { unified: "stop" as const, raw: "stop" }, usage }
+    const unified = /\bstory/i.test(text) ? ("length" as const) : ("stop" as const)
+    const finish = { type: "finish" as const, finishReason: { unified, raw: unified }, usage }
     const chunks = [...replyTo(text, step), finish]
     return Promise.resolve({ stream: simulateReadableStream({ chunks, chunkDelayInMs: 90 }) })
   },

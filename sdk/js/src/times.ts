@@ -19,6 +19,8 @@ export const times = {
   liveSilenceMs: 45_000,
   /** The package outlasts an outage of this length, and gives the callbacks of an application as long. */
   outageMs: 60_000,
+  /** A tab shows no error while its server is unreachable for this time, because a deploy can take as long. */
+  deployMs: 10_000,
   /** A client without any response gives up after this time, because a wrong URL is more probable than an outage. */
   contactMs: 2000,
   /**

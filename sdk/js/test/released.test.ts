@@ -53,7 +53,9 @@ for (const [file, sample] of readSamples<Sample & StepsSample>(
         if (running) await chats.stop(id)
         if (continuation) assert.deepEqual(await continueRun(chats, prefix, id), continuation)
         const today = await show(chats, id, history)
-        assert.deepEqual({ ...shown, ...today }, { ...today, ...shown })
+        // The history of the releases has left the text of an incomplete answer open.
+        const ended = JSON.parse(JSON.stringify(shown).replaceAll('"state":"streaming"', '"state":"done"')) as object
+        assert.deepEqual({ ...ended, ...today }, { ...today, ...ended })
         if (resumed) assert.deepEqual(await pageOf(today.resumed!), await pageOf(resumed))
 
         const question: UIMessage = { id: "new question", role: "user", parts: [{ type: "text", text: "and now?" }] }

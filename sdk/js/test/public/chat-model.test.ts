@@ -14,9 +14,10 @@ const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
 const stepsPerChat = 30
 const clockOffset = new AsyncLocalStorage<number>()
 
-// A stop leaves a tool call open in the tab, and the history gives it an error.
+// A stop leaves a text or a tool call open in the tab. The history ends the text, and gives the call an error.
 function settled(messages: UIMessage[]) {
   const settle = (part: UIMessage["parts"][number]) => {
+    if (part.type === "text") return { ...part, state: "done" }
     if (!("toolCallId" in part)) return part
     const isRunning =
       part.state === "input-available" || (part.state === "approval-responded" && part.approval.approved)

@@ -28,7 +28,7 @@ function failingWorker(count: number): Worker {
 
 describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
   it(
-    "drops the cut step on all tabs, and starts one model for two clicks and two tabs",
+    "keeps the cut step as a version on all tabs, and starts one model for two clicks and two tabs",
     withTabs(async (site, open) => {
       const worker = new Worker()
       const routes = handlerOf(site.chats, worker.generate)
@@ -51,11 +51,18 @@ describe("continueAnswer", { concurrency: 4, timeout: 2 * timeout }, () => {
       }
       gate.open()
       for (const tab of [laptop, phone]) await tab.rests("q", whole)
-      assert.deepEqual([phone.state.messages[1]!.id, phone.state.versions, worker.calls], [id, {}, ["c1", "c2"]])
+      assert.deepEqual(
+        [phone.state.messages[1]!.id, phone.state.versions, worker.calls],
+        [id, { [id]: { index: 1, count: 2 } }, ["c1", "c2"]],
+      )
       assert.equal(worker.prompts.length, 4)
 
       assert.equal(await phone.chat.continueAnswer(), false)
       assert.match(phone.state.error!.message, /does not end with an incomplete answer/)
+
+      await phone.chat.showVersion(id, 0)
+      await laptop.rests("q", `${firstStep} step `)
+      assert.deepEqual(laptop.state.outcomes, { [id]: "stopped" })
     }),
   )
 

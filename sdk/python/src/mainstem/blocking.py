@@ -408,6 +408,7 @@ class ModelRun(Protocol):
     attempt: int
     continues: bool
     interrupted: list[ToolCall]
+    finish_reason: str | None
 
     @property
     def is_stopped(self) -> bool:

@@ -5,6 +5,7 @@ import { noop, readableOf, valuesOf } from "../../streams.ts"
 import type { Puller } from "../../writer.ts"
 import { callIdOf } from "../format/progress.ts"
 import type { PauseRecord } from "../format/records.ts"
+import { timeoutOf } from "../format/timeouts.ts"
 import type { ModelSource } from "../run/attempt-interface.ts"
 import { sourceOf } from "../run/sources.ts"
 import { type Finish, type Model, withStream } from "./model-end.ts"
@@ -98,8 +99,10 @@ export class ModelRetry {
     const event = result.value
     if (event.type === "tool-input-available")
       this.#callsOfProvider[event.providerExecuted ? "add" : "delete"](event.toolCallId)
-    if (event.type !== "error") return result
-    const error = this.#noted
+    // A timeout while a tool runs can be that of the tool, so it starts no pause.
+    const timeout = this.#running.length ? undefined : timeoutOf(event)
+    if (event.type !== "error" && !timeout) return result
+    const error = timeout ?? this.#noted
     const record = await this.#plan(error)
     if (!record) return result
     this.#steps.halt()

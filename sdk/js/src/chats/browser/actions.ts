@@ -4,7 +4,7 @@ import type { UIMessage } from "ai"
 import type { ToolResult } from "../format/entries.ts"
 import { isOpen, type ToolPart, toolsOf, withResults } from "../format/results.ts"
 import type { SharedChatOptions } from "./interface.ts"
-import { hasUserMessage, isEqual, type Stored } from "./snapshot.ts"
+import { hasUserMessage, isEqual, isIncomplete, type Stored } from "./snapshot.ts"
 
 /** An action as JSON. A file of its message has the URL of a blob until its upload. */
 export type Change =
@@ -51,9 +51,10 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
 }
 
 // Another tab can have been first. A server of version 0.3.0 shows the old outcome until the new run has ended.
-function isContinued(messageId: string, { messages, outcomes, answerId }: Stored): boolean {
+function isContinued(messageId: string, stored: Stored): boolean {
+  const { messages, answerId } = stored
   if (answerId && messages.at(-1)?.id === messageId) return true
-  return !outcomes[messageId] && messages.some(({ id }) => id === messageId)
+  return !isIncomplete(stored, messageId) && messages.some(({ id }) => id === messageId)
 }
 
 /**

@@ -19,7 +19,7 @@ export interface StatusError extends Error {
   status: number
   /** The header `Mainstem-Reason`. The refusals of an application, of a proxy and of version 0.3.0 have none. */
   reason?: string | undefined
-  /** The body of the response. */
+  /** The body of the response, unless it is a web page. */
   text: string
 }
 
@@ -73,9 +73,33 @@ export function checked(send: Send): Send {
     }
     if (response.ok) return response
     const { status } = response
-    const text = await response.text()
+    const text = await textOfRefusal(response)
     const reason = response.headers.get(reasonHeader) ?? undefined
-    throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, reason, text })
+    throw Object.assign(new Error(`${statusText(status)} ${text}`.trim()), { status, reason, text })
+  }
+}
+
+/** Returns the body of a response without success. It is empty for a web page, such as that of a proxy. */
+export async function textOfRefusal(response: Response): Promise<string> {
+  const text = await response.text()
+  return /^\s*<|<\/(html|body)>/i.test(text) ? "" : text
+}
+
+export function statusText(status: number): string {
+  return `The server has responded with ${status}.`
+}
+
+/** Keeps a short outage of the server from the user, because each deploy breaks the requests of a tab. */
+export class Outage {
+  /** The error to show. */
+  error: Error | undefined
+  #since: number | undefined
+
+  /** Takes the reason for which the tab is repeating a request. Each repetition that fails must call it again. */
+  note(error: Error | undefined): Error | undefined {
+    this.#since = error && (this.#since ?? Date.now())
+    const isShort = isUnreachable(error) && Date.now() - this.#since! < times.deployMs
+    return (this.error = isShort ? undefined : error)
   }
 }
 

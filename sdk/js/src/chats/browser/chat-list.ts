@@ -1,6 +1,6 @@
 // The list of chats in a tab. This file needs no framework.
 import type { ListedChat } from "../format/views.ts"
-import { change, routeOf, type Send, urlOf } from "./backend.ts"
+import { change, Outage, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
 import { abandon, setUser } from "./tab.ts"
 
@@ -50,7 +50,7 @@ export interface ChatListState {
   chats: ListedChat[] | undefined
   /** Whether `loadMore` has more chats. */
   hasMore: boolean
-  /** Why the tab is not following the list at the moment. It keeps trying. */
+  /** Why the tab is not following the list at the moment. It keeps trying, and hides the first ten seconds of an outage. */
   error: Error | undefined
 }
 
@@ -76,6 +76,7 @@ export class ChatList {
   readonly #send: Send
   readonly #poller: Poller<ListResponse>
   readonly #listeners = new Set<(state: ChatListState) => void>()
+  readonly #outage = new Outage()
   #pages = 1
   #state: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 
@@ -90,7 +91,7 @@ export class ChatList {
       // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
       request: (query, signal) => this.#send({ ...query, limit: `${this.#pages * (options.limit ?? 50)}` }, { signal }),
       onResponse: (response) => this.#apply(response),
-      onError: (error) => this.#update({ error }),
+      onError: (error) => this.#update({ error: this.#outage.note(error) }),
       mistake: "The response is no list of chats. Call serveList.",
     })
   }
@@ -134,6 +135,7 @@ export class ChatList {
   #apply(response: ListResponse | undefined): boolean {
     const chats = response?.chats.map((chat) => (typeof chat === "number" ? this.#state.chats?.[chat] : chat))
     if (chats?.includes(undefined)) return false
+    this.#outage.note(undefined)
     if (response) this.#update({ chats: chats as ListedChat[], hasMore: !!response.before, error: undefined })
     else if (this.#state.error) this.#update({ error: undefined })
     return true

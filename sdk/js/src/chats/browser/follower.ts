@@ -171,7 +171,7 @@ export class Follower {
     this.error = undefined
     const { answerId, messages, outcomes } = stored
     if (this.#running && (this.#running.id !== answerId || this.#running.end.signal.aborted)) {
-      // Only the events have the text of an error.
+      // With a server of version 0.4.0, only the events have the text of an error.
       if (outcomes[messages.at(-1)?.id ?? ""] !== "failed") this.#running.end.abort()
       this.#running = undefined
     }

@@ -166,7 +166,10 @@ export interface SharedChatState<M extends UIMessage = UIMessage> {
    * arrives.
    */
   status: SharedChatStatus
-  /** Why the last action or the last answer has failed, or else why the tab is reconnecting. */
+  /**
+   * Why the last action or the last answer has failed, or else why the tab is reconnecting. A server that is
+   * unreachable, as during a deploy, is an error only after ten seconds.
+   */
   error: Error | undefined
   /** Whether the tab is repeating a request that has failed. */
   isReconnecting: boolean
@@ -187,6 +190,11 @@ export interface SharedChatState<M extends UIMessage = UIMessage> {
   versions: Record<string, { index: number; count: number }>
   /** The answers that have not finished, by the ID of their message, or of their user message if they have none. */
   outcomes: Record<string, "stopped" | "failed" | "lost">
+  /**
+   * [Why answers have ended early](chat-behaviour.md#how-an-answer-ends), by the same IDs: the text of a failure, or a
+   * finish reason such as `"length"`.
+   */
+  endings: Record<string, { errorText?: string; finishReason?: string }>
   /** The time of each stored message by its ID, as in RFC 3339. */
   times: Record<string, string>
   /**
@@ -262,9 +270,10 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
    */
   regenerate: (messageId?: string, options?: AskOptions) => Promise<boolean>
   /**
-   * Continues the last answer in the same message, if `outcomes` lists it. The answer
-   * [keeps its finished steps](chat-behaviour.md#continuing-an-incomplete-answer). While an answer is
-   * running, the call does nothing and returns `true`, so a second click or a second tab does no harm.
+   * Continues the last answer in the same message, if `outcomes` lists it, or if its `finishReason` in
+   * `endings` is `"length"`. The answer [keeps its finished steps](chat-behaviour.md#continuing-an-incomplete-answer).
+   * While an answer is running, the call does nothing and returns `true`, so a second click or a second tab does
+   * no harm.
    *
    * The continuation is a new run, like the one after an approval. It has a new `answerId`, and gets the
    * `body` and `data` of the new request. With `createRuns`, the `stopWhen` and `prepareStep` of
@@ -275,7 +284,7 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
    * If the answer has no finished step or no message, the model answers the user message.
    *
    * In `pending` and `failed`, the action has the type `"regenerate"`. A server of version 0.3.0 refuses it,
-   * unless the answer is empty.
+   * unless the answer is empty. One of version 0.4.0 refuses it for an answer that was cut at the limit of tokens.
    */
   continueAnswer: (options?: AskOptions) => Promise<boolean>
   /** Approves or denies a tool call. The answer continues when all of its calls have a response. */

@@ -12,12 +12,12 @@ import { referToFiles, showFiles } from "../format/file-parts.ts"
 import { isOpen, nameOf, type ToolPart, toolsOf } from "../format/results.ts"
 import { merged } from "../format/views.ts"
 import { isAsk, storageOf } from "./actions.ts"
-import { downloadFile, newId, routeOf, type Send, urlOf } from "./backend.ts"
+import { downloadFile, newId, Outage, routeOf, type Send, urlOf } from "./backend.ts"
 import { Follower } from "./follower.ts"
 import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
 import { type Action, Outbox } from "./outbox.ts"
 import { isHidden, type Need } from "./polling.ts"
-import { isEqual, nothingStored, type Stored } from "./snapshot.ts"
+import { isEqual, isIncomplete, nothingStored, type Stored } from "./snapshot.ts"
 import { hasOtherUser, type Owner, owners } from "./tab.ts"
 import { asJson, BrowserTools } from "./tools.ts"
 
@@ -39,6 +39,9 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly #tools: BrowserTools
   readonly #listeners = new Map<() => void, SharedChatOptions<M>>()
   readonly #withUrls = new WeakMap<UIMessage, M>()
+  readonly #outage = new Outage()
+  // The error of the last answer keeps its object while its text stays the same.
+  #storedError: Error | undefined
   #state: SharedChatState<M> | undefined
   // Until then, another object can have owned the chat and changed its saved actions.
   #isOwner = false
@@ -162,13 +165,16 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
 
   readonly continueAnswer: Actions<M>["continueAnswer"] = ({ body } = {}) =>
     this.#act(() => {
-      const { messages, outcomes, answerId } = this.#follower.stored ?? nothingStored
+      const stored = this.#follower.stored ?? nothingStored
+      const { messages, answerId } = stored
       const others = this.#outbox.pending.map(({ saved }) => saved.change).filter(({ type }) => type !== "continue")
       const last = messages.at(-1)
       // A second click changes nothing.
       if (answerId && !others.some(({ type }) => type === "stop")) return true
-      if (answerId || !last || !outcomes[last.id] || others.some(isAsk))
-        throw new InvalidRequestError("The chat does not end with an incomplete answer. Check outcomes first.")
+      if (answerId || !last || !isIncomplete(stored, last.id) || others.some(isAsk))
+        throw new InvalidRequestError(
+          "The chat does not end with an incomplete answer. Check outcomes and endings first.",
+        )
       return this.#outbox.continueAfter(last, this.#latest, body)
     })
 
@@ -281,6 +287,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
 
   readonly #update = (): void => {
     this.#review()
+    this.#outage.note(this.#interruption())
     this.#state = undefined
     this.#notify()
   }
@@ -353,14 +360,14 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     const outbox = this.#outbox
     const stored = outbox.pending.reduce(withMetadata, follower.stored ?? nothingStored)
     const messages = this.#shown()
-    const interruption = outbox.pending.find(({ error }) => error)?.error ?? follower.error ?? this.#tools.error
+    const interruption = this.#interruption()
     const activity = this.#activity()
     const failure =
       this.#mistake ?? outbox.failure?.error ?? (activity ? undefined : this.#answerError(stored, messages))
     return {
       messages: messages.map(this.#show),
       status: activity ?? (failure ? "error" : follower.stored ? "ready" : "loading"),
-      error: failure ?? interruption,
+      error: failure ?? this.#outage.error,
       isReconnecting: !!interruption,
       isPaused: follower.isPaused,
       pending: outbox.pending.map(this.#describe),
@@ -378,11 +385,16 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
         Object.entries(stored.versions).map(([id, { index, branches }]) => [id, { index, count: branches.length }]),
       ),
       outcomes: stored.outcomes,
+      endings: stored.endings,
       times: stored.times,
       attempts: this.#follower.attempts,
       metadata: stored.metadata,
       messageMetadata: stored.messageMetadata,
     }
+  }
+
+  #interruption(): Error | undefined {
+    return this.#outbox.pending.find(({ error }) => error)?.error ?? this.#follower.error ?? this.#tools.error
   }
 
   #activity(): "submitted" | "streaming" | undefined {
@@ -393,10 +405,13 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     return this.#tools.state === "done" ? undefined : "streaming"
   }
 
-  #answerError({ outcomes }: Stored, messages: UIMessage[]): Error | undefined {
-    const outcome = outcomes[messages.at(-1)?.id ?? ""]
-    if (outcome !== "failed" && outcome !== "lost") return undefined
-    return this.#follower.answerError ?? failedAnswer
+  #answerError({ outcomes, endings }: Stored, messages: UIMessage[]): Error | undefined {
+    const id = messages.at(-1)?.id ?? ""
+    if (outcomes[id] !== "failed" && outcomes[id] !== "lost") return undefined
+    // A server of version 0.4.0 sends no endings.
+    const text = endings[id]?.errorText ?? this.#follower.answerError?.message ?? "The answer has failed."
+    if (this.#storedError?.message !== text) this.#storedError = new Error(text)
+    return this.#storedError
   }
 
   readonly #describe = ({ saved: { id, change } }: Action): PendingAction<M> => ({
@@ -413,8 +428,6 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     return shown
   }
 }
-
-const failedAnswer = /* @__PURE__ */ new Error("The answer has failed.")
 
 function withMetadata(stored: Stored, { saved: { change } }: Action): Stored {
   if (change.type !== "metadata") return stored

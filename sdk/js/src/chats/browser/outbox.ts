@@ -479,9 +479,9 @@ function dropFiles(change: Change): boolean {
   return change.message.parts.length < parts.length
 }
 
-// The body of a refusal is a text for the user, unless a proxy or a framework has written it.
+// The body of a refusal is a text for the user, unless a framework has written it.
 function errorForUser(error: unknown): Error {
   if (!(error instanceof Error)) return new Error(String(error))
   const { status, reason, text } = error as Partial<StatusError>
-  return text && !/^\s*[<{]/.test(text) ? Object.assign(new Error(text), { status, reason }) : error
+  return text && !/^\s*\{/.test(text) ? Object.assign(new Error(text), { status, reason }) : error
 }

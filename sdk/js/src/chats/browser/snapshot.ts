@@ -6,6 +6,7 @@ import type { SharedChatState } from "./interface.ts"
 /** The maps by the ID of a message. */
 interface Details {
   outcomes: SharedChatState["outcomes"]
+  endings: SharedChatState["endings"]
   times: SharedChatState["times"]
   attempts: SharedChatState["attempts"]
   versions: Record<string, { index: number; branches: string[] }>
@@ -40,6 +41,7 @@ export const nothingStored: Stored = {
   waiting: [],
   metadata: {},
   outcomes: {},
+  endings: {},
   times: {},
   attempts: {},
   versions: {},
@@ -63,6 +65,8 @@ export function withChanges(stored: Stored, response: PageResponse): Stored | un
   const gone = new Set([...replaced.keys(), ...deleted])
   const details = {
     outcomes: without(stored.outcomes, gone),
+    // The response repeats the ending of the message that the tab keeps.
+    endings: without(stored.endings, new Set([...gone, keep ?? ""])),
     versions: without(stored.versions, gone),
     times: stored.times,
     attempts: without(stored.attempts, gone),
@@ -102,6 +106,11 @@ export function hasUserMessage({ messages, waiting }: Stored, id: string): boole
   return [...messages, ...waiting].some((message) => message.id === id || hasTaken(message))
 }
 
+/** Reports whether the answer at this message can be continued, if it is the last one. */
+export function isIncomplete({ outcomes, endings }: Stored, id: string): boolean {
+  return !!outcomes[id] || endings[id]?.finishReason === "length"
+}
+
 export function isEqual(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
 }
@@ -109,6 +118,7 @@ export function isEqual(a: unknown, b: unknown): boolean {
 function merge(details: Details, changes: Partial<Details>): Details {
   return {
     outcomes: merged(details.outcomes, changes.outcomes),
+    endings: merged(details.endings, changes.endings),
     times: merged(details.times, changes.times),
     attempts: merged(details.attempts, changes.attempts),
     versions: merged(details.versions, changes.versions),

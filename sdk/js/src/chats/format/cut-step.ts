@@ -7,6 +7,19 @@ import { interruptedText, unstartedText } from "./results.ts"
 type Part = UIMessage["parts"][number]
 
 /**
+ * Ends the texts and the reasoning that a stop or a failure has left open. A browser can send such a part back, so its
+ * metadata keeps the fact that it was cut.
+ */
+export function withEndedTexts(message: UIMessage): UIMessage {
+  const end = (part: Part): Part => {
+    if ((part.type !== "text" && part.type !== "reasoning") || part.state !== "streaming") return part
+    const providerMetadata = part.providerMetadata && { ...part.providerMetadata, mainstem: { cut: true } }
+    return { ...part, state: "done", ...(providerMetadata && { providerMetadata }) }
+  }
+  return message.parts.some(isCutText) ? { ...message, parts: message.parts.map(end) } : message
+}
+
+/**
  * Returns an answer whose steps need no stored response, if a stop or a failure has cut them. Without `isCut`, only a
  * text that has not ended shows this for the last step. In a continued answer, an interrupted call shows it.
  */
@@ -18,7 +31,7 @@ export function withoutCutReferences<M extends UIMessage>(message: M, isCut = fa
   }
   const isCutStep = (step: Part[]) =>
     step === steps.at(-1)
-      ? isCut || step.some((part) => "state" in part && part.state === "streaming")
+      ? isCut || step.some(isCutText)
       : step.some((part) => "errorText" in part && part.errorText === interruptedText)
   if (!steps.some(isCutStep)) return message
   return { ...message, parts: steps.flatMap((step) => (isCutStep(step) ? withoutReferences(step) : step)) }
@@ -34,6 +47,11 @@ function withoutReferences(step: Part[]): Part[] {
     // Reasoning is valid only together with the item that has followed it.
     return own !== part && part.type === "reasoning" ? [] : [own]
   })
+}
+
+function isCutText(part: Part): boolean {
+  if (part.type !== "text" && part.type !== "reasoning") return false
+  return part.state === "streaming" || !!part.providerMetadata?.mainstem?.cut
 }
 
 function isOfProvider(part: Part): boolean {

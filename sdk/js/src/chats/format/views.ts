@@ -30,6 +30,11 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   /** The answers that have not finished, by the ID of their message, or of their user message if they have none. */
   outcomes?: Record<string, "stopped" | "failed" | "lost">
   /**
+   * [Why answers have ended early](chat-behaviour.md#how-an-answer-ends), by the same IDs: the text of a failure, or a
+   * finish reason such as `"length"`.
+   */
+  endings?: Record<string, { errorText?: string; finishReason?: string }>
+  /**
    * The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none.
    */
   times?: Record<string, string>

@@ -6,7 +6,8 @@ import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
-import { denyEarlierApprovals, omitEmptySteps } from "../format/messages.ts"
+import { requestToGoOn } from "../format/endings.ts"
+import { denyEarlierApprovals, omitEmptySteps, settleEarlierTools } from "../format/messages.ts"
 import { readableMessage } from "../format/input/readable.ts"
 import { type InterruptedCall, interruptedOf } from "../format/progress.ts"
 import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
@@ -184,7 +185,9 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
   const interrupted = interruptedOf(attempt?.taken?.kept)
   const onError = (error: unknown) => report(error, options)
   const prompt = async () => {
-    const messages = (await attempt?.messagesAfter(context.messages)) ?? context.messages
+    const stored = context.messages
+    let messages = (await attempt?.messagesAfter(stored)) ?? stored
+    if (context.endsAtLimit && messages === stored) messages = settleEarlierTools([...stored, requestToGoOn])
     const whole = messages.map((message, i) => (i < messages.length - 1 ? withoutCutReferences(message) : message))
     const repaired = omitEmptySteps(denyEarlierApprovals(whole)).map(withUnknownOutcomes)
     return (await files.inline(repaired, files.room(), recording.signal)).map((one) => readableMessage(one, options))

@@ -14,6 +14,7 @@ import type { Overlap } from "../format/options.ts"
 import { abortChunk, will } from "../format/records.ts"
 import { errorTextOf, type Refusal } from "../format/refusals.ts"
 import type { ChatRequest } from "../format/request.ts"
+import { timeoutChunk, timeoutOf } from "../format/timeouts.ts"
 import type { Chat } from "../store/chat.ts"
 import { TakenError } from "../store/run-streams.ts"
 import type { Attempt } from "./attempt-interface.ts"
@@ -330,6 +331,11 @@ export class Run implements LocalRun {
     const convert = (chunk: UIMessageChunk) => {
       if (chunk.type === "start") return this.turn.withMessageId(chunk)
       if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
+      const timeout = timeoutOf(chunk)
+      if (timeout && !this.delivery.recording.signal.aborted) {
+        report(timeout, this.chat.options)
+        return timeoutChunk
+      }
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
     // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.

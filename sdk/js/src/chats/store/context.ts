@@ -5,6 +5,7 @@ import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
+import { endsAtLimit } from "../format/endings.ts"
 import type { Step } from "../format/entries.ts"
 import { typeOf } from "../format/fields.ts"
 import { isRestricted } from "../format/input/permitted.ts"
@@ -26,6 +27,8 @@ export class Context {
   start: number | undefined
   /** The steps of the last message that its unfinished runs have made since the last approval or result of a browser. */
   unfinishedSteps = 0
+  /** The last message is an answer that was cut at the limit of tokens. */
+  endsAtLimit = false
   readonly #chat: Chat
   #notes: UIMessage[] = []
   #window: UIMessage[]
@@ -53,6 +56,7 @@ export class Context {
     if (messages.at(-1)?.role === "assistant" && !messages.at(-1)!.parts.length) messages.pop()
     const context = new Context(chat, messages)
     context.unfinishedSteps = unfinishedStepsOf(kept[0]?.steps ?? [])
+    context.endsAtLimit = endsAtLimit(kept[0]?.steps ?? [])
     if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
     context.#older = { leaf: kept.at(-1)!.parent }

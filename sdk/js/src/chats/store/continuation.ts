@@ -1,9 +1,10 @@
-// Prepares an answer that has not finished for a run that continues it. Its last end gives way to one that has only the
-// finished steps. docs/chat-format.md has the rules, in "Continue an answer".
-import type { UIMessageChunk } from "ai"
+// Prepares an incomplete answer for a run that continues it. Its last end gives way to one that has only the finished
+// steps. docs/chat-format.md has the rules, in "Continue an answer".
+import type { UIMessage, UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { ignore, NotFoundError } from "../../errors.ts"
 import { noop } from "../../streams.ts"
+import { endingOf } from "../format/endings.ts"
 import type { Step } from "../format/entries.ts"
 import { isFields, typeOf } from "../format/fields.ts"
 import { build } from "../format/messages.ts"
@@ -23,7 +24,9 @@ type End = Extract<Step, { type: "end" }>
 export async function placeUnfinished(chat: Chat, log: Log, { messages }: ChatRequest): Promise<Placement> {
   const { id, role } = messages.at(-1)!
   const { node, outcome = "finished" } = await lastShown(log)
-  if (node?.id !== id || node.role !== role || outcome === "finished" || log.state.waiting) return "stale"
+  if (node?.id !== id || node.role !== role || log.state.waiting) return "stale"
+  const isAtLimit = endingOf(node.steps)?.finishReason === "length"
+  if (outcome === "finished" && !isAtLimit) return "stale"
   // The answer has no message, so it begins again.
   if (role === "user") {
     moveHead(log, node.last)
@@ -32,22 +35,35 @@ export async function placeUnfinished(chat: Chat, log: Log, { messages }: ChatRe
   const [start, end] = node.steps.slice(-2) as (Step & { parent?: number })[]
   if (start?.type !== "run" || start.format !== format || end?.type !== "end") return "stale"
   const unstarted = unstartedOf(end)
-  const events = await finishedEvents(chat, start.id, end, unstarted)
+  // A model that writes its last step again would reach the same limit.
+  const events = isAtLimit ? [...end.events] : await finishedEvents(chat, start.id, end, unstarted)
   const message = await build(id, [...node.steps.slice(0, -1), { ...end, outcome: "finished", events }], noop)
   const calls = toolsOf(message)
   const waits = calls.some(({ state }) => state === "approval-requested")
   // An approval that has reached one run must not reach a second one.
   for (const { toolCallId, type, state, approval } of calls) {
     const dynamic = type === "dynamic-tool" || undefined
-    const errorText = unstarted.has(toolCallId) ? unstartedText : interruptedText
+    const errorText = isAtLimit || unstarted.has(toolCallId) ? unstartedText : interruptedText
     if (state === "approval-responded" && !approval.approved) events.push({ type: "tool-output-denied", toolCallId })
     else if (state === "approval-responded" || state === "input-available")
       events.push({ type: "tool-output-error", toolCallId, errorText, dynamic })
   }
-  moveHead(log, node.last)
-  log.state.head = end.parent
+  // A request for approval must not be in two versions, because the user could approve it in both.
+  if (!waits && lengthOfText(await build(id, node.steps, noop)) > lengthOfText(message)) {
+    // The text that the user has read stays as a version, so the answer goes on in a copy.
+    moveHead(log, node.parent)
+    for (const step of node.steps.slice(0, -1)) log.extend(step)
+  } else {
+    moveHead(log, node.last)
+    log.state.head = end.parent
+  }
   log.extend({ ...end, events, afterError: undefined, ...(waits && { outcome: "finished", running: undefined }) })
   return waits ? "late" : "placed"
+}
+
+function lengthOfText(message: UIMessage | undefined): number {
+  const texts = message?.parts.filter((part) => part.type === "text" || part.type === "reasoning") ?? []
+  return texts.reduce((sum, { text }) => sum + text.length, 0)
 }
 
 // Returns the last message that a tab shows, with the outcome that it shows there.

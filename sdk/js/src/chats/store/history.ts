@@ -2,6 +2,8 @@
 import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import { withEndedTexts } from "../format/cut-step.ts"
+import { type Ending, endingOf } from "../format/endings.ts"
 import { build, settleEarlierTools, settleTools } from "../format/messages.ts"
 import { sizeOf } from "../format/sizes.ts"
 import type { HistoryPage } from "../format/views.ts"
@@ -62,11 +64,12 @@ export interface Branch<M extends UIMessage = UIMessage> {
   message: M
 }
 
-/** A message that a tab shows. `outcome` is that of its answer if this has no message. */
+/** A message that a tab shows. `outcome` and `ending` are those of its answer if this has no message. */
 export interface Shown {
   node: Node
   message: UIMessage
   outcome: "stopped" | "failed" | "lost" | undefined
+  ending: Ending | undefined
 }
 
 /** The last messages of a branch, newest first. */
@@ -167,17 +170,26 @@ export async function lastTurns(
   const room = new Room(bytes)
   let turns = 0
   let outcome: Node["outcome"]
+  let ending: Ending | undefined
   for await (const node of nodesFrom(log, leaf)) {
     if (deleted.has(node.id)) continue
     // A run that continues the message takes back its outcome.
-    if (node.steps.at(-1)!.type !== "run") outcome ??= node.outcome
+    if (!outcome && node.steps.at(-1)!.type !== "run") {
+      outcome = node.outcome
+      ending = endingOf(node.steps)
+    }
     const message = await build(node.id, node.steps, (error) => {
       outcome = "failed"
       report(error, chat.options)
     })
     if (!message) continue
-    const one = { node, message, outcome: outcome === "finished" ? undefined : outcome }
-    outcome = undefined
+    const one = {
+      node,
+      message: withEndedTexts(message),
+      outcome: outcome === "finished" ? undefined : outcome,
+      ending,
+    }
+    outcome = ending = undefined
     if (await isKept?.(one)) return { shown, before: undefined, kept: one }
     if (!room.takes(node)) {
       shown.length = wholeTurnsIn(shown.map(({ node }) => node))
@@ -213,6 +225,7 @@ export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Pro
 
 function pageWith({ shown, before }: Turns): HistoryPage {
   const outcomes = shown.flatMap(({ message, outcome }) => (outcome ? [[message.id, outcome] as const] : []))
+  const endings = shown.flatMap(({ message, ending }) => (ending ? [[message.id, ending] as const] : []))
   const times = shown.flatMap(({ message, node }) => (node.time ? [[message.id, node.time] as const] : []))
   const attempts = shown.flatMap(({ message, node }) => {
     const count = Math.max(1, ...node.steps.map((step) => (step.type === "end" && step.attempts) || 1))
@@ -223,6 +236,7 @@ function pageWith({ shown, before }: Turns): HistoryPage {
     before: before?.toString(),
     isAnswering: false,
     ...(outcomes.length && { outcomes: Object.fromEntries(outcomes) }),
+    ...(endings.length && { endings: Object.fromEntries(endings) }),
     ...(times.length && { times: Object.fromEntries(times) }),
     ...(attempts.length && { attempts: Object.fromEntries(attempts) }),
   }

@@ -104,7 +104,9 @@ class Answer:
                     self.earlier |= {message.id} - {None}
                 elif isinstance(message, AIMessage) and message.id not in self.earlier:
                     yield from self.of_calls(message, namespace, node)
-                    yield from [message] if self._is_shown(namespace, node) else ()
+                    if self._is_shown(namespace, node):
+                        self._run.finish_reason = _finish_reason_of(message)
+                        yield message
 
     def ask(self, thread: str) -> Iterator[parts.AnswerPart]:
         """Returns the approval requests for the interrupts. Each has what the next run needs to resume its own."""
@@ -208,6 +210,13 @@ def node_of(part: Json) -> Path:
         return tuple(map(str, part["callProviderMetadata"]["langgraph"]["node"]))
     except (LookupError, TypeError):
         return ()
+
+
+# Each model of LangChain has the field of its provider.
+def _finish_reason_of(message: AIMessage) -> str | None:
+    fields = {**(message.response_metadata.get("incomplete_details") or {}), **message.response_metadata}
+    names = "reason", "finish_reason", "stop_reason", "stopReason", "done_reason"
+    return next(filter(None, map(fields.get, names)), None)
 
 
 def _path_of(namespace: Path, node: object) -> list[object]:

@@ -10,7 +10,11 @@ from exchanges import CASES, responses_of
 
 from mainstem import Mainstem
 
-RECORDED = {path.stem: json.loads(path.read_text()) for path in Path(__file__).with_name("responses").glob("*.json")}
+# The history of the releases has left the text of a stopped answer open.
+RECORDED = {
+    path.stem: json.loads(path.read_text().replace('"state":"streaming"', '"state":"done"'))
+    for path in Path(__file__).with_name("responses").glob("*.json")
+}
 # Where the releases differ, these responses are not today's. Today's must then be that of the other releases.
 OUTDATED = {
     # One release has status 204, and the other an answer without events. Each client of a streaming route can read

@@ -5,7 +5,7 @@ import { noop } from "../../../streams.ts"
 import { showFiles } from "../../format/file-parts.ts"
 import { nameOf, resultsOf, type ToolPart, withResults } from "../../format/results.ts"
 import type { HistoryPage } from "../../format/views.ts"
-import { change, newId, type Send } from "../backend.ts"
+import { change, newId, Outage, type Send } from "../backend.ts"
 import { Follower } from "../follower.ts"
 import { isHidden } from "../polling.ts"
 import { hasUserMessage, type Stored } from "../snapshot.ts"
@@ -104,6 +104,7 @@ export class Mirror<M extends UIMessage> {
   readonly #requests: ReadonlySet<OwnRequest>
   readonly #follower: Follower
   readonly #tools: BrowserTools
+  readonly #outage = new Outage()
   // The last two requests whose answers have begun. The response to a claim can arrive after the next one has begun.
   #asked: OwnRequest[] = []
   // The requests that have ended. The next response shows whether the chat has them.
@@ -195,7 +196,9 @@ export class Mirror<M extends UIMessage> {
       outcomes: stored?.outcomes ?? {},
       times: stored?.times,
       hasOlder: !!stored?.before,
-      error: error ?? ([...this.#missing].some(({ state }) => state === "received") ? notStored : undefined),
+      error:
+        this.#outage.note(error) ??
+        ([...this.#missing].some(({ state }) => state === "received") ? notStored : undefined),
     })
   }
 

@@ -16,7 +16,16 @@ import { times } from "../../../times.ts"
 import { answerHeader } from "../../format/request.ts"
 import { toolsOf } from "../../format/results.ts"
 import { restartChunk, Rewinder } from "../../format/rewinder.ts"
-import { checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "../backend.ts"
+import {
+  checked,
+  recordsOfRun,
+  repeat,
+  type Send,
+  statusText,
+  textOfRefusal,
+  withQuery,
+  withSilenceLimit,
+} from "../backend.ts"
 import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
 
 export type { FollowOptions, SharedState }
@@ -111,7 +120,10 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
       const body = seen && text.startsWith("{") ? JSON.stringify({ seen, ...(JSON.parse(text) as object) }) : text
       const response = await (this.#options.fetch ?? fetch)(url, { ...init, body })
       own.answerId = response.headers.get(answerHeader) ?? undefined
-      return withSilenceLimit(response)
+      const limited = withSilenceLimit(response)
+      // The body of a refusal becomes the message of an error.
+      if (response.status < 400) return limited
+      return new Response((await textOfRefusal(limited)) || statusText(response.status), response)
     }
     return new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(request)
   }

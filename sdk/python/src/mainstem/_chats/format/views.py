@@ -33,6 +33,10 @@ class History:
     """What `set_metadata` has stored with each message, by its ID."""
     attempts: dict[str, int] = field(default_factory=dict)
     """The number of attempts of each answer that has needed more than one, by the ID of its message."""
+    endings: dict[str, Json] = field(default_factory=dict)
+    """[Why answers have ended early](chat-behaviour.md#how-an-answer-ends), by message ID. A value has the `errorText`
+    of a failure, or a `finishReason` such as `"length"`.
+    """
 
 
 @dataclass(frozen=True)

@@ -24,6 +24,7 @@ from ..._tasks import is_set_within
 from ...errors import ClosedError, InvalidRequestError, MainstemError
 from ...parts import Decision, InterruptedCall, Message, decisions_of
 from ..format.declared import Encoder
+from ..format.endings import finish_reason_of
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
@@ -107,6 +108,11 @@ class ModelRun:
         self.interrupted: list[InterruptedCall] = [*call.interrupted]
         """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says
         so. You can [repeat an idempotent one](#tools-in-a-run-that-continues).
+        """
+        self.finish_reason: str | None = None
+        """Set it to the reason with which your LLM has ended its last response, such as `finish_reason` of OpenAI or
+        `stop_reason` of Anthropic. The user can then [continue](chat-behaviour.md#continuing-an-incomplete-answer) an
+        answer that was cut at the limit of tokens. The adapters of the frameworks report the reason themselves.
         """
         self._call = call
 
@@ -461,7 +467,9 @@ class ModelCall:
     def _finish(self) -> None:
         if self.run.is_active:
             self._add_previews(math.inf)
-            self._add_all(self._encoder.finish())
+            reason = finish_reason_of(self._argument and self._argument.finish_reason)
+            stated = {"finishReason": reason} if reason else {}
+            self._add_all([{**one, **stated} if one["type"] == "finish" else one for one in self._encoder.finish()])
             self._complete()
 
     def _leave(self) -> None:

@@ -12,6 +12,7 @@ from ... import _times
 from ..._tasks import both
 from ..._writer import InnerWriter
 from ...errors import ConflictError
+from ..format.endings import request_to_go_on
 from ..format.events import Events
 from ..format.fields import Json, present, type_of
 from ..format.file_parts import files_of
@@ -149,7 +150,11 @@ class Turn:
     @property
     def stored_prompt(self) -> list[Json]:
         """`prompt` with the references to its files."""
-        if self.taken and self.context and (answer := self.taken.answer(continued := self.continued)):
+        continued = self.continued
+        answer = self.taken.answer(continued) if self.taken and self.context else None
+        if self.context and self._window and self._window.ends_at_limit and answer in (None, continued):
+            return prompt_of(settle_earlier_tools([*self.context, request_to_go_on()]))
+        if self.context and answer:
             return prompt_of([*(self.context[:-1] if continued else self.context), answer])
         return prompt_of(self.context or settle_earlier_tools(self.request.messages))
 

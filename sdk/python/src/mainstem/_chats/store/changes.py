@@ -69,6 +69,7 @@ def json_of(page: History) -> Json:
         "answerId": page.answer_id,
         "waiting": page.waiting,
         "outcomes": page.outcomes,
+        "endings": page.endings,
         "times": page.times,
         "attempts": page.attempts,
         "versions": page.versions,
@@ -130,6 +131,7 @@ async def _changes_of(log: Log, state: Json, turns: Turns, kept: Shown, is_answe
     rows = await metadata_rows(log, -1 if has_branched else min(seen_row, kept.node.first if ids else seen_row))
 
     details = {
+        "endings": {**page.endings, **_filled({keep: kept.ending})},
         "deleted": sorted(deleted),
         "versions": {id: one for id, one in versions.items() if one or has_deleted},
         "messageMetadata": {row["id"]: row["values"] for row in rows if row["at"] > seen_row or row["id"] in ids},

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from ...errors import GoneError, InvalidRequestError
+from ..format.endings import ends_at_limit
 from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
@@ -33,6 +34,8 @@ class Context:
         """The first entry of a window from the store that omits messages. The next run begins there too, if it can."""
         self.own: dict[str, list[Json]] | None = None
         """For a window from the store, the own messages of a framework by the ID of their answer."""
+        self.ends_at_limit = False
+        """The last message is an answer that was cut at the limit of tokens."""
         self._notes: list[Json] = []
         self._window = window
         # The older messages are on the branch that ends with this entry. They precede the message `_before`, if any.
@@ -54,6 +57,7 @@ class Context:
             messages.pop()
         context = Context(messages)
         context.own = {node.id: notes_of(node.steps) for node in kept}
+        context.ends_at_limit = bool(kept) and ends_at_limit(kept[0].steps)
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
             if is_stable:

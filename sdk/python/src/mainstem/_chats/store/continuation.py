@@ -1,4 +1,4 @@
-"""Prepares an answer that has not finished for a run that continues it.
+"""Prepares an incomplete answer for a run that continues it.
 
 Its last end gives way to one that has only the finished steps. docs/chat-format.md has the rules, in "Continue an
 answer".
@@ -9,6 +9,7 @@ from itertools import takewhile
 from typing import Any
 
 from ...errors import NotFoundError
+from ..format.endings import ending_of
 from ..format.fields import Json, present, type_of
 from ..format.formats import has_effect
 from ..format.messages import build
@@ -26,7 +27,10 @@ async def place_unfinished(chat: Chat, log: Log, request: ChatRequest) -> Placem
     """Like `place`. "late": the answer now waits for an approval, and needs no model."""
     last = request.messages[-1]
     node, outcome = await _last_shown(log)
-    if not node or (node.id, node.role) != (last["id"], last["role"]) or outcome in (None, "finished") or log.waiting:
+    if not node or (node.id, node.role) != (last["id"], last["role"]) or log.waiting:
+        return "stale"
+    is_at_limit = ending_of(node.steps).get("finishReason") == "length"
+    if outcome in (None, "finished") and not is_at_limit:
         return "stale"
     # The answer has no message, so it begins again.
     if node.role == "user":
@@ -36,8 +40,10 @@ async def place_unfinished(chat: Chat, log: Log, request: ChatRequest) -> Placem
         return "stale"
     start, end = node.steps[-2:]
     unstarted = _unstarted_of(end)
-    events = await _finished_events(chat, start["id"], end, unstarted)
-    calls = tools_of(build(node.id, [*node.steps[:-1], {**end, "outcome": "finished", "events": events}])[0])
+    # A model that writes its last step again would reach the same limit.
+    events = [*end["events"]] if is_at_limit else await _finished_events(chat, start["id"], end, unstarted)
+    message = build(node.id, [*node.steps[:-1], {**end, "outcome": "finished", "events": events}])[0]
+    calls = tools_of(message)
     waits = any(call.get("state") == "approval-requested" for call in calls)
     # An approval that has reached one run must not reach a second one.
     for call in calls:
@@ -45,15 +51,28 @@ async def place_unfinished(chat: Chat, log: Log, request: ChatRequest) -> Placem
         if state == "approval-responded" and not approved_of(call):
             events.append({"type": "tool-output-denied", "toolCallId": id})
         elif state in ("approval-responded", "input-available"):
-            text, dynamic = UNSTARTED_TEXT if id in unstarted else INTERRUPTED_TEXT, call["type"] == "dynamic-tool"
+            text = UNSTARTED_TEXT if is_at_limit or id in unstarted else INTERRUPTED_TEXT
+            dynamic = call["type"] == "dynamic-tool"
             events.append(
                 present({"type": "tool-output-error", "toolCallId": id, "errorText": text, "dynamic": dynamic or None})
             )
-    move_head(log, node.last)
-    log.state["head"] = end["parent"]
+    # A request for approval must not be in two versions, because the user could approve it in both.
+    if not waits and _length_of_text(build(node.id, node.steps)[0]) > _length_of_text(message):
+        # The text that the user has read stays as a version, so the answer goes on in a copy.
+        move_head(log, node.parent)
+        for step in node.steps[:-1]:
+            log.extend(step)
+    else:
+        move_head(log, node.last)
+        log.state["head"] = end["parent"]
     finished = {"outcome": "finished", "running": None} if waits else {}
     log.extend({**end, "events": events, "afterError": None, **finished})
     return "late" if waits else "placed"
+
+
+def _length_of_text(message: Json | None) -> int:
+    parts = message["parts"] if message else []
+    return sum(len(part.get("text", "")) for part in parts if part["type"] in ("text", "reasoning"))
 
 
 # Returns the last message that a tab shows, with the outcome that it shows there.

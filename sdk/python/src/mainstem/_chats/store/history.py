@@ -7,6 +7,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 
 from ...errors import ConflictError, GoneError, InvalidRequestError
+from ..format.endings import ending_of, with_ended_texts
 from ..format.fields import Json
 from ..format.messages import build, settle_earlier_tools, settle_tools
 from ..format.results import tools_of
@@ -38,11 +39,12 @@ _MESSAGES_PER_TURN_MAX = 10
 
 @dataclass(frozen=True)
 class Shown:
-    """A message that a tab shows. `outcome` is that of its answer if this has no message."""
+    """A message that a tab shows. `outcome` and `ending` are those of its answer if this has no message."""
 
     node: Node
     message: Json
     outcome: str | None
+    ending: Json
 
 
 @dataclass(frozen=True)
@@ -118,6 +120,7 @@ async def last_turns(
     """Builds at most `limit` turns and `size` bytes. It ends before the first message for which `is_kept` is true."""
     deleted, turns, outcome = await deleted_ids(log), 0, None
     shown: list[Shown] = []
+    ending: Json = {}
     room = Room(size)
     # An open walk would keep the message that does not fit while the page is encoded.
     async with aclosing(nodes_from(log, leaf)) as nodes:
@@ -127,10 +130,12 @@ async def last_turns(
             message, is_valid = build(node.id, node.steps)
             # A run that continues the message takes back its outcome.
             own = None if node.steps[-1]["type"] == "run" else node.outcome
+            ending = ending_of(node.steps) if own and not outcome else ending
             outcome = (outcome or own) if is_valid else "failed"
             if not message:
                 continue
-            one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
+            one = Shown(node, with_ended_texts(message), None if outcome == "finished" else outcome, ending)
+            outcome, ending = None, {}
             if is_kept and await is_kept(one):
                 return Turns(shown, kept=one)
             if not room.takes(node):
@@ -249,6 +254,7 @@ def _page_with(turns: Turns) -> History:
         settle_earlier_tools([one.message for one in reversed(turns.shown)]),
         None if turns.before is None else str(turns.before),
         outcomes={one.message["id"]: one.outcome for one in turns.shown if one.outcome},
+        endings={one.message["id"]: one.ending for one in turns.shown if one.ending},
         times={one.message["id"]: one.node.steps[0]["time"] for one in turns.shown if "time" in one.node.steps[0]},
         attempts={one.message["id"]: count for one in turns.shown if (count := _attempts_of(one.node))},
     )

@@ -14,6 +14,7 @@ from agents import (
     Handoff,
     InputGuardrailTripwireTriggered,
     ItemHelpers,
+    ModelBehaviorError,
     OutputGuardrailTripwireTriggered,
     RunConfig,
     RunHooks,
@@ -69,7 +70,7 @@ class Answer(RunHooks[Any]):
         # A repetition changes these results only if a guardrail refuses them.
         self._settled = {*repeated.results} if repeated else set()
         self._output: list[Json] = []
-        self._has_text = self._has_unkept_parts = False
+        self._has_text = self._has_unkept_parts = self._is_incomplete = False
         self._is_stored = True
         self._source: Json = {}
         # The number of the items of the finished steps, and that of the last call of the model.
@@ -99,7 +100,11 @@ class Answer(RunHooks[Any]):
                     done.set_result(None)
         finally:
             await self._close(reading)
-        async with aclosing(self._fail(error) if (error := reading.exception()) else self._finish()) as rest:
+        error = reading.exception()
+        # The SDK raises this error for a response that was cut. Later turns get its text from the chat.
+        if isinstance(error, ModelBehaviorError) and self._is_incomplete:
+            return
+        async with aclosing(self._fail(error) if error else self._finish()) as rest:
             async for part in rest:
                 yield part
         if error:
@@ -110,6 +115,9 @@ class Answer(RunHooks[Any]):
         if not self._is_repetition:
             if self._own:
                 await self._own.on_llm_end(context, agent, response)
+            # The SDK drops the finish reason of Chat Completions, so only the number of tokens shows a cut.
+            limit = agent.model_settings.resolve(self.config.model_settings).max_tokens
+            self._run.finish_reason = "length" if limit and response.usage.output_tokens >= limit else None
             await self._in_order(self._respond(agent))
 
     async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
@@ -190,6 +198,9 @@ class Answer(RunHooks[Any]):
             messages = [item for item in event.response.output if item.type == "message" and not self._has_text]
             values = [one.text for item in messages for one in item.content if one.type == "output_text"]
             self._has_text, self._is_stored = False, getattr(event.response, "store", None) is not False
+        elif event.type == "response.incomplete":
+            self._run.finish_reason = getattr(event.response.incomplete_details, "reason", None)
+            self._is_incomplete = self._run.finish_reason == "max_output_tokens"
         for value in values:
             self._has_unkept_parts = True
             yield value
