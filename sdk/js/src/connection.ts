@@ -12,7 +12,7 @@ import {
 import { Failover } from "./failover.ts"
 import { escapeName } from "./names.ts"
 import { type Reply, responseWith, WholeReply } from "./replies.ts"
-import { defaultRetryMs, isRepeatable, isTemporary, pauseMs, refusesLabels, uploadMs } from "./retries.ts"
+import { defaultRetryMs, isRepeatable, isTemporary, lacksReaders, pauseMs, refusesLabels, uploadMs } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { times } from "./times.ts"
 
@@ -124,6 +124,8 @@ export class Connection {
   readonly basePath: string
   /** Gets the bodies of a response with status 413 and of its request. If it returns `true`, the request is repeated. */
   makeRoom?: (refusal: string, body: RequestInit["body"]) => Promise<boolean>
+  /** When a node has last had no room for a live read. */
+  fullAt = -Infinity
   readonly #options: ConnectionOptions
   readonly #failover: Failover
   readonly #credentials: Credentials | undefined
@@ -210,6 +212,7 @@ export class Connection {
       }
       if (status === 413 && (await this.makeRoom?.(await response!.clone().text(), init.body))) continue
       if (response && (!isTemporary(response.status) || (await refusesLabels(headers, response)))) return response
+      if (response && path.includes("live=") && (await lacksReaders(response))) this.fullAt = performance.now()
 
       refreshed = false
       const tookMs = Date.now() - sentAt

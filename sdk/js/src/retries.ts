@@ -27,6 +27,11 @@ export async function refusesLabels(headers: Headers, response: { clone(): Pick<
   return headers.has("Stream-Labels") && (await response.clone().text()).includes('"UPGRADE_UNFINISHED"')
 }
 
+/** Reports whether a node has refused a live read for lack of room. */
+export async function lacksReaders(response: { clone(): Pick<Response, "text"> }): Promise<boolean> {
+  return /"TOO_MANY_(LIVE_READERS|CONNECTIONS)"/.test(await response.clone().text())
+}
+
 /** Returns a limited `Retry-After`, and a random part of the backoff. */
 export function pauseMs(failures: number, response: Pick<Response, "headers"> | undefined): number {
   const retryAfterMs = Math.min(Number(response?.headers.get("Retry-After")) * 1000 || 0, times.retryAfterMsMax)

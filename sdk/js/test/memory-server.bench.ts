@@ -9,7 +9,13 @@ import { sleep } from "../src/streams.ts"
 const [port, url] = process.argv.slice(2) as [string, string]
 const bytes = 8 * 2 ** 20
 const mainstem = new Mainstem({ url, retrySeconds: 120 })
-const chats = createChats(mainstem, { prefix: `${port}/`, history: true, context: "store", maxContextBytes: bytes })
+const chats = createChats(mainstem, {
+  prefix: `${port}/`,
+  history: true,
+  context: "store",
+  maxContextBytes: bytes,
+  leaseSeconds: 600,
+})
 
 async function* answer(): AsyncGenerator<UIMessageChunk> {
   await sleep(1000)

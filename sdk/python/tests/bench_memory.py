@@ -42,7 +42,8 @@ def part_of(kind: str) -> dict[str, object]:
 
 def serve(port: str, url: str) -> None:
     app = FastAPI()
-    chats = Chats(Mainstem(url, retry_seconds=120), max_body_bytes=LIMIT, max_context_bytes=LIMIT)
+    client = Mainstem(url, retry_seconds=120)
+    chats = Chats(client, lease_seconds=600, max_body_bytes=LIMIT, max_context_bytes=LIMIT)
 
     async def model(_: ModelRun) -> AsyncIterator[str]:
         await asyncio.sleep(1)
@@ -78,7 +79,7 @@ def peak_mib_of(command: list[str], url: str, load: tuple[str, int, int]) -> int
     address = free_address()
     with subprocess.Popen([*command, address.split(":")[1], url]) as server:
         try:
-            asyncio.run(asyncio.wait_for(send(address, *load), 300))
+            asyncio.run(asyncio.wait_for(send(address, *load), 900))
             return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[0]) // 1024
         finally:
             server.kill()

@@ -183,11 +183,14 @@ describe("the bytes of a chat", { concurrency: true, timeout }, () => {
 })
 
 /** Returns the chats of users, whose one client shows its open live reads. */
-function openUsers(options: ChatsOptions = {}) {
+function openUsers(options: ChatsOptions = {}, room = Infinity) {
   const [folder, live, tabs] = [unique(), new Set<{ url: string }>(), [] as AbortController[]]
   const counted: typeof fetch = (url, init) => {
     const read = { url: decodeURIComponent(url as string) }
-    if (read.url.includes("live=")) live.add(read)
+    if (read.url.includes("live=")) {
+      if (live.size >= room) return Promise.resolve(Response.json({ reason: "TOO_MANY_LIVE_READERS" }, { status: 429 }))
+      live.add(read)
+    }
     init?.signal?.addEventListener("abort", () => live.delete(read))
     return fetch(url, init)
   }
@@ -263,23 +266,26 @@ describe("the polls of tabs", { concurrency: true, timeout }, () => {
     for (const text of texts) assert.deepEqual(text.match(/"delta":"\w+/g), ['"delta":"early', '"delta":"late'])
   })
 
-  for (const [users, reads] of [[["ada"], 34] as const, [["bob", "ada"], 32] as const]) {
-    it(`hold ${reads} live reads for 34 chats of one of ${users.length} prefixes, and see each change`, async () => {
-      const { chatsOf, readsOf, create } = openUsers()
-      const chats = users.flatMap((user) => range(0, user === "ada" ? 34 : 1).map((i) => [user, `c${i}`] as const))
-      const follows = await Promise.all(chats.map(([user, id]) => create(chatsOf(user), id)))
-      const views = follows.map((follow) => follow())
-      await until("the reads", () => readsOf("ada") >= reads && readsOf("bob") === users.length - 1)
-      await poll(chatsOf("ada"), "c0")
-      assert.equal(readsOf("ada"), reads)
-      // The last chat has no live read, and the others keep theirs meanwhile.
-      await chatsOf("ada").setMetadata("c33", { id: "c33" })
-      assert.deepEqual((await views.at(-1))?.metadata, { id: "c33" })
-      await Promise.all(chats.map(([user, id]) => chatsOf(user).setMetadata(id, { id })))
-      assert.deepEqual(
-        (await Promise.all(views)).map((view) => view?.metadata),
-        chats.map(([, id]) => ({ id })),
-      )
-    })
-  }
+  it("borrow live reads beyond the share of their prefix, until a node lacks room", async () => {
+    const { chatsOf, readsOf, create } = openUsers({}, 37)
+    const ids = [["bob", "c"], ...range(0, 34).map((i) => ["ada", `c${i}`]), ["eve", "c"]] as [string, string][]
+    const follows = await Promise.all(ids.map(([user, id]) => create(chatsOf(user), id)))
+    const views = follows.slice(0, -1).map((follow) => follow())
+    await until("the reads", () => readsOf("ada") === 34 && readsOf("bob") === 1)
+    const [gate, body] = [deferred(), { id: "answer", messages: [message("q")] }]
+    const own = await chatsOf("ada").answer(body, () => streamOf(...say("early"), gate.promise, ...say("late")))
+    const texts = [own.text(), (await chatsOf("ada").resume("answer")).text()]
+    await until("the reads of the answer", () => readsOf("ada") === 36)
+
+    views.push(follows.at(-1)!())
+    // One read is that of the run.
+    await until("room for another prefix", () => readsOf("ada") <= 33 && readsOf("eve"))
+    gate.resolve()
+    for (const text of texts) assert.deepEqual((await text).match(/"delta":"\w+/g), ['"delta":"early', '"delta":"late'])
+    await Promise.all(ids.map(([user, id]) => chatsOf(user).setMetadata(id, { id })))
+    assert.deepEqual(
+      (await Promise.all(views)).map((view) => view?.metadata),
+      ids.map(([, id]) => ({ id })),
+    )
+  })
 })

@@ -164,6 +164,8 @@ class Cluster:
         self.was_contacted = False
         # Gets a response with status 413 and the size of its request. If it returns True, the request is repeated.
         self.make_room: Callable[[Connection, Response, int], Awaitable[bool]] | None = None
+        self.full_at = -math.inf
+        """When a node has last had no room for a live read."""
 
     def leave(self, node: int) -> None:
         if self.current == node:
@@ -268,6 +270,8 @@ class Connection:
                 lacks_labels = "Stream-Labels" in headers and b'"UPGRADE_UNFINISHED"' in outcome.body
                 if lacks_labels or not is_temporary(outcome.status):
                     return outcome
+                if request.is_live and re.search(rb'"TOO_MANY_(LIVE_READERS|CONNECTIONS)"', outcome.body):
+                    cluster.full_at = time.monotonic()
 
             rejected = None
             failures += 1

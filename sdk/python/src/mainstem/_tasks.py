@@ -1,7 +1,7 @@
 """Tasks that outlive their caller, and waits."""
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 A = TypeVar("A")
@@ -33,6 +33,20 @@ async def is_set_within(seconds: float | None, event: asyncio.Event) -> bool:
     finally:
         waiting.cancel()
     return event.is_set()
+
+
+async def unless(condition: Callable[[], bool], seconds: float, work: Awaitable[A]) -> A | None:
+    """Returns the result of work. It checks the condition at this interval, and then cancels the work."""
+    task = asyncio.ensure_future(work)
+    try:
+        while not (await asyncio.wait([task], timeout=seconds))[0]:
+            if condition():
+                return None
+        return task.result()
+    finally:
+        if task.cancel():
+            await asyncio.wait([task])
+            task.cancelled() or task.exception()
 
 
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:

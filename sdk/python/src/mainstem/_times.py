@@ -93,6 +93,8 @@ PARTIAL_SECONDS = 1.0
 MISSING_LOG_SECONDS = 1.0
 # A tab whose prefix has no live read left looks for a change at this interval.
 CHECK_SECONDS = 1.0
+# After a node has had no room for a live read, each prefix has only its share for this time.
+CROWDED_SECONDS = 60.0
 # A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
 RESCUE_SECONDS = 2.0
 # A user message waits this long for each earlier one, whose server can have died. It then answers them together.

@@ -138,10 +138,9 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   pollSeconds?: number
   /**
    * The most [live reads](limits.md#live-reads-of-tabs) that the open tabs of one prefix hold in this
-   * process. Further chats are checked each second. Raise it if hundreds of users share each of several
-   * prefixes.
+   * process. Further chats are checked each second.
    *
-   * @defaultValue `32`, or no limit as long as the client has served only one prefix.
+   * @defaultValue no limit while the nodes have room, and otherwise `32`.
    */
   maxLiveReads?: number | undefined
 }

@@ -1,6 +1,7 @@
 // The requests of tabs that wait for a change. The nodes see the application as one client, so they cannot keep one user
-// from taking all its live reads. Here, equal polls share one read, and a prefix has a limited number of live reads.
-// The tabs that read a running answer count towards this number.
+// from taking all its live reads. Here, equal polls share one read, and each prefix has a share of live reads. The tabs
+// that read a running answer count too. A prefix can be a whole team, so it borrows further reads, and gives them back
+// when a node lacks room.
 import type { Mainstem } from "../../mainstem.ts"
 import type { Batch, Reader, ReadOptions } from "../../reader.ts"
 import { childOf, sleep } from "../../streams.ts"
@@ -31,18 +32,23 @@ interface Shared extends Held {
   others: Set<(result?: Promise<unknown>) => void>
 }
 
-const defaultLiveReads = 32
+const liveReadsShare = 32
 const ofClients = new WeakMap<Mainstem, Polls>()
 
 export class Polls {
+  readonly #mainstem: Mainstem
   readonly #shared = new Map<string, Shared>()
   readonly #liveReads = new Map<string, Set<Held>>()
   #firstPrefix: string | undefined
   #hasSeveralPrefixes = false
 
+  private constructor(mainstem: Mainstem) {
+    this.#mainstem = mainstem
+  }
+
   /** Each client has its own, because another one can have other rights. */
   static of(mainstem: Mainstem): Polls {
-    if (!ofClients.has(mainstem)) ofClients.set(mainstem, new Polls())
+    if (!ofClients.has(mainstem)) ofClients.set(mainstem, new Polls(mainstem))
     return ofClients.get(mainstem)!
   }
 
@@ -54,15 +60,12 @@ export class Polls {
       { from = "start", signal }: ReadOptions = {},
     ): AsyncGenerator<Batch<T>, void> {
       while (!signal?.aborted) {
-        const release = polls.#takeLiveRead(prefix, polls.#limitOf(prefix, options))
         const end = childOf(signal)
-        if (release) {
-          // Like a poll, the read gives its place back after a time, also if its tab has stopped receiving.
-          end.signal.addEventListener("abort", release)
-          void sleep(pollSecondsMax * 1000, end.signal).then(() => end.abort())
-        }
+        const live = polls.#takeLiveRead(prefix, options, end)
+        // Like a poll, the read gives its place back after a time, also if its tab has stopped receiving.
+        if (live) void sleep(pollSecondsMax * 1000, end.signal).then(() => end.abort())
         try {
-          for await (const batch of mainstem.read<T>(name, { from, live: !!release, signal: end.signal })) {
+          for await (const batch of mainstem.read<T>(name, { from, live, signal: end.signal })) {
             from = { offset: batch.offset }
             yield batch
             if (batch.closed) return
@@ -70,7 +73,7 @@ export class Polls {
         } finally {
           end.abort()
         }
-        if (!release) await sleep(times.beatMs, signal)
+        if (!live) await sleep(times.beatMs, signal)
       }
     }
     return { info: (name, more) => mainstem.info(name, more), read }
@@ -78,11 +81,10 @@ export class Polls {
 
   /** Returns the change, or nothing after the time or the abort. */
   async wait<T>(watch: Watch<T>, options: ChatsOptions, ms: number, signal: AbortSignal): Promise<T | undefined> {
-    const limit = this.#limitOf(watch.prefix, options)
     const end = childOf(signal)
     void sleep(ms, end.signal).then(() => end.abort())
     try {
-      return await this.share(watch.key, end.signal, () => this.#watch(watch, limit, end.signal))
+      return await this.share(watch.key, end.signal, () => this.#watch(watch, options, end.signal))
     } finally {
       end.abort()
     }
@@ -118,32 +120,47 @@ export class Polls {
     }
   }
 
-  async #watch<T>({ prefix, follow, check }: Watch<T>, limit: number, signal: AbortSignal): Promise<T | undefined> {
+  async #watch<T>(watch: Watch<T>, options: ChatsOptions, signal: AbortSignal): Promise<T | undefined> {
     while (!signal.aborted) {
-      const release = this.#takeLiveRead(prefix, limit)
-      if (release) return follow(signal).finally(release)
-      const change = await check(signal)
-      if (change !== undefined) return change
+      const end = childOf(signal)
+      try {
+        const isLive = this.#takeLiveRead(watch.prefix, options, end)
+        const change = await (isLive ? watch.follow : watch.check)(end.signal)
+        if (isLive ? signal.aborted || !end.signal.aborted : change !== undefined) return change
+      } finally {
+        end.abort()
+      }
       await sleep(times.beatMs, signal)
     }
   }
 
-  #limitOf(prefix: string, { maxLiveReads }: ChatsOptions): number {
+  // Reports whether the prefix gets a read. It lasts until the abort, which also takes a borrowed one back.
+  #takeLiveRead(prefix: string, { maxLiveReads }: ChatsOptions, end: AbortController): boolean {
     this.#firstPrefix ??= prefix
     this.#hasSeveralPrefixes ||= prefix !== this.#firstPrefix
-    // If all users share one prefix, a limit would protect none of them.
-    return maxLiveReads ?? (this.#hasSeveralPrefixes ? defaultLiveReads : Infinity)
-  }
-
-  // Returns the function that gives the read back, or nothing if the prefix has all of its own.
-  #takeLiveRead(prefix: string, limit: number): (() => void) | undefined {
     const reads = this.#liveReads.get(prefix) ?? new Set()
     const [oldest] = reads
     if (oldest && !isHeld(oldest)) reads.delete(oldest)
-    if (reads.size >= limit) return undefined
+    if (reads.size >= (maxLiveReads ?? liveReadsShare)) {
+      if (maxLiveReads || this.#isCrowded()) return false
+      void this.#lend(end)
+      return true
+    }
     const read = hold()
     this.#liveReads.set(prefix, reads.add(read))
-    return () => void (reads.delete(read) && !reads.size && this.#liveReads.delete(prefix))
+    end.signal.addEventListener("abort", () => reads.delete(read) && !reads.size && this.#liveReads.delete(prefix))
+    return true
+  }
+
+  // On some hosts, one request cannot abort the read of another.
+  async #lend(end: AbortController): Promise<void> {
+    while (!end.signal.aborted && !this.#isCrowded()) await sleep(times.beatMs, end.signal)
+    end.abort()
+  }
+
+  // If all users share one prefix, a limit would protect none of them.
+  #isCrowded(): boolean {
+    return this.#hasSeveralPrefixes && performance.now() - this.#mainstem.fullAt < times.outageMs
   }
 }
 

@@ -320,18 +320,36 @@ async def test_polls_of_a_list_share_one_live_read_or_check_it(connect: Connect,
     assert [len(view["chats"]) for view in await asyncio.gather(*views)] == [1] * 6
 
 
-@pytest.mark.parametrize(("has_others", "count"), [(False, 34), (True, 32)])
-async def test_prefix_has_limited_live_reads(connect: Connect, proxy: Proxy, has_others: bool, count: int) -> None:
-    client, reads = connect(proxy.url), LiveReads(proxy)
-    ada, bob = User(client), User(client)
-    chats = [(bob, "c")] * has_others + [(ada, f"c{i}") for i in range(34)]
+async def test_prefix_borrows_live_reads_until_a_node_lacks_room(connect: Connect, proxy: Proxy) -> None:
+    client, reads, gate = connect(proxy.url), LiveReads(proxy), asyncio.Event()
+    ada, bob, eve = User(client), User(client), User(client)
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if "live=" in request.raw_path and sum(map(reads.of, (ada, bob, eve))) >= 36:
+            return web.json_response({"reason": "TOO_MANY_LIVE_READERS"}, status=429)
+        return await reads.forward(request)
+
+    async def model(_: ModelRun) -> AsyncIterator[str]:
+        yield "early"
+        await gate.wait()
+        yield "late"
+
+    async def route(request: Request) -> Any:
+        return await ada.chats.serve(ada.name, request)
+
+    proxy.handle = handle
+    chats = [(bob, "c"), *((ada, f"c{i}") for i in range(34)), (eve, "c")]
     positions = await asyncio.gather(*(user.create(id) for user, id in chats))
-    views = [user.follow(id, after) for (user, id), after in zip(chats, positions, strict=True)]
-    await eventually(lambda: reads.of(ada) >= count and reads.of(bob) == has_others)
-    await ada.get("c0", after="")
-    assert reads.of(ada) == count
-    # The last chat has no live read, and the others keep theirs meanwhile.
-    await ada.chats.set_metadata(f"{ada.folder}c33", {"id": "c33"})
-    assert (await views[-1])["metadata"] == {"id": "c33"}
+    views = [user.follow(id, after) for (user, id), after in zip(chats[:-1], positions, strict=False)]
+    await eventually(lambda: (reads.of(ada), reads.of(bob)) == (34, 1))
+    own = Call(await Chats(connect(), lease_seconds=3600).answer(ada.name, "q", model), "POST /")
+    tab = Call(Starlette(routes=[Route("/", route)]), "GET /")
+    await eventually(lambda: b"early" in tab.body and reads.of(ada) == 35)
+
+    views.append(eve.follow("c", positions[-1]))
+    await eventually(lambda: reads.of(ada) <= 32 and reads.of(eve))
+    gate.set()
+    for call in own, tab:
+        assert re.findall(rb"early|late", (await call).body) == [b"early", b"late"]
     await asyncio.gather(*(user.chats.set_metadata(user.folder + id, {"id": id}) for user, id in chats))
     assert [view["metadata"] for view in await asyncio.gather(*views)] == [{"id": id} for _, id in chats]

@@ -280,11 +280,15 @@ async def page_or_changes(chat: Chat, request: Request) -> Reply:
 
 
 async def _wait_for_change(chat: Chat, offset: str | None, seconds: float) -> None:
+    async def follow() -> bool:
+        await chat.wait_for_change(offset, None)
+        return True
+
     async def check() -> bool | None:
         info = await chat.mainstem.info(chat.log_name)
         return (info.offset if info else None) != offset or None
 
-    watch = Watch(chat.prefix, ("wait", chat.log_name, offset), lambda: chat.wait_for_change(offset, None), check)
+    watch = Watch(chat.prefix, ("wait", chat.log_name, offset), follow, check)
     await Polls.of(chat.mainstem).wait(watch, chat.options, seconds)
 
 

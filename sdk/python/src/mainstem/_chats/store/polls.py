@@ -1,28 +1,31 @@
 """The requests of tabs that wait for a change.
 
 The nodes see the application as one client, so they cannot keep one user from taking all its live reads. Here, equal
-polls share one read, and a prefix has a limited number of live reads. The tabs that read a running answer count towards
-this number.
+polls share one read, and each prefix has a share of live reads. The tabs that read a running answer count too. A prefix
+can be a whole team, so it borrows further reads, and gives them back when a node lacks room.
 """
 
 import asyncio
-import math
+import time
 import weakref
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Hashable, Iterator
 from contextlib import ExitStack, aclosing, contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
 from ... import _times
 from ..._client import Mainstem
-from ..._connection import Connection
+from ..._connection import Cluster, Connection
 from ..._reader import Batch
+from ..._tasks import unless
 from ..format.options import Options
 
 T = TypeVar("T")
+# None means that the prefix has no live read left.
+_Place = Literal["own", "borrowed"] | None
 
-_DEFAULT_LIVE_READS = 32
+_SHARE = 32
 
 
 @dataclass(frozen=True)
@@ -45,7 +48,8 @@ class _Shared:
 
 
 class Polls:
-    def __init__(self) -> None:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
         self._shared: dict[Hashable, _Shared] = {}
         self._live_reads: Counter[str] = Counter()
         self._first_prefix: str | None = None
@@ -54,13 +58,12 @@ class Polls:
     @staticmethod
     def of(mainstem: Mainstem) -> "Polls":
         """Each client has its own in each event loop, because another one can have other rights."""
-        return _of_connections.setdefault(mainstem._connection, Polls())
+        return _of_connections.setdefault(mainstem._connection, Polls(mainstem._cluster))
 
     async def wait(self, watch: Watch[T], options: Options, seconds: float) -> T | None:
         """Returns the change, or None after the time."""
-        limit = self._limit_of(watch.prefix, options)
         with suppress(asyncio.TimeoutError):
-            return await asyncio.wait_for(self.share(watch.key, lambda: self._watch(watch, limit)), seconds)
+            return await asyncio.wait_for(self.share(watch.key, lambda: self._watch(watch, options)), seconds)
         return None
 
     async def read(
@@ -72,19 +75,19 @@ class Polls:
         """
         offset = None
         while True:
-            with ExitStack() as place:
+            with ExitStack() as stack:
                 async with aclosing(source(offset)) as batches:
-                    async for batch in batches:
+                    place: _Place = None
+                    while batch := await self._while_kept(place, anext(batches, None)):
                         offset = batch.offset
                         yield batch
                         if batch.closed:
                             return
                         if batch.up_to_date:
-                            # The limit can have begun to apply since the last batch.
-                            place.close()
-                            if self._live_reads[prefix] >= self._limit_of(prefix, options):
+                            # A busy answer never waits for the interval of `_while_kept`.
+                            stack.close()
+                            if not (place := stack.enter_context(self._live_read(prefix, options))):
                                 break
-                            place.enter_context(self._live_read(prefix))
             await asyncio.sleep(_times.CHECK_SECONDS)
 
     async def share(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
@@ -106,25 +109,31 @@ class Polls:
                 if shared.task.cancel():
                     await asyncio.wait([shared.task])
 
-    async def _watch(self, watch: Watch[T], limit: float) -> T | None:
-        while self._live_reads[watch.prefix] >= limit:
-            if (change := await watch.check()) is not None:
+    async def _watch(self, watch: Watch[T], options: Options) -> T | None:
+        while True:
+            with self._live_read(watch.prefix, options) as place:
+                change = await self._while_kept(place, watch.follow() if place else watch.check())
+            if change is not None:
                 return change
             await asyncio.sleep(_times.CHECK_SECONDS)
-        with self._live_read(watch.prefix):
-            return await watch.follow()
 
-    def _limit_of(self, prefix: str, options: Options) -> float:
-        self._first_prefix = prefix if self._first_prefix is None else self._first_prefix
-        self._has_several_prefixes |= prefix != self._first_prefix
-        # If all users share one prefix, a limit would protect none of them.
-        return options.max_live_reads or (_DEFAULT_LIVE_READS if self._has_several_prefixes else math.inf)
+    async def _while_kept(self, place: _Place, work: Awaitable[T]) -> T | None:
+        return await (unless(self._is_crowded, _times.CHECK_SECONDS, work) if place == "borrowed" else work)
+
+    # If all users share one prefix, a limit would protect none of them.
+    def _is_crowded(self) -> bool:
+        return self._has_several_prefixes and time.monotonic() - self._cluster.full_at < _times.CROWDED_SECONDS
 
     @contextmanager
-    def _live_read(self, prefix: str) -> Iterator[None]:
+    def _live_read(self, prefix: str, options: Options) -> Iterator[_Place]:
+        self._first_prefix = prefix if self._first_prefix is None else self._first_prefix
+        self._has_several_prefixes |= prefix != self._first_prefix
+        if self._live_reads[prefix] >= (options.max_live_reads or _SHARE):
+            yield None if options.max_live_reads or self._is_crowded() else "borrowed"
+            return
         self._live_reads[prefix] += 1
         try:
-            yield
+            yield "own"
         finally:
             self._live_reads[prefix] -= 1
             if not self._live_reads[prefix]:
