@@ -117,8 +117,8 @@ class Chats:
         poll_seconds: An open tab follows its chat with requests that wait for a change. This is the longest time
             that one request waits, and it can be at most 25. Lower it if your host ends requests earlier.
         max_live_reads: The most [live reads](limits.md#live-reads-of-tabs) that the open tabs of one folder of chats
-            hold in this process. Further chats are checked each second. `None` means 32, or no limit as long as the
-            client has served only one folder. Raise it if hundreds of users share each of several folders.
+            hold in this process. Further chats are checked each second. `None` means no limit while the nodes have
+            room, and otherwise 32.
         max_body_bytes: The size of the largest JSON body that `answer` and `serve` read from a request. A larger one
             gets status 413 before it is parsed. The default is high because `useChat` sends all messages with their
             files in each request. If your route parses the body itself, set the limit of your framework instead.
@@ -132,6 +132,11 @@ class Chats:
             files at a provider. **Pass `[]`,** unless you keep
             [files in your own storage](guides/attachments.md#files-with-a-url). The entry `"providerReference"`
             permits [files at the provider](chat-behaviour.md#files-that-a-browser-names).
+        finish_tools: Whether an async tool gets [five seconds to finish](chat-behaviour.md#a-stop-while-a-tool-runs)
+            after a stop, like one in a thread. The next answer waits for it. With `False`, a stop cancels it at once.
+
+            In your own loop, a tool runs from its `ToolCall` to its result. The loop then goes on until its next
+            value, so check `run.is_stopped` before each tool.
     """
 
     def __init__(
@@ -153,6 +158,7 @@ class Chats:
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
+        finish_tools: bool = False,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the client for asyncio. Use mainstem.blocking.Chats with it.")
@@ -162,6 +168,8 @@ class Chats:
         self._options = Options.of(locals())
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
+        # Unlike a WeakSet, it can be listed while another thread adds to it.
+        self._all_runs: weakref.WeakKeyDictionary[Runs, None] = weakref.WeakKeyDictionary()
 
     async def answer(
         self,
@@ -238,7 +246,7 @@ class Chats:
         if isinstance(call, Answering):
             assert model
             driving = call.call.drive_alone(model._model if isinstance(model, Runs) else model)
-            work = keep(frameworks.start_model(framework, driving))
+            work = frameworks.start_model(framework, driving)
             return frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
             if job and call.needs_attempt:
@@ -704,6 +712,10 @@ class Chats:
         return frameworks.response_for(framework, response_of(reply))
 
     async def _serve(self, chat: str, request: Request) -> Reply:
+        # After a deploy, the first request can be that of a tab whose answer needs a server.
+        for reference in self._all_runs.keyrefs():
+            if runs := reference():
+                runs._start_itself()
         if is_folder(chat):
             id = id_in_path(request)
             try:

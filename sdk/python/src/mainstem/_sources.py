@@ -13,12 +13,14 @@ async def pull(
     take: Callable[[object], Awaitable[object] | None],
     ended: asyncio.Event,
     is_ending: Callable[[], bool] = lambda: False,
+    goes_on: Callable[[], bool] = lambda: False,
 ) -> None:
     """Passes each value to `take`. After `ended`, it cancels the source once, and waits for its cleanup.
 
     It raises the exception of the source or of `take`, unless `ended` is set.
     `is_ending` says that `take` has scheduled the end with `call_soon`. The source then gets no further than its next
     wait. Otherwise it runs for a few more turns of the event loop, in which it can send a request.
+    While `goes_on` holds after `ended`, it takes further values, but only for the time of a late result.
     """
     is_closing = False
 
@@ -33,7 +35,7 @@ async def pull(
         nonlocal is_closing
         values = aiter(source)
         try:
-            while not ended.is_set():
+            while not ended.is_set() or goes_on():
                 try:
                     value = await anext(values)
                 except StopAsyncIteration:
@@ -51,6 +53,8 @@ async def pull(
     copying.add_done_callback(lambda task: task.cancelled() or task.exception())
     try:
         await asyncio.wait([copying, ending], return_when=asyncio.FIRST_COMPLETED)
+        if goes_on():
+            await asyncio.wait([copying], timeout=_times.LATE_RESULT_SECONDS)
         # If the copy has noticed the end itself, a cancellation would interrupt the cleanup of the source.
         if is_closing:
             await asyncio.wait([copying], timeout=_times.CLEANUP_SECONDS)

@@ -11,7 +11,7 @@ import threading
 import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
@@ -27,6 +27,7 @@ from ._chats.jobs.job import AttemptOutcome, Job, JobOutcome
 from ._chats.routes import applications, event_source, frameworks, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.responses import Reply, Request
+from ._chats.run.databases import call_and_close, close_databases
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
@@ -461,6 +462,7 @@ class Chats:
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
+        finish_tools: bool = False,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the blocking client. Pass mainstem.blocking.Mainstem(url).")
@@ -570,7 +572,8 @@ class Chats:
 
     def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = frameworks.framework_of(request)
-        frameworks.close_databases(framework)
+        if framework == "django":
+            close_databases()
         shutdown.watch()
         reply = self._mainstem._thread.run(route(frameworks.request_of(request)))
         return frameworks.response_for(framework, self._response_of(reply))
@@ -578,11 +581,11 @@ class Chats:
     def _response_of(self, reply: Reply) -> AnswerResponse:
         return AnswerResponse(self._mainstem, applications.response_of(reply))
 
-    def _start(self, call: ModelCall, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
+    def _start(self, call: ModelCall, model: Any, thread: LoopThread, context: AbstractContextManager[object]) -> None:
         def drive() -> None:
             with context:
                 try:
-                    call.drive_blocking(model, thread)
+                    call_and_close(lambda: call.drive_blocking(model, thread))
                 except Exception:
                     call.report_failure()
 
@@ -676,15 +679,9 @@ class Runs:
         thread = next(one for one in self._chats._mainstem._threads.copy().values() if one._is_current())
         ended: asyncio.Future[None] = asyncio.Future()
 
-        @contextmanager
-        def context() -> Generator[None, None, None]:
-            try:
-                with frameworks.model_context(frameworks.framework_of_process()):
-                    yield
-            finally:
-                thread.call(functools.partial(ended.set_result, None))
-
-        thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context()))
+        context = ExitStack()
+        context.callback(thread.call, functools.partial(ended.set_result, None))
+        thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context))
         return ended
 
 

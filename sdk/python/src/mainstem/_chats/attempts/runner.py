@@ -72,6 +72,8 @@ class Runner:
     def __init__(self, settings: Settings) -> None:
         self.leaving = asyncio.Event()
         """Is set from the hand-over on."""
+        self.has_had_start = False
+        """`Runs` was started, or has seen that it was not."""
         self._settings = settings
         self._grace_seconds = settings.grace_seconds
         self._attempts: set[Attempt] = set()

@@ -1,6 +1,7 @@
 """`Runs`: answers that another server continues after a crash or a deploy. runner.py does its work."""
 
 import asyncio
+import contextvars
 import inspect
 import math
 import weakref
@@ -22,6 +23,7 @@ from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
 from ..routes.answering import Answering, reply_to_delay
 from ..routes.responses import Reply, Request, header, json_reply, text_reply
+from ..run.databases import call_and_close, own_databases
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger
@@ -44,6 +46,7 @@ class AsyncChats(Protocol):
 
     _mainstem: Mainstem
     _options: Options
+    _all_runs: "weakref.WeakKeyDictionary[Runs, None]"
 
     def _chat(self, name: str) -> Chat: ...
 
@@ -228,6 +231,7 @@ class Runs:
         )
         # A forked process has another event loop.
         self._runners: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, Runner] = weakref.WeakKeyDictionary()
+        chats._all_runs[self] = None
 
     async def __aenter__(self) -> "Runs":
         await self.start()
@@ -241,6 +245,10 @@ class Runs:
 
         From then on, this process continues the runs that have no server. With [`job`](#job-of-runs), it sends a
         task for each of them instead.
+
+        Without this call, `Runs` starts itself when `chats` first answers with it or serves a chat, and logs a warning.
+        A server that has had no such request continues no run. It does not start itself with `job`, or outside of
+        [a web server](#when-a-server-shuts-down), as in a script or a serverless function.
 
         It also raises an error for a wrong token, for a failure of TLS, and if another program responds at the URL.
         An outage does not stop your application. If the store is slow or away, `start` logs a warning, and returns
@@ -257,6 +265,7 @@ class Runs:
         """
         if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
+        self._runner.has_had_start = True
         is_checked = await self._settings.leases.try_rights()
         shutdown.end_readers_too()
         self._runner.follow(is_checked)
@@ -336,9 +345,26 @@ class Runs:
         loop = asyncio.get_running_loop()
         return self._runners.get(loop) or self._runners.setdefault(loop, Runner(self._settings))
 
+    # An import is too early, because a model can need what the lifespan prepares.
+    def _start_itself(self) -> None:
+        runner, folder = self._runner, self._settings.leases.prefix
+        if runner.has_had_start or runner.leaving.is_set() or self._settings.queue:
+            return
+        runner.has_had_start = True
+        if not shutdown.has_server():
+            remedy = "Call Runs.start, unless a webhook calls Runs.handle_wake."
+            logger.warning("This process continues no run of the folder %s. %s", folder, remedy)
+            return
+        remedy = "A server without a request continues no run, so call Runs.start when the process begins."
+        logger.warning("Runs starts only now for the folder %s. %s", folder, remedy)
+        shutdown.end_readers_too()
+        # The runs of others must not inherit the variables of this request.
+        contextvars.Context().run(runner.follow, False)
+
     async def _answer(
         self, chat: Chat, request: ChatRequest, format: DeclaredFormat, data: object
     ) -> Answering | Reservation | Reply:
+        self._start_itself()
         is_reserved = bool(self._settings.queue) or not self._runner.has_room
         plan = Plan(format, self._settings.deadline_seconds, data, self._settings.leases, is_reserved)
         if is_reserved:
@@ -356,6 +382,7 @@ class Runs:
         await self._runner.take(name, release)
 
     async def _wake(self, request: Request) -> Reply:
+        self._runner.has_had_start = True
         signature = header(request.headers, b"webhook-signature")
         if (body := await request.read(_WAKE_BYTES_MAX)) is None:
             return text_reply(413, "The body is too large for a wake.")
@@ -375,7 +402,7 @@ class Runs:
         return json_reply({"done": True})
 
     def _start_task(self, call: StepwiseCall) -> asyncio.Future[None]:
-        return keep(frameworks.start_model(frameworks.framework_of_process(), call.drive_alone(self._model)))
+        return frameworks.start_model(None, call.drive_alone(self._model))
 
     async def _report(self, cause: Cause, call: StepwiseCall) -> None:
         turn = call.run.turn
@@ -386,15 +413,17 @@ class Runs:
         start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):
-                await result
+                async with own_databases():
+                    await result
         except Exception:
             logger.exception("on_attempt has failed for %s.", turn.chat.name)
 
 
 async def call_outside_loop(function: Callable[[T], object], value: T) -> None:
     """Calls a function of the application that can block or be async."""
-    if inspect.isawaitable(result := await asyncio.to_thread(function, value)):
-        await result
+    if inspect.isawaitable(result := await asyncio.to_thread(call_and_close, partial(function, value))):
+        async with own_databases():
+            await result
 
 
 def _check_grace(seconds: object) -> None:

@@ -34,6 +34,7 @@ class Options:
     max_body_bytes: int = BODY_BYTES_MAX
     max_context_bytes: int | None = None
     max_live_reads: int | None = None
+    finish_tools: bool = False
     history: bool = True
     overlap: Overlap = "replace"
     # Only for ../routes/compat: version 0.1.0 stored an answer under the name of its chat.
@@ -64,6 +65,8 @@ class Options:
             value = getattr(self, option)
             if (type(value) is not int or value < 1) and not (value is None and option in _OPTIONAL):
                 raise InvalidRequestError(f"{option} is {value!r}. Pass a number of bytes.")
+        if type(self.finish_tools) is not bool:
+            raise InvalidRequestError(f"finish_tools is {self.finish_tools!r}. Pass True or False.")
         for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
             value = getattr(self, option)
             if value not in values:

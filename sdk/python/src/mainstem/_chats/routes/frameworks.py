@@ -9,12 +9,14 @@ import functools
 import io
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
-from contextlib import AbstractContextManager, aclosing, closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, aclosing, closing, nullcontext
 from importlib import import_module
 from typing import Any, Literal, Protocol
 from urllib.parse import parse_qsl
 
+from ..._tasks import keep
 from ...errors import InvalidRequestError
+from ..run.databases import close_databases, has_django
 from .applications import AnswerResponse
 from .responses import Headers, Receive, Request, Scope, Send, reader_of
 
@@ -54,12 +56,6 @@ def calling_framework() -> Framework:
     if django and django.get_urlconf():
         return "django"
     return "starlette" if "starlette.responses" in sys.modules else "none"
-
-
-def framework_of_process() -> Framework:
-    """Returns the framework for a model without a request. Only Django needs care then."""
-    conf = sys.modules.get("django.conf")
-    return "django" if conf and conf.settings.configured else "none"
 
 
 def request_of(request: Any) -> Request:
@@ -105,51 +101,28 @@ def response_for(framework: Framework, response: AnswerResponse | BlockingRespon
 
 
 async def prepare(framework: Framework) -> None:
-    """Checks that an async route can stream, and returns its connections to databases before a long wait."""
+    """Checks that an async route can stream, and returns its connections to databases before a long wait.
+
+    Django closes them only after the response, so each open tab would keep one.
+    """
     asgiref = sys.modules.get("asgiref.sync")
     own_loops = getattr(asgiref.AsyncToSync, "loop_thread_executors", ()) if asgiref else ()
     if framework == "flask" or (framework == "django" and asyncio.get_running_loop() in own_loops):
         cause = "With WSGI, the event loop of an async view ends before its response."
         raise InvalidRequestError(f"{cause} Use mainstem.blocking.Chats in a view without async, or an ASGI server.")
     if framework == "django":
-        await import_module("asgiref.sync").sync_to_async(close_databases)(framework)
+        await import_module("asgiref.sync").sync_to_async(close_databases)()
 
 
-def close_databases(framework: Framework) -> None:
-    """Django closes its connections only after the response, so each open tab would keep one."""
-    if framework == "django":
-        for connection in import_module("django.db").connections.all(initialized_only=True):
-            if not connection.in_atomic_block:
-                connection.close()
+def start_model(framework: Framework | None, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    """The variables of a request of Django lead to its thread, which a model outlives. None means no request."""
+    is_django = framework == "django" if framework else has_django()
+    return keep(contextvars.Context().run(asyncio.create_task, work) if is_django else asyncio.create_task(work))
 
 
-def start_model(framework: Framework, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-    """Django gives each request a thread for its queries. A model outlives the request, and so needs its own."""
-    if framework != "django":
-        return asyncio.create_task(work)
-
-    async def detached() -> None:
-        asgiref = import_module("asgiref.sync")
-        async with asgiref.ThreadSensitiveContext():
-            try:
-                await work
-            finally:
-                await asgiref.sync_to_async(close_databases)(framework)
-
-    return contextvars.Context().run(asyncio.create_task, detached())
-
-
-def model_context(framework: Framework) -> AbstractContextManager[None]:
+def model_context(framework: Framework) -> AbstractContextManager[object]:
     """Call it in the thread of the route. The thread of a blocking model enters the result."""
-    application = sys.modules["flask"].current_app.app_context() if framework == "flask" else nullcontext()
-
-    @contextmanager
-    def context() -> Iterator[None]:
-        with application:
-            yield
-        close_databases(framework)
-
-    return context()
+    return sys.modules["flask"].current_app.app_context() if framework == "flask" else nullcontext()
 
 
 def _framework_of(request: object) -> Framework:
@@ -200,7 +173,7 @@ async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | No
 # A middleware can use the database after the view.
 def _content(response: BlockingResponse) -> Generator[bytes, None, None]:
     with closing(response):
-        close_databases("django")
+        close_databases()
         yield from response
 
 

@@ -54,6 +54,10 @@ def is_known(handler: object) -> bool:
     return _is_uvicorn(owner) or _is_gunicorn(owner)
 
 
+def is_found() -> bool:
+    return any(_is_uvicorn(one) or _is_gunicorn(one) or hasattr(one, "terminated") for one in _servers())
+
+
 def is_ending() -> bool:
     """Reports whether the server has begun to end, for any reason."""
     servers = list(_servers())

@@ -19,7 +19,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from ... import _times
-from ..._tasks import keep
+from ..._tasks import keep, unless
 from . import servers
 
 T = TypeVar("T")
@@ -60,6 +60,12 @@ def watch() -> None:
             _wrap_handler(number)
 
 
+def has_server() -> bool:
+    """Reports whether `has_begun` can see the end of a server. A script and a serverless function have none."""
+    watch()
+    return servers.is_found() or isinstance(signal.getsignal(signal.SIGTERM), _Handler)
+
+
 def has_begun() -> bool:
     return servers.is_ending() or time.monotonic() - _Handler.called_at < _times.SIGNAL_AGE_SECONDS_MAX
 
@@ -97,16 +103,7 @@ def ends_readers() -> bool:
 async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:
     """Returns the result of work. At a shutdown, it cancels the work and returns None."""
     watch()
-    task = asyncio.create_task(work)
-    try:
-        while not (await asyncio.wait([task], timeout=_times.POLL_SIGNAL_SECONDS))[0]:
-            if has_begun():
-                return None
-        return task.result()
-    finally:
-        if task.cancel():
-            await asyncio.wait([task])
-            task.cancelled() or task.exception()
+    return await unless(has_begun, _times.POLL_SIGNAL_SECONDS, work)
 
 
 def _add_handlers(modules: set[str]) -> None:

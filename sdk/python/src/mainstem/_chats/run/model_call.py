@@ -3,6 +3,8 @@
 An async model runs in the event loop of its run. A stop sets `ModelCall.ended`, and `_pull` then cancels the model.
 Another one runs in a thread. It ends at its next value, or earlier if it asks `ModelRun`. It can hang, so nothing
 waits long for this thread after the run.
+
+Each entrance reaches an async model through `_pull`, which also owns its connections to databases.
 """
 
 import asyncio
@@ -30,6 +32,7 @@ from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import COMPLETE, SAVED
 from ..store.logger import logger
+from .databases import call_and_close, own_databases
 from .memory import CanTake, Memory, Messages, Step
 from .run import Run
 
@@ -252,6 +255,8 @@ class ModelCall:
         # It is present while an adapter of ../../frameworks runs its loop.
         self._memory: Memory | None = None
         self._has_had_loop = False
+        # The adapter asks before each tool, so it starts none after a stop.
+        self._guards_tools = False
         # A loop of the application has ended its step during a hand-over.
         self._is_due = False
 
@@ -344,11 +349,12 @@ class ModelCall:
             tools.holds = True
             if approved := self._approved_ids():
                 self._add_records([*tools.hold(approved), SAVED])
+        self._guards_tools = starts_tools
         try:
             yield
         finally:
             self._add_all(self._memory.release())
-            self._memory, tools.holds = outer, False
+            self._memory, tools.holds, self._guards_tools = outer, False, False
 
     def expect(self, value: object) -> None:
         assert self._memory
@@ -543,7 +549,7 @@ class ModelCall:
 
         def call() -> None:
             try:
-                result.set_result(function())
+                result.set_result(call_and_close(function))
             except BaseException as error:
                 # A future of asyncio cannot hold StopIteration, and SystemExit would end the loop.
                 is_plain = isinstance(error, Exception) and not isinstance(error, StopIteration)
@@ -561,16 +567,26 @@ class ModelCall:
             ending.cancel()
 
     async def _pull(self, source: Any) -> None:
+        run = self.run
+        may_finish = run.turn.chat.options.finish_tools and run.is_active
+
+        def waits_for_tools() -> bool:
+            return may_finish and run.outcome == "stopped" and bool(run.tools.running)
+
         async def take(value: object) -> None:
+            nonlocal may_finish
             records = self._encoder.encode(value)
             if self._memory:
                 records = self._memory.take(value, records, can_hold=not self._has_file(records))
             await self._add_and_wait(records)
             await self._room()
+            # A loop of the application could start its next tool.
+            may_finish &= run.is_active or self._guards_tools
 
         try:
             values = source if isinstance(source, AsyncIterable) else _awaited(source)
-            await pull(values, take, self.ended, lambda: self._is_due)
+            async with own_databases():
+                await pull(values, take, self.ended, lambda: self._is_due, waits_for_tools)
         finally:
             # After an early stop, nothing has awaited it.
             if inspect.iscoroutine(source):
