@@ -111,6 +111,7 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 	if subject != "" {
 		// The limits that an operator sets for one user would be too small for a program, and for a person with wide rights.
 		p.isUser = !p.isProgram && !c.hasRightsOfBackend(p)
+		p.servesManyUsers = c.servesManyUsers(p, subject)
 		p.backend = c.backendRightsOf(p, subject, backendSubjects)
 	}
 	return p, err

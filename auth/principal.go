@@ -20,9 +20,11 @@ type Principal struct {
 	isUser      bool
 	isProgram   bool           // The client is known to be no person, so the refusal of its credential is no forgotten tab.
 	backend     *backendRights // nil unless the client is known to be a backend
-	tokenHash   uint64
-	expires     time.Time   // of the credential; zero for never
-	keyValid    func() bool // reports whether the key of the credential is still accepted; nil for always
+	// servesManyUsers is set for a token that counts as a backend for IsOnlyForBackends, also if isUser is set.
+	servesManyUsers bool
+	tokenHash       uint64
+	expires         time.Time   // of the credential; zero for never
+	keyValid        func() bool // reports whether the key of the credential is still accepted; nil for always
 }
 
 // permission allows actions on the streams that match one of the patterns.
@@ -43,7 +45,7 @@ func onAllStreams(actions actionSet) []permission {
 // Can reports whether the principal may perform an action on a stream. Admin applies to no stream,
 // so the name is ignored.
 func (p *Principal) Can(a Action, name stream.Name) bool {
-	return p.can(a, func(pattern stream.Pattern) bool { return a == Admin || pattern.Match(name) })
+	return p.can(a, func(pattern stream.Pattern) bool { return a == Admin || pattern.Match(name) }) && !IsOnlyForBackends(p, a, name)
 }
 
 // CanAll reports whether the principal may perform an action on all streams that match a pattern.
@@ -83,7 +85,7 @@ func (p *Principal) RequestOnly() bool { return p.requestOnly }
 
 // IsUser reports whether the client is one of the signed-in users of an application: the subject of a JWT
 // that belongs to no backend, or a user whom the authorisation service names. It is a guess, so only the limits that an
-// operator sets for users depend on it, and no permission.
+// operator sets for users and IsOnlyForBackends depend on it. It adds no permission.
 func (p *Principal) IsUser() bool { return p.isUser }
 
 // IsBackend reports whether the refusal of a client stops an application, and not one person. Some clients are neither a backend

@@ -14,7 +14,7 @@ func extensionsOf(cfg *Config) []string {
 	names := []string{
 		"positions", "numbers", "pages", "checkpoints", "gzip-requests", "last-event-id", "read-consistency",
 		"compare-and-append", "listing", "folders", "access", "rules", "ttl-after-close", "patch", "retention",
-		"compaction", "erase", "leases", "timing", "conditions", "shared-appends", "shared-reads",
+		"compaction", "erase", "leases", "timing", "conditions", "shared-appends", "shared-reads", "backend-streams",
 	}
 	if !cfg.DisableCompression {
 		names = append(names, "compression")

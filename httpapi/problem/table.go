@@ -315,6 +315,9 @@ var (
 		What: "the credential lacks the scope for this request", Remedy: "use a credential with the scope that the detail names"})
 	LacksPattern = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "PATTERN",
 		What: "the credential has the scope, but not for these streams", Remedy: "use a credential whose patterns cover them"})
+	OnlyForBackends = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "BACKEND", Guide: "security.md#streams-of-backends",
+		What:   "only backends can use this stream",
+		Remedy: "use an API key, or add the subject of your backend to auth.jwt.backend_subjects"})
 	NotGranted = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "SERVICE",
 		What: "the authorisation service has not granted a permission that the request needs", Remedy: "change its rules"})
 	_ = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "LEASE", rejection: stream.LeaseNotAllowed,

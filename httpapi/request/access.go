@@ -55,6 +55,8 @@ func (r Permission) refusal(p *auth.Principal) error {
 	scope := r.Action.String()
 	kind, why := problem.LacksPattern, "the credential has the scope "+scope+", but "
 	switch {
+	case auth.IsOnlyForBackends(p, r.Action, r.Stream):
+		kind, why = problem.OnlyForBackends, "a segment of its name begins with "+auth.BackendPrefix+", so only backends can use it"
 	case p.RequestOnly():
 		kind, why = problem.NotGranted, "the authorisation service has not granted it"
 	case !slices.ContainsFunc(p.Grants(), func(g auth.Grant) bool { return slices.Contains(g.Actions, scope) }):
