@@ -76,7 +76,7 @@ class Answer:
             self.earlier |= {message.id for message in messages_in(task.result) if message.id}
 
     def of_early_result(self, output: object) -> Iterator[parts.AnswerPart]:
-        for message in messages_in(output.update if isinstance(output, Command) else output):
+        for message in messages_in(output):
             if isinstance(message, ToolMessage) and message.tool_call_id in self.open:
                 del self.open[message.tool_call_id]
                 self._early[message.tool_call_id] = _result_of(message)
@@ -269,8 +269,8 @@ def json_of(value: object) -> object:
 def messages_in(writes: object) -> Iterator[BaseMessage]:
     if isinstance(writes, BaseMessage):
         yield writes
-    elif isinstance(writes, dict):
-        yield from messages_in(writes.get("messages"))
+    elif isinstance(writes, dict | Command):
+        yield from messages_in(writes.get("messages") if isinstance(writes, dict) else writes.update)
     elif isinstance(writes, list | tuple):
         for one in writes:
             yield from messages_in(one)

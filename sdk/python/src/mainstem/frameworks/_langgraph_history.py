@@ -1,7 +1,8 @@
 """Keeps the field `messages` of a graph's state for later turns, as one thread for the whole chat would.
 
 The chat gets each response and each result with its parts. Nodes can also add, change or remove other messages. So
-after each step of the graph, the difference between its state and these messages is kept as an edit.
+after each step of the graph, the difference between its state and these messages is kept as an edit. If an
+edit has messages of its own, the chat gets only a reference to it.
 
 A graph can count on a new thread for each answer, and add its instructions or documents each time. So an edit has only
 what the graph has taken back or replaced, unless the application asks for all.
@@ -21,13 +22,14 @@ from .._chats.format.results import name_of
 from ._attempts import is_of_answer
 from ._langgraph_answer import INTERRUPT_TOOL, json_of
 from ._langgraph_messages import Models, blocks_or_text, messages_of, plain_form_of, result_message_of
+from ._langgraph_state import State
 from ._loop import Loop, Step
 
 Key = str | None
 
 
 class History:
-    def __init__(self, run: ModelRun, loop: Loop, *, has_saver: bool, keeps_hidden: bool) -> None:
+    def __init__(self, run: ModelRun, loop: Loop, kept: State, *, has_saver: bool, keeps_hidden: bool) -> None:
         self.models = Models()
         self.messages: list[BaseMessage] = []
         """What a later turn would get. Pass only copies to the graph, because a node can change a message in place."""
@@ -36,7 +38,7 @@ class History:
         self.is_kept = True
         """It is false after a message that JSON cannot hold. Later turns convert the rest of the answer."""
         self._run = run
-        self._loop = loop
+        self._loop, self._kept = loop, kept
         self._has_saver, self._keeps_hidden = has_saver, keeps_hidden
         # The keys of the messages that last only for this answer.
         self._hidden: set[Key] = set()
@@ -47,6 +49,8 @@ class History:
 
     async def load(self, messages: list[Any]) -> None:
         steps, replay = await self._loop.history(messages), _Replay()
+        for item in (item for step in steps for item in step.own or () if "edit" in item):
+            item["edit"] = await self._kept.revealed(item["edit"])
         count = next((i for i, step in enumerate(steps) if is_of_answer(self._run, step.message)), len(steps))
         replay.add_all(steps[:count])
         replay.end_answer()
@@ -129,6 +133,8 @@ class History:
         edit = {"last": keys[-1] if keys else None, "cut": keys[count : count + 1], "then": then}
         known[count:] = [one.model_copy(deep=True) for one in state[count:]]
         if self.is_kept:
+            if not all(isinstance(one, str) for one in then):
+                edit = await self._kept.hide(edit, is_secret=self._keeps_hidden)
             await self._loop.keep([{"answer": self._run.message_id, "edit": edit}])
 
     # Returns the messages that later turns get for this state.

@@ -13,6 +13,7 @@ from .._chats.format.fields import Json, present, type_of
 from .._chats.format.input.readable import content_of
 from .._chats.format.prompts import arguments_of, is_call, prompt_of, result_of, result_parts_of, steps_of
 from .._chats.format.results import name_of
+from .._chats.run.taken import INTERRUPTED_TEXT
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES, reasoning_in
 from ._signatures import reasoning_of, signature_of
 
@@ -51,6 +52,13 @@ def result_message_of(call: Json, id: str | None = None) -> ToolMessage:
     status = "success" if call["state"] == "output-available" else "error"
     content = blocks_or_text(call.get("output")) if status == "success" else result_of(call)
     return ToolMessage(content, id=id, tool_call_id=call["toolCallId"], name=name_of(call), status=status)
+
+
+def without_outcome(call: Json) -> Json:
+    """Returns a call whose tool can have run, with the result that says so."""
+    if call.get("approval", {}).get("approved") is False:
+        return {**call, "state": "output-denied"}
+    return {**call, "state": "output-error", "errorText": INTERRUPTED_TEXT}
 
 
 def blocks_or_text(output: Any) -> str | list[Any]:

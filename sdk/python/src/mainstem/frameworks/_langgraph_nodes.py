@@ -1,14 +1,13 @@
 """Copies of a graph in which some nodes return what the chat has already, in place of doing it again."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from copy import copy
 from typing import Any, TypeAlias
 
-from langchain_core.messages import AIMessage, ToolMessage
+from langchain_core.messages import AIMessage
 from langchain_core.runnables import Runnable, RunnableConfig, RunnableLambda
 from langgraph.prebuilt import ToolNode
 from langgraph.pregel import Pregel
-from langgraph.types import Command
 
 from ..errors import InvalidRequestError
 
@@ -17,8 +16,6 @@ TOOLS_NODE = "tools"
 Path = tuple[str, ...]
 """The names of the subgraphs around a node, and its own name."""
 Node: TypeAlias = Runnable[Any, Any]
-ResultsOf = Callable[[list[str]], Mapping[str, ToolMessage]]
-"""Gets the IDs of the calls of one task, and returns a result for each call that must not run."""
 
 
 def nodes_of(graph: Pregel, path: Path = ()) -> dict[Path, Node]:
@@ -34,27 +31,10 @@ def tool_nodes_of(graph: Pregel) -> dict[Path, Node]:
     return {path: one for path, one in nodes_of(graph).items() if path[-1] == TOOLS_NODE or isinstance(one, ToolNode)}
 
 
-def with_results(graph: Pregel, results_of: ResultsOf) -> Pregel:
-    """Returns a graph whose nodes for tools run only the calls without a result."""
-
-    def skipping(node: Node) -> Node:
-        async def run_rest(input: Any, config: RunnableConfig) -> Any:
-            calls, input_with = _calls_in(input)
-            results = results_of([call["id"] for call in calls])
-            if not results:
-                return await node.ainvoke(input, config)
-            rest = [call for call in calls if call["id"] not in results]
-            output = await node.ainvoke(input_with(rest), config) if rest else []
-            if isinstance(output, dict) and isinstance(output.get("messages"), list):
-                places = {call["id"]: i for i, call in enumerate(calls)}
-                messages = [*results.values(), *output["messages"]]
-                messages.sort(key=lambda one: places.get(getattr(one, "tool_call_id", None), len(calls)))
-                return {**output, "messages": messages}
-            return [Command(update={"messages": [*results.values()]}), *(output if type(output) is list else [output])]
-
-        return RunnableLambda(run_rest)
-
-    return _replaced(graph, {path: skipping(node) for path, node in tool_nodes_of(graph).items()})
+def path_of(metadata: dict[str, Any] | None) -> Path:
+    """Returns the names of the nodes from the outer graph to the current one."""
+    tasks = (metadata or {}).get("langgraph_checkpoint_ns", "").split("|")
+    return tuple(task.partition(":")[0] for task in tasks)
 
 
 def with_response(graph: Pregel, path: Path, responses: list[AIMessage]) -> Pregel:
@@ -64,30 +44,30 @@ def with_response(graph: Pregel, path: Path, responses: list[AIMessage]) -> Preg
     async def respond(input: Any, config: RunnableConfig) -> Any:
         return {"messages": [responses.pop(0)]} if responses else await node.ainvoke(input, config)
 
-    return _replaced(graph, {path: RunnableLambda(respond)})
+    return replaced(graph, {path: RunnableLambda(respond)})
 
 
 def call_ids_of(input: Any) -> list[str] | None:
     """Returns the IDs of the calls in the input of a node for tools, if it has a known form."""
     try:
-        return [call["id"] for call in _calls_in(input)[0]]
+        return [call["id"] for call in calls_in(input)[0]]
     except InvalidRequestError:
         return None
 
 
-def _replaced(graph: Pregel, replacements: dict[Path, Node]) -> Pregel:
+def replaced(graph: Pregel, replacements: dict[Path, Node]) -> Pregel:
     nodes = dict(graph.nodes)
     for name, node in graph.nodes.items():
         if (name,) in replacements:
             nodes[name] = node.copy({"bound": replacements[name,]})
         elif inner := {path[1:]: one for path, one in replacements.items() if path[0] == name}:
-            subgraph = _replaced(node.bound, inner)
+            subgraph = replaced(node.bound, inner)
             nodes[name] = node.copy({"bound": subgraph, "subgraphs": [subgraph]})
     return graph.copy({"nodes": nodes})
 
 
-# Returns the calls in the input of a node for tools, and a function that returns this input with fewer calls.
-def _calls_in(input: Any) -> tuple[Sequence[Any], Callable[[list[Any]], Any]]:
+def calls_in(input: Any) -> tuple[Sequence[Any], Callable[[list[Any]], Any]]:
+    """Returns the calls in the input of a node for tools, and a function that returns it with fewer calls."""
     if isinstance(input, list) and all(map(_is_call, input)):
         return input, list
     fields = input if isinstance(input, dict) else getattr(input, "__dict__", {})

@@ -35,8 +35,9 @@ from ._langgraph_answer import (
     responses_of,
 )
 from ._langgraph_history import History, copies_of
-from ._langgraph_messages import messages_of, response_of, result_message_of
-from ._langgraph_nodes import Path, nodes_of, tool_nodes_of, with_response, with_results
+from ._langgraph_messages import messages_of, response_of, without_outcome
+from ._langgraph_nodes import Path, nodes_of, tool_nodes_of, with_response
+from ._langgraph_state import STEP_OF_FIELDS
 
 _PAGE_STEPS = 8
 
@@ -52,6 +53,9 @@ class Start:
     """It is empty once this node has returned them."""
     last_step: int | None = None
     """Where the recursion limit ends, which LangGraph would count from this attempt."""
+    ends: Json = field(default_factory=dict)
+    """The calls that lack a result in the thread and must not run."""
+    decided: Collection[str] = ()
 
 
 class Starter:
@@ -147,7 +151,7 @@ class Starter:
     async def _steps_backwards(self, config: RunnableConfig) -> AsyncIterator[StateSnapshot]:
         before = None
         while page := [one async for one in self._graph.aget_state_history(config, before=before, limit=_PAGE_STEPS)]:
-            for step in page:
+            for step in (one for one in page if one.metadata["step"] != STEP_OF_FIELDS):
                 yield step
             before = page[-1].config
 
@@ -158,7 +162,8 @@ class Starter:
         first_values = [*self._answer.begin(self._pending), *self._answer.repeat(steps, self._decisions)]
         # LangGraph counts from the checkpoint before the input, or from that of the interrupt.
         first = steps[0].metadata["step"] + 2 if self._decisions else 0
-        return Start(self._graph, input, first_values, last_step=self._limit and first + self._limit)
+        decided = [one.call.id for one in self._decisions]
+        return Start(self._graph, input, first_values, last_step=self._limit and first + self._limit, decided=decided)
 
     async def _continue(self, steps: list[StateSnapshot]) -> Start | None:
         levels = [*_levels_of(await self._graph.aget_state(self._config, subgraphs=True))]
@@ -190,8 +195,7 @@ class Starter:
             thread = {key: level.config["configurable"][key] for key in ("thread_id", "checkpoint_ns")}
             history = await self._last_steps({"configurable": thread})
             start.first_values += answer.of_tasks(path, [task for step in history for task in step.tasks])
-        if ends:
-            start.graph = with_results(self._graph, lambda ids: self._results_of(ids, ends))
+        start.ends = ends
         return start
 
     # Returns the interrupted calls whose tools have stopped at an interrupt that the user has not seen.
@@ -233,7 +237,7 @@ class Starter:
         for id in ({*_call_ids_in(messages)} & self._calls.keys()) - finished - {*self._repeated}:
             call = self._calls[id]
             if result_of(call) == POSTPONED_TEXT:
-                ends |= {} if id in self.postponed else {id: _unknown(call)}
+                ends |= {} if id in self.postponed else {id: without_outcome(call)}
             elif result_of(call) is not None:
                 ends[id] = call
         return ends
@@ -245,13 +249,6 @@ class Starter:
             *namespace, node = (node_of(self._calls[ids[0]]) if ids else ()) or [""]
             if node and isinstance(message, AIMessage):
                 yield from self._answer.of_calls(message, tuple(namespace), node)
-
-    def _results_of(self, ids: list[str], ends: dict[str, Json]) -> dict[str, ToolMessage]:
-        calls = {id: ends[id] for id in ids if id in ends}
-        # The interrupts of a task get their responses by position. A call would get the one of a skipped call.
-        if any("approval" in call for call in calls.values()):
-            calls |= {id: _unknown(self._calls[id]) for id in ids if id not in calls and id in self._calls}
-        return {id: result_message_of(call) for id, call in calls.items()}
 
     async def _begin(self, state: Mapping[str, Any]) -> Start:
         run, nodes = self._run, nodes_of(self._graph)
@@ -303,15 +300,9 @@ def _call_ids_in(writes: object) -> list[str]:
     return [str(call["id"]) for one in messages_in(writes) if isinstance(one, AIMessage) for call in one.tool_calls]
 
 
-def _unknown(call: Json) -> Json:
-    if call.get("approval", {}).get("approved") is False:
-        return {**call, "state": "output-denied"}
-    return {**call, "state": "output-error", "errorText": INTERRUPTED_TEXT}
-
-
 def _settled(message: Json, unknown_ids: list[str]) -> Json:
     def settle(part: Json) -> Json:
         is_unknown = part.get("toolCallId") in unknown_ids and result_of(part) == POSTPONED_TEXT
-        return _unknown(part) if is_unknown or part.get("state") == "approval-responded" else part
+        return without_outcome(part) if is_unknown or part.get("state") == "approval-responded" else part
 
     return {**message, "parts": [*map(settle, message["parts"])]}

@@ -1,27 +1,69 @@
-"""A callback for the start of each node in a run that continues: a tool may start, or the run may be handed over."""
+"""A callback for the start of each node in a run that continues: a tool may start, or the run may be handed over.
+
+A graph waits for its reader between two steps, but a subgraph does not. So its nodes send a `Permit` through the stream
+mode "custom", where it keeps its place among the other events.
+"""
 
 import asyncio
 from collections.abc import Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any
 from uuid import UUID
 
 from langchain_core.callbacks import AsyncCallbackHandler
+from langgraph.config import get_stream_writer
 from langgraph.constants import START
 from langgraph.errors import GraphRecursionError
 from langgraph.pregel import Pregel
 
-from .. import ModelRun
-from ..errors import ClosedError
+from .. import ModelRun, _times
+from ..errors import ClosedError, InvalidRequestError
 from ._attempts import calls_of_answer
 from ._langgraph_answer import Answer, node_of
-from ._langgraph_nodes import TOOLS_NODE, Path, call_ids_of, nodes_of, tool_nodes_of
-from ._langgraph_order import SubgraphGate, path_of
+from ._langgraph_nodes import TOOLS_NODE, Path, call_ids_of, nodes_of, path_of, tool_nodes_of
 from ._langgraph_thread import Thread
 from ._loop import Loop
 
 # The nodes of LangChain's middleware between a response and its tools.
 _HOOK = ".after_model"
+
+
+class Permit(Future[None]):
+    """A node of a subgraph starts when the reader of the graph has completed this future."""
+
+
+class SubgraphGate:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._permits: set[Permit] = set()
+        self._is_closed = False
+
+    def close(self) -> None:
+        """Cancels the nodes that wait. One in a thread would otherwise keep the process alive."""
+        self._is_closed = True
+        for permit in self._permits.copy():
+            permit.cancel()
+
+    async def wait(self) -> None:
+        """Returns when the next node of a subgraph may start."""
+        if asyncio.get_running_loop() is not self._loop:
+            await self._check_loop()
+        permit = Permit()
+        self._permits.add(permit)
+        permit.add_done_callback(lambda _: self._permits.discard(permit))
+        if self._is_closed:
+            raise asyncio.CancelledError
+        get_stream_writer()(permit)
+        await asyncio.wrap_future(permit)
+
+    async def _check_loop(self) -> None:
+        if self._loop.is_closed():
+            raise asyncio.CancelledError
+        sign = asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asyncio.sleep(0), self._loop))
+        await asyncio.wait([sign], timeout=_times.BLOCKED_SECONDS)
+        if not sign.done():
+            raise InvalidRequestError("An async node blocks the event loop. Call its subgraph with ainvoke.")
 
 
 class Steps(AsyncCallbackHandler):

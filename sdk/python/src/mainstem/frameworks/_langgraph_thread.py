@@ -6,6 +6,7 @@ server repeats these calls. A failure of the journal never fails an answer.
 
 import asyncio
 import inspect
+import math
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -65,7 +66,7 @@ class _Serializer:
 
 
 class Thread(InMemorySaver):
-    def __init__(self, graph: Pregel, run: ModelRun, id: str, history: list[BaseMessage]) -> None:
+    def __init__(self, graph: Pregel, run: ModelRun, id: str, history: list[BaseMessage], *, is_limited: bool) -> None:
         """`history` has the messages before the answer."""
         super().__init__(serde=_Serializer(self))
         self.counters: Json = {}
@@ -73,6 +74,7 @@ class Thread(InMemorySaver):
         self._id = f"{run.name}/{id}"
         self._run = run
         self._history = history
+        self._bytes_max = _STATE_BYTES_MAX if is_limited else math.inf
         # The application can look into its own checkpointer, and so can a server of version 0.3.0.
         self._own: InMemorySaver | None = graph.checkpointer
         self._nodes = sorted("/".join(path) for path in nodes_of(graph))
@@ -183,7 +185,7 @@ class Thread(InMemorySaver):
         return self
 
     def _add(self, record: Json) -> None:
-        if self._is_storable and not self._journal.add(record, _STATE_BYTES_MAX + self.values.answer_bytes):
+        if self._is_storable and not self._journal.add(record, self._bytes_max + self.values.answer_bytes):
             self._give_up("The state is too large. Give the graph a checkpointer that all servers share.")
         if self._is_shared:
             self._soon(self._journal.send)

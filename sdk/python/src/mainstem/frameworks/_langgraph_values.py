@@ -40,7 +40,7 @@ class UnstorableError(Exception):
 class Values:
     """A JSON array is a value with a tag. All other JSON values stand for themselves."""
 
-    def __init__(self, history: Iterable[BaseMessage], on_record: Callable[[Json], None]) -> None:
+    def __init__(self, history: Iterable[BaseMessage], on_record: Callable[[Json], object]) -> None:
         """`on_record` gets what `restore` needs in another process, before the first value that refers to it."""
         self._history = {message.id: message for message in history}
         self._on_record = on_record
@@ -149,7 +149,7 @@ class Values:
         return self._keep(message.model_copy(deep=True))
 
     def _keep(self, message: BaseMessage | None) -> int:
-        if message is not None:
+        if isinstance(message, BaseMessage):
             self._numbers[message.id] = len(self._messages)
         self._messages.append(message)
         return len(self._messages) - 1

@@ -14,6 +14,7 @@ from langchain_core.runnables import RunnableConfig
 from langchain_core.runnables.config import merge_configs
 from langgraph.channels import LastValue
 from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
@@ -25,10 +26,11 @@ from ._attempts import calls_of_answer, repeated_ids
 from ._langgraph_answer import POSTPONED_TEXT, Answer, Value, call_of, details_of, responses_of, waiting_ids
 from ._langgraph_history import History, copies_of
 from ._langgraph_messages import messages_of
-from ._langgraph_order import EarlyResult, EarlyResults, LateResults, Permit
 from ._langgraph_start import Start, Starter
-from ._langgraph_steps import Steps
+from ._langgraph_state import State
+from ._langgraph_steps import Permit, Steps
 from ._langgraph_thread import Thread, remove_superseded
+from ._langgraph_tools import EarlyResult, Tools
 from ._loop import Loop
 
 __all__ = ["messages_of", "steering", "stream"]
@@ -62,6 +64,7 @@ async def stream(
     nodes: Collection[str] | None = None,
     idempotent: Collection[str] = (),
     keep_hidden: bool = False,
+    keep_state: bool = False,
     **options: Any,
 ) -> AsyncGenerator[parts.AnswerPart, None]:
     """Runs a compiled graph of LangGraph for `format="parts"`.
@@ -105,8 +108,8 @@ async def stream(
     ```
 
     Args:
-        state: The other fields of the graph's input. Only `messages` carries over from one answer to the next, so
-            pass all other fields for each answer.
+        state: The other fields of the graph's input. Without [`keep_state`](#keep_state), only `messages` carries over
+            from one answer to the next, so pass all other fields for each answer.
 
             ```python
             langgraph.stream(graph, run, state={"language": "fr"})
@@ -121,11 +124,17 @@ async def stream(
         keep_hidden: Later turns get the `messages` exactly as the state had them, as with one thread for the whole
             chat. This includes what the user does not see, such as the documents that a node has added. The chat
             stores these messages, so they count towards its quota.
+        keep_state: Each answer begins with [the whole state](#the-state-of-a-graph) that the answer before it has left,
+            as with one thread for the whole chat. It includes `keep_hidden`.
         idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
     """
-    loop = Loop(run, "langgraph", starts_tools=True)
-    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden)
-    attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, config or {}, options)
+    graph = graph.copy({"checkpointer": InMemorySaver()}) if keep_state and not graph.checkpointer else graph
+    # A field can have the position of a message.
+    while keep_state and run.has_older:
+        await run.load_older(limit=200)
+    loop, kept = Loop(run, "langgraph", starts_tools=True), State(graph, run, keeps_fields=keep_state)
+    history = History(run, loop, kept, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden or keep_state)
+    attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, kept, config or {}, options)
     async with aclosing(loop.watch(attempt.answer(state or {}, idempotent))) as watched:
         async for value in watched:
             yield value
@@ -139,13 +148,14 @@ class _Attempt:
         loop: Loop,
         answer: Answer,
         history: History,
+        kept: State,
         config: RunnableConfig,
         options: dict[str, Any],
     ) -> None:
         self._graph, self._run, self._loop, self._answer, self._options = graph, run, loop, answer, options
-        self._history = history
+        self._history, self._kept = history, kept
         self._thread: Thread | None = None
-        self._late = LateResults()
+        self._tools = Tools(graph, sends_early=run.continues)
         decisions = run._call.decisions
         # The retry of a job that does not continue must not find the thread of an earlier attempt.
         new_id = run.answer_id if run.continues else secrets.token_hex(8)
@@ -166,14 +176,14 @@ class _Attempt:
             self._loop.expect_again([*starter.postponed, *starter.denied])
             answer.has_held_denial = bool(starter.denied)
             start: Start | None = await starter.start(state, self._thread.counters if self._thread else {})
+            if self._kept.keys and isinstance(start.input, dict):
+                await self._kept.restore(self._graph.checkpointer, self._config)
             while start:
                 async with aclosing(self._values_of(start)) as batches:
                     async for batch in batches:
                         async with aclosing(self._parts_of(batch)) as values:
                             async for value in values:
                                 yield value
-                if answer.interrupts and not self._has_saver:
-                    raise InvalidRequestError("The graph has an interrupt. Compile it with a checkpointer.")
                 requests = [*answer.ask(self._id)]
                 start = _with_approvals(start, requests, answer) or await starter.without_repetition(start)
             if answer.interrupts and self._thread:
@@ -206,7 +216,7 @@ class _Attempt:
         run = self._run
         if Thread.fits(self._graph, run):
             remove_superseded(run)
-            thread = Thread(self._graph, run, self._id, copies_of(self._history.before))
+            thread = Thread(self._graph, run, self._id, copies_of(self._history.before), is_limited=not self._kept.keys)
             if await thread.open(exists=bool(run._call.decisions) or (run.continues and run.attempt > 1)):
                 self._thread, self._graph = thread, self._graph.copy({"checkpointer": thread})
         if self._has_saver and run.continues:
@@ -214,7 +224,7 @@ class _Attempt:
             self._options["durability"] = "sync"
 
     async def _after_stop(self) -> None:
-        for id, output in (await self._late.outputs_of(self._answer.open)).items():
+        for id, output in (await self._tools.at_stop(self._answer.open)).items():
             # The error replaces the result which says that a call waits for another one.
             results = [*self._answer.of_early_result(output)]
             is_postponed = result_of(calls_of_answer(self._run).get(id, {})) == POSTPONED_TEXT
@@ -227,17 +237,20 @@ class _Attempt:
 
     # Returns the values of each event of the graph.
     async def _values_of(self, start: Start) -> AsyncGenerator[list[Value], None]:
-        answer, config, modes = self._answer, self._config, ["messages", "updates"]
+        graph, answer, config, modes = start.graph, self._answer, self._config, ["messages", "updates"]
         yield start.first_values
         # Without a reducer, the state has only what the last node has returned.
-        if not isinstance(start.graph.channels.get("messages"), LastValue | None):
-            modes.append("values")
-        steps = Steps(self._run, self._loop, answer, start.graph, start.last_step, self._thread)
-        config = merge_configs(config, {"callbacks": [self._late, self._history.models]})
+        has_reducer = not isinstance(graph.channels.get("messages"), LastValue | None)
+        modes += ["values"] * (has_reducer or bool(self._kept.keys))
+        steps = Steps(self._run, self._loop, answer, graph, start.last_step, self._thread)
+        calls = calls_of_answer(self._run)
+        if start.ends or (not isinstance(start.input, dict) and len(calls) > 1):
+            graph = await self._tools.skipping(graph, config, calls, start.ends, start.decided)
+        config = merge_configs(config, {"callbacks": [self._tools, self._history.models]})
         if self._run.continues:
-            config, modes = merge_configs(config, {"callbacks": [steps, EarlyResults()]}), [*modes, "custom"]
+            config, modes = merge_configs(config, {"callbacks": [steps]}), [*modes, "custom"]
         options = {"stream_mode": modes, "subgraphs": True, "version": "v1"}
-        async with aclosing(start.graph.astream(start.input, config, **options, **self._options)) as events:
+        async with aclosing(graph.astream(start.input, config, **options, **self._options)) as events:
             with closing(steps):
                 async for namespace, mode, data in events:
                     if mode == "messages":
@@ -248,12 +261,18 @@ class _Attempt:
                         yield [*answer.of_update(namespace, data)]
                     elif mode == "values":
                         if not namespace and isinstance(data, dict) and "__interrupt__" not in data:
-                            await self._history.follow(data.get("messages"))
+                            await self._history.follow(data.get("messages") if has_reducer else None)
+                            await self._kept.follow(data)
                     elif isinstance(data, EarlyResult):
                         yield [*answer.of_early_result(data.output)]
                     # The run has stored each earlier call and result before it has asked for the next part.
                     elif isinstance(data, Permit) and data.set_running_or_notify_cancel():
                         data.set_result(None)
+        if answer.interrupts and not self._has_saver:
+            raise InvalidRequestError("The graph has an interrupt. Compile it with a checkpointer.")
+        if answer.interrupts:
+            values = [interrupt.value for interrupt in answer.interrupts.values()]
+            yield [*answer.of_early_result(await self._tools.at_interrupt(graph.checkpointer, self._config, values))]
 
     async def _parts_of(self, values: list[Value]) -> AsyncGenerator[parts.AnswerPart, None]:
         # The next attempt could not resume a thread that lacks a call of the chat.
@@ -269,7 +288,7 @@ class _Attempt:
                 self._loop.hold()
             for part in waiting:
                 if isinstance(part, parts.ToolCall):
-                    self._late.forget(part.id)
+                    self._tools.forget(part.id)
                 yield part
                 # The next attempt needs the note that a call only waits.
                 if isinstance(part, parts.Data):
@@ -297,4 +316,4 @@ def _with_approvals(start: Start, requests: list[parts.AnswerPart], answer: Answ
         return None
     answer.interrupts = {}
     answer.open |= {decision.call.id: decision.call for decision in decisions}
-    return Start(start.graph, Command(resume=responses_of(decisions)), [])
+    return Start(start.graph, Command(resume=responses_of(decisions)), [], decided=[one.call.id for one in decisions])

@@ -37,6 +37,10 @@ from .spare_files import SPARE_LABEL, make_room
 # The label with the media type. The list of chats omits the streams that have it.
 FILE_LABEL = "file"
 BINARY_TYPE = "application/octet-stream"
+# The nodes let only backends use a stream whose name has a segment that begins like this.
+BACKEND_PREFIX = "__ds-backend."
+# The state of an agent lives as long as a file, but stays open.
+STATE_FILE = f"{BACKEND_PREFIX}state"
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
@@ -128,7 +132,7 @@ class Files:
         if await self.info_of(hash):
             return reference_of(hash)
         log = await self._entry_of(self._log_name)
-        lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
+        lifetime = lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
         labels = present({"charset": _charset_of(content_type), SPARE_LABEL: "true" if is_spare else None})
         headers = {
             "Content-Type": BINARY_TYPE,
@@ -241,13 +245,13 @@ class Files:
         log, stored = await self._list()
         if not log:
             return
-        lifetime, due = _lifetime_of(log.ttl_seconds), _renewals.setdefault(self._mainstem, {})
+        lifetime, due = lifetime_of(log.ttl_seconds), _renewals.setdefault(self._mainstem, {})
         next_at = time.monotonic() + min(_times.RENEWAL_SECONDS_MAX, (log.ttl_seconds or math.inf) * _RENEWAL_FACTOR)
         earlier = due.pop(name, math.inf)
         due[name] = next_at if is_due else min(earlier, next_at)
         if len(due) > _REMEMBERED_CHATS_MAX:
             due.pop(next(iter(due)), None)
-        kept = {hash: file.ttl_seconds for hash, file in stored.items() if file.closed}
+        kept = {hash: file.ttl_seconds for hash, file in stored.items() if file.closed or hash == STATE_FILE}
         for hash, seconds in kept.items():
             if seconds != lifetime and not await self._set_lifetime(hash, lifetime):
                 break
@@ -338,7 +342,7 @@ def _filename_of(part: Json) -> str:
     return name[:_NAME_START_LENGTH] + name[_NAME_START_LENGTH:][-_NAME_END_LENGTH:]
 
 
-def _lifetime_of(log_ttl_seconds: int | None) -> int:
+def lifetime_of(log_ttl_seconds: int | None) -> int:
     return min(_times.FOREVER_SECONDS, math.ceil((log_ttl_seconds or _times.FOREVER_SECONDS) * _LIFETIME_FACTOR))
 
 

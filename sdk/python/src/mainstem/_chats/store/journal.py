@@ -1,13 +1,15 @@
-"""A stream in the folder of a chat, in which an agent keeps its state for another server.
+"""A stream in the folder of a chat, in which an agent keeps its state. Only backends can read it.
 
 It has one writer at a time: each append is conditional, so the first append of a new writer excludes the earlier one.
-An answer does not need its journal. After a failure, the journal is removed, and the answer goes on without it.
+An answer does not need its journal, so a failure removes it. The journal of a whole chat lives as long as its files.
 """
 
 import asyncio
+import math
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cache
 
 from ... import _times
 from ..._connection import JSON, NO_RULES, Request, impatiently
@@ -15,10 +17,11 @@ from ..._messages import array_of, encode
 from ..._names import path
 from ..._reader import batches
 from ..._tasks import keep
-from ...errors import GoneError, MainstemError, NotFoundError
+from ...errors import GoneError, MainstemError
 from ..format.fields import Json
+from ..log.log import Log
 from .chat import Chat
-from .files import FILE_LABEL
+from .files import BACKEND_PREFIX, FILE_LABEL, STATE_FILE, lifetime_of
 from .logger import logger
 from .run_streams import is_removed
 
@@ -27,11 +30,16 @@ _CLAIMS_MAX = 10
 
 
 class Journal:
-    def __init__(self, chat: Chat, id: str, *, is_patient: bool) -> None:
-        """Without `is_patient`, an outage of the store soon counts as a failure."""
+    def __init__(self, chat: Chat, id: str | None, *, is_patient: bool) -> None:
+        """Without an `id`, it is the journal of the chat. Without `is_patient`, an outage soon counts as a failure."""
         self.is_given_up = False
+        self.failure: MainstemError | None = None
         self._chat = chat
-        self._name = f"{chat.name}/threads/{path('{}', id)}"
+        self._is_of_chat = id is None
+        # Version 0.4.0 has used the second name.
+        threads = [f"threads/{prefix}{path('{}', id)}" for prefix in (BACKEND_PREFIX, "") if id]
+        self._names = [f"{chat.name}/{name}" for name in threads or [f"files/{STATE_FILE}"]]
+        self._name = self._names[0]
         self._is_patient = is_patient
         self._waiting: list[bytes] = []
         self._size = 0
@@ -42,16 +50,19 @@ class Journal:
 
     async def take_over(self, first: Json, may_follow: Callable[[list[Json]], bool]) -> list[Json]:
         """Appends a record to an existing journal, and returns those before it. Without a journal, it returns none."""
-        try:
-            taking = self._take_over(first, may_follow)
-            return await (taking if self._is_patient else impatiently(taking))
-        except NotFoundError:
-            self._offset = None
-        except MainstemError as error:
-            self.give_up(error)
+        for name in self._names:
+            self._name = name
+            try:
+                taking = self._take_over(first, may_follow)
+                return await (taking if self._is_patient else impatiently(taking))
+            except MainstemError as error:
+                if error.status != 404 and (error.status != 403 or name == self._names[-1]):
+                    self.give_up(error)
+                    return []
+        self._name, self._offset = self._names[0], None
         return []
 
-    def add(self, record: Json, bytes_max: int) -> bool:
+    def add(self, record: Json, bytes_max: float = math.inf) -> bool:
         """Any thread can call it. The record waits for `send`. Returns False if the journal would be too large."""
         if not self.is_given_up:
             self._size += len(text := encode(record))
@@ -72,8 +83,9 @@ class Journal:
 
     def give_up(self, cause: object) -> None:
         if not (self.is_given_up or (isinstance(cause, MainstemError) and is_removed(cause))):
-            text = "The state of the agent in %s is not stored, so another server would begin with the messages. %s"
-            logger.warning(text, self._chat.name, cause)
+            loss = "later turns lack it" if self._is_of_chat else "another server would begin with the messages"
+            logger.warning("The state of the agent in %s is not stored, so %s. %s", self._chat.name, loss, cause)
+        self.failure = cause if isinstance(cause, MainstemError) else None
         self.remove()
 
     def remove(self, *, exists: bool = False) -> None:
@@ -121,9 +133,15 @@ class Journal:
     async def _create(self) -> bool:
         mainstem = self._chat.mainstem
         log = await mainstem._connection.request(Request("HEAD", mainstem._connection.path_of(self._chat.log_name)))
-        seconds = min(int(log.headers.get("Stream-TTL", _times.JOURNAL_SECONDS)), _times.JOURNAL_SECONDS)
+        ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
+        if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
+            _warn_of_old_nodes()
+        if self._is_of_chat:
+            await self._chat.change(_let_readers_renew)
+        seconds = lifetime_of(ttl) if self._is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
         # With this label, an append does not wake the lists of chats.
-        info = await mainstem.create(self._name, ttl_seconds=seconds, labels={FILE_LABEL: "application/json"})
+        labels = {FILE_LABEL: "application/json"}
+        info = await mainstem.create(self._name, ttl_seconds=seconds, labels=labels, headers=NO_RULES)
         self._offset = info.offset
         return not info.next_index
 
@@ -150,6 +168,16 @@ class Journal:
         if sending:
             await asyncio.wait([sending])
         # A key can lack the scope `delete`. The stream then expires.
-        with suppress(MainstemError):
-            if self._offset or exists:
-                await impatiently(self._chat.mainstem.delete(self._name))
+        for name in self._names if exists else [self._name] * bool(self._offset and not self._is_of_chat):
+            with suppress(MainstemError):
+                await impatiently(self._chat.mainstem.delete(name))
+
+
+async def _let_readers_renew(log: Log) -> None:
+    if log.offset:
+        log.state["files"] = True
+
+
+@cache
+def _warn_of_old_nodes() -> None:
+    logger.warning("The nodes let each reader of a chat's folder read the state of its graph. Upgrade the nodes.")
