@@ -248,5 +248,6 @@ def _joined(commands: list[Command[Any]], ids: list[str]) -> Any:
             messages += one.update["messages"]
             one = replace(one, update={key: value for key, value in one.update.items() if key != "messages"})
         others += [one] if one.update or one.goto else []
-    messages.sort(key=lambda one: ids.index(id) if (id := getattr(one, "tool_call_id", None)) in ids else len(ids))
+    places = {id: i for i, id in enumerate(ids)}
+    messages.sort(key=lambda one: places.get(getattr(one, "tool_call_id", ""), len(ids)))
     return [Command(update={"messages": messages}), *others] if others else {"messages": messages}

@@ -176,7 +176,7 @@ class _Attempt:
             self._loop.expect_again([*starter.postponed, *starter.denied])
             answer.has_held_denial = bool(starter.denied)
             start: Start | None = await starter.start(state, self._thread.counters if self._thread else {})
-            if self._kept.keys and isinstance(start.input, dict):
+            if start and self._kept.keys and isinstance(start.input, dict):
                 await self._kept.restore(self._graph.checkpointer, self._config)
             while start:
                 async with aclosing(self._values_of(start)) as batches:
