@@ -15,7 +15,8 @@ const checked = /* @__PURE__ */ new Set<string>()
 export function warnIfUntested(name: keyof typeof tested): void {
   if (checked.has(name)) return
   checked.add(name)
-  const [version, [lastMajor, lastMinor = Infinity]] = [versionOf(name), tested[name]]
+  const version = versionOf(name)
+  const [lastMajor, lastMinor = Infinity] = tested[name]
   const [major, minor] = version?.split(".").map(Number) ?? []
   if (!(major! > lastMajor! || (major === lastMajor && minor! > lastMinor))) return
   const cause = `${name} ${version} is newer than ${tested[name].join(".")}.x, with which @mainstem/sdk is tested.`
