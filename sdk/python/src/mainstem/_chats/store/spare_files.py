@@ -8,15 +8,13 @@ from ..._reader import list_path, listings
 from ...errors import MainstemError, NotFoundError
 
 SPARE_LABEL = "mainstem-spare"
-_FOLDER = "the folder (.*/) has a quota"
 _FILE = "/files/[0-9a-f]{64}$"
 
 
 async def make_room(connection: Connection, refusal: Response, size: int) -> bool:
     """Deletes the oldest spare files until a refused write of `size` bytes fits. Returns False if it cannot fit."""
     with suppress(MainstemError):
-        problem = refusal.json("detail")
-        if problem.get("reason") != "QUOTA_EXCEEDED" or not (folder := re.match(_FOLDER, problem["detail"])):
+        if not (folder := re.match("the folder (.*/) has a quota", str(refusal.json("detail")["detail"]))):
             return False
         pages = listings(connection, list_path(folder[1], labels={SPARE_LABEL: True}))
         files = [file async for page in pages for file in page["streams"] if re.search(_FILE, file["name"])]

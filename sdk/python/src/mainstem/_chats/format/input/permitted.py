@@ -11,7 +11,7 @@ from typing import Any
 from ..fields import Json, type_of
 from ..file_parts import FILE_TYPES
 from .file_urls import FileUrls, is_permitted_url, permits_references
-from .user_message import DEPTH_MAX, FlawError, read_part, well_formed
+from .user_message import DEPTH_MAX, FlawError, read_part, well_formed, without
 
 _OMITTED = {"type": "text", "text": "[A file is omitted, because its source is not permitted.]"}
 _BINARY_TYPE = "application/octet-stream"
@@ -43,7 +43,7 @@ def _user_parts(given: list[Any], file_urls: FileUrls) -> Iterator[Json]:
             if part := read_part(one, file_urls):
                 yield _with_media_type(part) if part["type"] == "file" and "url" in part else part
         except FlawError as flaw:
-            yield from [] if flaw.field else [{**_OMITTED}]
+            yield from [] if flaw.args else [{**_OMITTED}]
 
 
 # Converters take the type from the part or from its data URL, so both need one.
@@ -62,9 +62,7 @@ def _part_of_answer(part: Json, file_urls: FileUrls) -> Json:
     if part["type"] not in FILE_TYPES:
         return permitted_result(part, file_urls) if "toolCallId" in part else part
     # The metadata of such a file has signatures, which its provider needs.
-    file = {
-        field: value for field, value in part.items() if field != "providerReference" or permits_references(file_urls)
-    }
+    file = part if permits_references(file_urls) else without(part, ("providerReference",))
     return file if _is_permitted(part.get("url"), file_urls) else {**_OMITTED}
 
 

@@ -30,10 +30,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 class FlawError(Exception):
-    """A part has an invalid field, or without one, a URL that is not permitted."""
-
-    def __init__(self, field: str = "") -> None:
-        self.field = field
+    """Its argument names an invalid field of a part. Without one, the part has a URL that is not permitted."""
 
 
 def check_user_message(
@@ -51,8 +48,8 @@ def check_user_message(
         try:
             read_part(part, file_urls, is_strict=True)
         except FlawError as flaw:
-            if flaw.field:
-                cause = f"A part of the user message has an invalid {flaw.field}."
+            if flaw.args:
+                cause = f"A part of the user message has an invalid {flaw}."
                 raise InvalidRequestError(f"{cause} Send its type, such as a string, within its limit.") from None
             # An edit or a regeneration repeats the files of a stored message.
             if not is_revision:
@@ -103,7 +100,7 @@ def well_formed(text: str) -> str:
 
 
 def _file_of(given: Json, file_urls: FileUrls, is_strict: bool) -> Json:
-    file = _without(given, () if permits_references(file_urls) else ("providerReference",))
+    file = without(given, () if permits_references(file_urls) else ("providerReference",))
     if not isinstance(file.get("providerReference"), dict) or file.get("url") != "":
         file["url"] = _url_of(file.get("url"), "url", file_urls)
     for field, length_max in _LENGTHS_MAX.items():
@@ -152,19 +149,19 @@ def _url_of(url: object, field: str, file_urls: FileUrls) -> str:
 # The AI SDK takes only an object for each provider.
 def _with_options(given: Json, file_urls: FileUrls) -> Json:
     if not isinstance(given.get("providerMetadata"), dict):
-        return _without(given, ("provider_metadata", "providerMetadata"))
+        return without(given, ("provider_metadata", "providerMetadata"))
     options = {provider: one for provider, one in given["providerMetadata"].items() if isinstance(one, dict)}
     if "openaiCompatible" in options:
-        options["openaiCompatible"] = _without(options["openaiCompatible"], _REPLACING_OPTIONS)
+        options["openaiCompatible"] = without(options["openaiCompatible"], _REPLACING_OPTIONS)
     if "pydantic_ai" in options:
         options["pydantic_ai"] = _for_pydantic_ai(options["pydantic_ai"], file_urls)
-    return {**_without(given, ("provider_metadata",)), "providerMetadata": options}
+    return {**without(given, ("provider_metadata",)), "providerMetadata": options}
 
 
 def _for_pydantic_ai(options: Json, file_urls: FileUrls) -> Json:
     wrong = () if isinstance(options.get("vendor_metadata"), dict) else ("vendor_metadata",)
-    return _without(options, ("force_download", *wrong, *(() if permits_references(file_urls) else ("file_id",))))
+    return without(options, ("force_download", *wrong, *(() if permits_references(file_urls) else ("file_id",))))
 
 
-def _without(fields: Json, names: Collection[str]) -> Json:
+def without(fields: Json, names: Collection[str]) -> Json:
     return {name: value for name, value in fields.items() if name not in names}
