@@ -4,15 +4,16 @@ import { jsonSchema, type UIMessage } from "ai"
 type Prompt = { role: string; content: string | { type: string; text?: string }[] }[]
 
 /** A model for the versions 5 to 7 of the AI SDK. It calls the tools that the last user message names, one in each step. */
-export function scriptedModel(version = 7, onCall: (prompt: Prompt) => unknown = () => {}) {
+export function scriptedModel(version = 7, onCall: (prompt: Prompt, signal: AbortSignal) => unknown = () => {}) {
   const tokens = version === 5 ? 1 : { total: 1 }
-  async function doStream({ prompt }: { prompt: Prompt }) {
-    await onCall(prompt)
+  async function doStream({ prompt, abortSignal }: { prompt: Prompt; abortSignal: AbortSignal }) {
+    await onCall(prompt, abortSignal)
+    abortSignal?.throwIfAborted()
     const turn = prompt.slice(prompt.findLastIndex(({ role }) => role === "user"))
     const parts = turn.flatMap(({ content }) => (typeof content === "string" ? [] : content))
     const toolName =
       parts[0]!.text?.match(/\b(pay|look|delegate)\b/g)?.[parts.filter(({ type }) => type === "tool-result").length]
-    const call = { type: "tool-call", toolCallId: crypto.randomUUID(), toolName, input: "{}" }
+    const call = { type: "tool-call", toolCallId: crypto.randomUUID(), toolName, input: '{"task":"work"}' }
     const text = ["start", "delta", "end"].map((type) => ({ type: `text-${type}`, id: "t", delta: "done" }))
     const unified = toolName ? "tool-calls" : "stop"
     const usage = { inputTokens: tokens, outputTokens: tokens }

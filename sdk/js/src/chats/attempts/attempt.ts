@@ -122,7 +122,7 @@ export class LeasedAttempt implements Attempt {
     if (!messages || signal.aborted) return sourceOf([])
     const starting = call.start(this.#retry?.note)
     const source = await (this.#retry?.follow(starting) ?? starting)
-    return this.#steps.follow(source, source.isOfFramework)
+    return this.#steps.follow(source, source)
   }
 
   messagesAfter(messages: UIMessage[]): Promise<UIMessage[]> {
@@ -241,7 +241,8 @@ export class LeasedAttempt implements Attempt {
     if (warned.has(this.#settings)) return
     warned.add(this.#settings)
     const text =
-      "The tools of a run do not wait for the store, so a crash can repeat a call. Pass them through run.prepare."
+      "The loop of a run does not wait for the store, so a deploy or a crash can repeat a call. Pass the tools and " +
+      "your prepareStep through run.prepare, and replace none of its results. Or use createChatHandler."
     this.#report(new Error(text))
   }
 

@@ -12,6 +12,7 @@ import { replay } from "../format/messages.ts"
 import { type Call, endedCallOf, type Kept, type StepNote } from "../format/progress.ts"
 import { approvedOf, nameOf, unknownText, unstartedText } from "../format/results.ts"
 import type { StartRecord } from "../format/starts.ts"
+import type { ModelSource } from "../run/attempt-interface.ts"
 import type { Turn } from "../run/turn.ts"
 import { Boundaries } from "./boundaries.ts"
 
@@ -42,7 +43,7 @@ interface Owner {
   confirmLease: () => Promise<void>
   /** Is called when the source may have come to rest between two steps. */
   onRest: () => void
-  /** Is called for each result of a tool that a framework has run, and that `prepare` has not got. */
+  /** Is called for each result of a tool that a framework has run without the options of `prepare`. */
   onUnprepared: () => void
 }
 
@@ -73,6 +74,7 @@ export class Steps {
   #isLastStep = false
   // A framework runs the tools.
   #isOfFramework = false
+  #runsAhead = false
   // The calls of earlier attempts for which the stream has no result yet.
   readonly #unknown: Map<string, Call>
   // Those of them that the AI SDK gets again, until it has decided.
@@ -161,8 +163,12 @@ export class Steps {
   }
 
   /** Returns the events that this attempt adds. It pulls the next one only when the store has each effect. */
-  follow({ next, cancel }: Puller<UIMessageChunk>, isOfFramework = false): Puller<UIMessageChunk> {
-    this.#isOfFramework = isOfFramework
+  follow(
+    { next, cancel }: Puller<UIMessageChunk>,
+    kind?: Pick<ModelSource, "isOfFramework" | "runsAhead">,
+  ): Puller<UIMessageChunk> {
+    this.#isOfFramework = !!kind?.isOfFramework
+    this.#runsAhead = !!kind?.runsAhead
     const events = this.#events(next)
     return { next: () => events.next(), cancel }
   }
@@ -382,7 +388,9 @@ export class Steps {
       this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
     const isOwnResult = event.type === "tool-output-available" && !event.providerExecuted
-    if (isOwnResult && this.#isOfFramework && !this.#isPrepared) this.#owner.onUnprepared()
+    // An approved tool runs before the first step, and so before `prepareStep`.
+    const isProtected = this.#isPrepared && (!!this.#toolOf || !this.#pump.isInStep)
+    if (isOwnResult && this.#runsAhead && !isProtected) this.#owner.onUnprepared()
     if (event.type === "reset-step")
       for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
     if (event.type === "start-step") this.#held.clear()

@@ -70,6 +70,8 @@ export interface ModelCall {
 export interface ModelSource extends Puller<UIMessageChunk> {
   /** A framework runs the tools. */
   isOfFramework: boolean
+  /** The source does not wait for its reader, so its tools need `prepare`. A generator waits. */
+  runsAhead: boolean
 }
 
 /** Gives the run of a request its first attempt. */

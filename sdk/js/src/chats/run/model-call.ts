@@ -3,6 +3,7 @@ import type { TextStreamPart, ToolSet, UIMessage, UIMessageChunk } from "ai"
 import * as ai from "ai"
 import type { Recording } from "../../adapters/recording.ts"
 import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared.ts"
+import type { Mainstem } from "../../mainstem.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
 import { withoutCutReferences } from "../format/cut-step.ts"
@@ -128,6 +129,9 @@ interface Parts {
   onCall: () => void
 }
 
+// The clients that have got the warning about an approval. An application creates its chats in each request.
+const warned = new WeakSet<Mainstem>()
+
 /** Calls `generate`, and returns its chunks. Its `abortSignal` is the signal of the recording, which a stop aborts. */
 export async function callModel(generate: Generate, parts: Parts): Promise<Puller<UIMessageChunk>> {
   const { chat, turn, attempt, recording, isCurrent, onCall } = parts
@@ -144,11 +148,13 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
     },
     async start(onError) {
       onCall()
+      if (turn.trustsApproval) warnOfApproval(chat, loaded[0])
       const answer = await generate(signal, ...loaded)
       const isOfFramework = isResult(answer)
       const source = parts.late.follow(pullerOf(isOfFramework ? chunksOf(answer, onError) : answer))
       const extract = (chunk: UIMessageChunk) => recording.waitFor(chat.files.extract(chunk))
-      return { ...turn.withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source), isOfFramework }
+      const chunks = turn.withStart(turn.storesFiles ? withoutFiles(source, extract, isCurrent) : source)
+      return { ...chunks, isOfFramework, runsAhead: isOfFramework || "getReader" in answer }
     },
   }
   const source = attempt ? await attempt.answer(call) : (await call.load()) && (await call.start())
@@ -157,6 +163,17 @@ export async function callModel(generate: Generate, parts: Parts): Promise<Pulle
 
 function isResult(answer: Answer): answer is Exclude<Answer, Source<unknown>> {
   return "toUIMessageStream" in answer || ("stream" in answer && "consumeStream" in answer)
+}
+
+// The AI SDK itself verifies an approval with a signature.
+function warnOfApproval({ mainstem, options }: Chat, messages: UIMessage[]): void {
+  const isUnsigned = approvedOf(messages.at(-1)).some(({ approval }) => !("signature" in approval!))
+  if (!isUnsigned || warned.has(mainstem)) return
+  warned.add(mainstem)
+  const text =
+    "A tool runs on an approval that only the browser has, so a user can call it with any input. Use " +
+    'createChatHandler, or pass history: true and context: "store" to createChats.'
+  report(new Error(text), options)
 }
 
 // `messageMetadata` gets each part. The option `onError` would also replace the texts that the user and the model get.

@@ -64,6 +64,8 @@ export class Turn {
   context: Context | undefined
   /** The answer that the log has for a repeated request, if its stream had expired. */
   earlierAnswer: UIMessageChunk[] | undefined
+  /** The request has an approval that no run of the chat has asked for, so the browser can have invented it. */
+  trustsApproval: boolean
   /** The end of the log that a try to enter has last seen. */
   offset: string | undefined
   protected readonly chat: Chat
@@ -91,6 +93,7 @@ export class Turn {
     this.request = request
     this.#overlap = isNewUserMessage(request) ? overlap : "replace"
     this.#messageId = this.continues
+    this.trustsApproval = chat.options.context !== "store" && hasApproval(request)
     this.events.attempts = attempt?.number ?? 1
     const { events = [], inPlace = [] } = attempt?.taken?.kept ?? {}
     for (const event of [...events, ...inPlace]) this.events.add(event)
@@ -395,6 +398,7 @@ export class Turn {
     // An approved call runs with the name and input of the log, whatever the browser has sent. The browser also lacks
     // what the answer has gained while the approval was waiting.
     const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
+    if (node) this.trustsApproval = node.steps.some(({ type }) => type === "message")
     const stored = node && (await build(node.id, node.steps, (error) => report(error, this.chat.options)))
     const { messages } = this.request
     return Context.ofBrowser(this.chat, log, stored ? [...messages.slice(0, -1), stored] : messages)

@@ -7,6 +7,7 @@ An attempt that has been replaced cannot store its next call, so it starts no fu
 import asyncio
 import inspect
 import secrets
+import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -20,11 +21,15 @@ from ..format.formats import has_effect
 from ..format.progress import CALLS, ENDS, STARTS, Calls, has_end, is_complete, is_result
 from ..format.records import SAVED, Format, outcome_of_event
 from ..run.model_call import ModelCall
+from ..store.logger import logger
 from .attempt import Attempt
 from .model_errors import wait_after
 
 _LAST_EVENTS = (*ENDS, "finish-step", "message-metadata")
 _TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
+
+# The clients that have got the warning about a loop.
+_warned: weakref.WeakSet[object] = weakref.WeakSet()
 
 
 class StepwiseCall(ModelCall):
@@ -45,6 +50,7 @@ class StepwiseCall(ModelCall):
         self._has_empty_step = bool(turn.taken and turn.taken.has_empty_step)
         self._has_events = bool(terms.kept)
         self._has_end = False
+        self._tools_wait = False
         self._generator: Any = None
         # The next attempt would discard the last text.
         self._has_open_step = False
@@ -82,6 +88,7 @@ class StepwiseCall(ModelCall):
     async def wait_for_call(self, id: str) -> None:
         if not self.continues:
             return
+        self._tools_wait = True
         calls, run = self._calls, self.run
         assert calls
         if id in self._unknown:
@@ -138,6 +145,19 @@ class StepwiseCall(ModelCall):
 
     def _abandon(self) -> None:
         super()._abandon() if self.attempt.terms.is_last else self.attempt.leave()
+
+    # An own loop waits at each `yield`. Of the frameworks, only Pydantic AI has values that a format takes directly.
+    def _check_protection(self, value: object, records: list[Json]) -> None:
+        is_of_framework = type(value).__module__.startswith("pydantic_ai.")
+        if not (is_of_framework and self.continues) or self._tools_wait:
+            return
+        client = self.run.turn.chat.mainstem
+        if client not in _warned and any(is_result(one) and not one.get("providerExecuted") for one in records):
+            _warned.add(client)
+            logger.warning(
+                "The loop of a run does not wait for the store, so a deploy or a crash can repeat a call. "
+                "Run the agent with mainstem.frameworks.pydantic_ai.stream."
+            )
 
     def _needs_store(self, records: list[Json]) -> bool:
         # A held call waits for the store only together with the start of its tool.

@@ -417,6 +417,9 @@ class ModelCall:
     async def wait_for_call(self, id: str) -> None:
         pass
 
+    def _check_protection(self, value: object, records: list[Json]) -> None:
+        """Takes a value that has not passed through a function of `mainstem.frameworks`."""
+
     def _needs_store(self, records: list[Json]) -> bool:
         """Reports whether the model has to wait for `_store` after these events."""
         return False
@@ -578,6 +581,8 @@ class ModelCall:
             records = self._encoder.encode(value)
             if self._memory:
                 records = self._memory.take(value, records, can_hold=not self._has_file(records))
+            else:
+                self._check_protection(value, records)
             await self._add_and_wait(records)
             await self._room()
             # A loop of the application could start its next tool.

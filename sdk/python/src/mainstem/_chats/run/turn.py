@@ -5,6 +5,7 @@ import dataclasses
 import enum
 import secrets
 import time
+import weakref
 from collections.abc import Awaitable, Callable
 from typing import Literal, TypeVar
 
@@ -22,20 +23,25 @@ from ..format.messages import settle_earlier_tools
 from ..format.prompts import prompt_of
 from ..format.records import ABORT, WILL, Format
 from ..format.request import ChatRequest
+from ..format.results import approved_of, tools_of
 from ..format.sizes import page_bytes_of
 from ..log.log import Log
 from ..log.pending import forget_pending_runs
 from ..log.placement import RECENT_MESSAGES, Placement, find_run, place
-from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, recent_nodes, take_waiting
+from ..log.tree import add_waiting, check_room_to_wait, drop_waiting, last_end, nodes_from, recent_nodes, take_waiting
 from ..store.chat import Chat
 from ..store.context import Context, opening_of, with_stored_parts
 from ..store.continuation import place_unfinished
 from ..store.files import Loaded, with_files
 from ..store.history import add_messages, behind_approval, page_of
+from ..store.logger import logger
 from ..store.run_streams import add_end
 from .taken import Taken
 
 T = TypeVar("T")
+
+# The clients that have got the warning about an approval.
+_warned: weakref.WeakSet[object] = weakref.WeakSet()
 
 # running     the log has the run
 # waiting     the user message or the approval follows another run
@@ -355,6 +361,8 @@ class Turn:
         elif log.run:
             await self.chat.runs.stop(log.run["id"])
             await self.chat.runs.end(log, assumes_stop=True)
+        if self.trusts_browser and self.request.has_approval:
+            await self._warn_of_approval(log)
         await self.add_start(log)
         self._has_sent_start = True
         return "running"
@@ -465,6 +473,21 @@ class Turn:
             self._window = await Context.of_browser(log, restored)
             if restored != messages:
                 self.context = self._window.messages
+
+    # A run has asked for the approval only if the log has the answer from runs alone.
+    async def _warn_of_approval(self, log: Log) -> None:
+        calls = tools_of(self.request.messages[-1]) if self.request.continues and not self.request.resume else []
+        is_approved = any(call.get("state") == "approval-responded" and approved_of(call) for call in calls)
+        if not is_approved or self.chat.mainstem in _warned:
+            return
+        node = await anext(nodes_from(log, log.head), None) if self.chat.options.history else None
+        if node and all(step["type"] != "message" for step in node.steps):
+            return
+        _warned.add(self.chat.mainstem)
+        logger.warning(
+            "A tool runs on an approval that only the browser has, so a user can call it with any input. "
+            'Pass context="store", and to Resumable also history=True.'
+        )
 
     # An approved call runs with the name and input of the log, whatever the browser has sent. The tab also lacks what
     # the answer has gained while the approval was waiting.
