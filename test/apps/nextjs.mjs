@@ -73,7 +73,7 @@ async function count(page, index) {
   return numbers.length
 }
 
-// These answers outlast the time limit of the test, so only a stop or a failure can end them.
+// These answers outlast the time limit of the test, so only a stop can end them.
 const laptop = await open("ada")
 await ask(laptop, "Count to 9999")
 await reach(laptop, 1, 3)
@@ -114,7 +114,12 @@ while (await areUp()) await sleep(100)
 const ahead = await count(laptop, 5)
 await reach(phone, 5, ahead + 5)
 answering.child.kill("SIGKILL")
-for (const page of [laptop, phone]) await has(page, 5, "lost").then(() => lists(page, "<b>Rent</b> failed"))
+await once(answering.child, "exit")
+// The other server begins the step again, and counts beyond the last number of the dead one.
+const last = await count(laptop, 5)
+for (const page of [laptop, phone]) await reach(page, 5, last + 30)
+await button(phone, "Stop").click()
+for (const page of [laptop, phone]) await has(page, 5, "stopped")
 
 await button(old, "Approve").click()
 await old.getByText("The chat has changed on another page").waitFor()
@@ -123,8 +128,8 @@ await old.unrouteAll()
 const pages = [laptop, phone, old]
 for (const page of pages) await reach(page, 7, 5).then(() => idle(page))
 await laptop.reload()
-await has(laptop, 5, "lost")
-await has(old, 5, "lost")
+await has(laptop, 5, "stopped")
+await has(old, 5, "stopped")
 const shown = await lines(laptop).allTextContents()
 for (const page of pages) assert.deepEqual(await lines(page).allTextContents(), shown)
 assert.deepEqual(shown.filter((_, i) => i % 2 === 0).map((text) => text.trim()), ["Count to 9999", "Pay", "Count to 8888", "Count to 5"].map((text) => `user: ${text}`))

@@ -44,7 +44,7 @@ func TestDocumentedNextjsIsTheExample(t *testing.T) {
 	root := harness.Root(t)
 	page := fileText(t, filepath.Join(root, "docs", "guides", "nextjs.md"))
 	dir := filepath.Join(root, "examples", "nextjs")
-	err := fs.WalkDir(os.DirFS(dir), "app", func(name string, entry fs.DirEntry, err error) error {
+	check := func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -53,8 +53,10 @@ func TestDocumentedNextjsIsTheExample(t *testing.T) {
 			t.Errorf("docs/guides/nextjs.md differs from examples/nextjs/%s; copy the file into the page", name)
 		}
 		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
+	}
+	for _, name := range []string{"app", "instrumentation.ts"} {
+		if err := fs.WalkDir(os.DirFS(dir), name, check); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

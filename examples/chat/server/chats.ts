@@ -1,23 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { type Mainstem, path } from "@mainstem/sdk"
-import { createChats, createRuns, type GenerateRun } from "@mainstem/sdk/ai-sdk"
-import { experimental_createSteering, jsonSchema, type LanguageModel, stepCountIs, streamText } from "ai"
+import { createChatHandler, type Overlap } from "@mainstem/sdk/ai-sdk"
+import { experimental_createSteering, jsonSchema, type LanguageModel } from "ai"
 
-/** All chats of a user are in one folder, so no ID selects the chat of another user, and one request erases them. */
+/** All chats of a user are in this folder, so one request erases them. */
 export const folderOf = (user: string) => path`users/${user}/`
-
-// The model gets its context from the store, so a page cannot change earlier messages. No file comes from a URL.
-const options = {
-  history: { ttlSeconds: 90 * 86_400 },
-  context: "store",
-  fileUrls: [],
-  commonFiles: true,
-  maxContextBytes: 8 * 1024 * 1024,
-} as const
-
-export function chatsOf(mainstem: Mainstem, user: string) {
-  return createChats(mainstem, { ...options, prefix: `${folderOf(user)}chats/` })
-}
 
 const sendEmail = {
   description: "Sends an email to the user.",
@@ -42,22 +29,20 @@ const research = {
   },
 }
 
-/** The answers of all users. If this server stops, another one continues them. See docs/guides/deploys.md. */
-export function runsWith(mainstem: Mainstem, model: LanguageModel) {
-  const agent: GenerateRun = async (_signal, _messages, run) =>
-    streamText({
+/** Serves the chats of all users. If this server stops, another one continues its answers. */
+export function handlerWith(mainstem: Mainstem, model: LanguageModel) {
+  return createChatHandler(mainstem, {
+    user: (_request: Request, user: string) => user, // routes.ts has checked the session.
+    agent: (run) => ({
       model,
-      ...(await run.prepare({
-        tools: { sendEmail, research },
-        idempotent: ["research"],
-        stopWhen: stepCountIs(10),
-      })),
+      tools: { sendEmail, research },
+      idempotent: ["research"],
       toolApproval: { sendEmail: "user-approval" },
       experimental_steering: run.steer(experimental_createSteering()),
-    })
-  return createRuns(createChats(mainstem, options), agent, {
-    folder: "runs/chat/",
-    modelRetrySeconds: 300,
-    onAttempt: ({ attempt, cause }) => console.log(`Attempt ${attempt} continues an answer (${cause}).`),
+    }),
+    // The page chooses what its message does during an answer, and the handler checks the value.
+    handle: () => ({ overlap: (body) => (body.overlap as Overlap | undefined) ?? "wait" }),
+    chats: { history: { ttlSeconds: 90 * 86_400 } },
+    runs: { onAttempt: ({ attempt, cause }) => console.log(`Attempt ${attempt} continues an answer (${cause}).`) },
   })
 }

@@ -1,6 +1,6 @@
 import { serveStatic } from "@hono/node-server/serve-static"
 import { ConflictError, InvalidRequestError, type Mainstem, UnavailableError } from "@mainstem/sdk"
-import type { Overlap, Runs } from "@mainstem/sdk/ai-sdk"
+import type { ChatHandler } from "@mainstem/sdk/ai-sdk"
 import { type Context, Hono } from "hono"
 import { bodyLimit } from "hono/body-limit"
 import { deleteCookie, getCookie, setCookie } from "hono/cookie"
@@ -9,13 +9,12 @@ import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
 import type { Session } from "../session.ts"
 import { type Account, deleteAccount, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
-import { chatsOf } from "./chats.ts"
 
 interface Options {
   mainstem: Mainstem
   /** A client that gives up soon, so that the page learns of an outage. */
   impatient: Mainstem
-  runs: Runs
+  handler: ChatHandler<Request, [user: string]>
   modelName: string | null
   /** In development, each user can restart the server. */
   restart: (() => void) | undefined
@@ -27,10 +26,9 @@ interface Env {
 
 const cookieName = "chat_session"
 
-export function createApp({ mainstem, impatient, runs, modelName, restart }: Options) {
+export function createApp({ mainstem, impatient, handler, modelName, restart }: Options) {
   const app = new Hono<Env>()
   app.use(csrf())
-  const chats = (c: Context<Env>) => chatsOf(c.req.method === "GET" ? impatient : mainstem, c.var.account.user)
 
   app.post("/api/session", bodyLimit({ maxSize: 4096 }), async (c) => {
     const cookie = await signIn(impatient, (await field(c, "name", 1, 60)).trim(), await field(c, "password", 8, 200))
@@ -54,13 +52,11 @@ export function createApp({ mainstem, impatient, runs, modelName, restart }: Opt
   })
 
   app.delete("/api/chat/:id/messages/:message", async (c) => {
-    await chats(c).deleteMessages(c.req.param("id"), [c.req.param("message")])
+    await handler.chatsOf(c.var.account.user).deleteMessages(c.req.param("id"), [c.req.param("message")])
     return c.body(null, 204)
   })
 
-  // The page chooses what its message does during an answer, and `handle` checks the value.
-  const overlap = (body: object) => (body as { overlap?: Overlap }).overlap ?? "wait"
-  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, runs, { overlap, maxBodyBytes: 8 * 1024 * 1024 }))
+  app.all("/api/chat/*", (c) => handler(c.req.raw, c.var.account.user))
 
   if (restart) app.post("/api/restart", (c) => (setImmediate(restart), c.body(null, 204)))
 

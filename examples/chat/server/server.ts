@@ -1,7 +1,7 @@
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible"
 import { createToken, Mainstem } from "@mainstem/sdk"
 import { serve } from "@hono/node-server"
-import { runsWith } from "./chats.ts"
+import { handlerWith } from "./chats.ts"
 import { scriptedModel } from "./model.ts"
 import { createApp } from "./routes.ts"
 
@@ -20,12 +20,11 @@ export async function startServer(url: string[], privateKey: string): Promise<vo
   const impatient = new Mainstem({ url, token, retrySeconds: 5 })
   await impatient.info("accounts/none") // A wrong URL or key ends the program here.
 
-  const runs = runsWith(mainstem, model)
-  await runs.start()
-  const stop = () => void runs.handOver({ graceSeconds: 20 }).then(() => process.exit())
-  process.on("SIGTERM", stop)
+  const handler = handlerWith(mainstem, model)
+  await handler.start()
+  const stop = () => void handler.handOver().then(() => process.exit())
 
-  const app = createApp({ mainstem, impatient, runs, modelName: OPENAI_MODEL || null, restart: IS_SUPERVISED ? stop : undefined })
+  const app = createApp({ mainstem, impatient, handler, modelName: OPENAI_MODEL || null, restart: IS_SUPERVISED ? stop : undefined })
   serve({ fetch: app.fetch, hostname: HOST, port: Number(PORT) }, () => {
     console.log(`The model is ${OPENAI_MODEL || "a script. Set OPENAI_MODEL to use a real one"}.`)
     if (IS_SUPERVISED) console.log(`To try a crash: kill -9 ${process.pid}`)

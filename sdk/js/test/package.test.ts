@@ -51,7 +51,8 @@ export const model = new MockLanguageModelV3({ doStream: async () => ({ stream: 
 export const userOf = async (_request: Request) => "packed"
 `
 const main = `
-import { DELETE, GET, POST } from "./route.js"
+import { handler } from "./route.js"
+const [DELETE, GET, POST] = [handler, handler, handler]
 const url = "http://localhost/api/chat/packed/stream"
 const messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }]
 const body = JSON.stringify({ id: "packed", messages })
@@ -65,6 +66,7 @@ while (!text.includes("Hello")) text += (await resumed.read()).value
 await DELETE(new Request(url, { method: "DELETE" }))
 for (let next; !(next = await resumed.read()).done;) text += next.value
 console.log(text, await (await GET(new Request(url + "?after="))).text())
+await handler.handOver()
 `
 
 describe("the packed file", { timeout: 600_000 }, () => {

@@ -5,7 +5,13 @@ import { join } from "node:path"
 /** The part `main` has all other files. */
 export const parts = {
   // These tests read pages of the manual or files of examples.
-  manual: ["references.test.ts", "public/sessions.test.ts", "public/manual.test.ts", "public/examples.test.ts"],
+  manual: [
+    "references.test.ts",
+    "public/sessions.test.ts",
+    "public/manual.test.ts",
+    "public/examples.test.ts",
+    "safe-samples.test.ts",
+  ],
   // This test is expensive, and reads only both files README.md, javascript.md and guides/chats.md.
   package: ["package.test.ts"],
   // These tests also run after a change of the server.

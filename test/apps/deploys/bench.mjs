@@ -41,14 +41,18 @@ counter.keepAliveTimeout = 0
 const env = { DS_URL: `http://127.0.0.1:${await listen(counter)}` }
 
 // The same servers, with the function in place of the runs.
+const plainHandler = `
+import { createChats, Mainstem } from "@mainstem/sdk/ai-sdk"
+import { stepCountIs, streamText } from "ai"
+import { model, toolsOf } from "./app.ts"
+const mainstem = new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true, context: "store" })
+const agent = async (_, __, run) => streamText({ model, ...(await run.prepare({ tools: toolsOf("ada"), stopWhen: stepCountIs(20) })) })
+export const handler = Object.assign((request) => chats.handle(request, agent), { start() {} })`
 const withoutRuns = (code) =>
-  code
-    .replace("const chats", "export $&")
-    .replace("async function agent", "export $&")
-    .replace("import type { Runs }", "import { agent, chats }")
-    .replace(/runs\.handle\(.*/, "chats.handle(request, agent)")
+  (code.includes("createChatHandler") ? plainHandler : code)
     .replace('request, runs, data={"user": user}', "request, model")
-    .replace(/run\.data(\.user|\["user"\])/, '"ada"')
+    .replace('run.data["user"]', '"ada"')
 
 const world = await new World().listen()
 const fleets = await Promise.all([undefined, withoutRuns].map(async (edit) => new Fleet(await buildGuide(edit), world, env, ports).listen()))

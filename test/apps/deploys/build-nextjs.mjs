@@ -1,8 +1,8 @@
-// Builds a copy of examples/nextjs that also has the server of docs/guides/deploys.md, below the path /guide. The runs of
-// the guide start only with the variable WORLD. Usage:
+// Builds a copy of examples/nextjs that also has the handler of docs/guides/deploys.md, with copies of the example's route
+// below the path /guide. With the variable WORLD, a server starts this handler in place of that of the example. Usage:
 //   node build-nextjs.mjs NEW_DIRECTORY
 import { execFileSync } from "node:child_process"
-import { cpSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { basename, join } from "node:path"
 import { replace, writeGuide } from "./guide.mjs"
 import { root } from "./hosts.mjs"
@@ -12,14 +12,12 @@ mkdirSync(process.argv[2])
 process.chdir(process.argv[2])
 const edit = (file, change) => writeFileSync(file, replace(readFileSync(file, "utf8"), change))
 
-writeGuide(".", (section) => /^### With (the AI SDK|self-hosted)/.test(section))
-edit("instrumentation.ts", ['=== "nodejs"', "$& && process.env.WORLD"])
-mkdirSync("app/guide")
-renameSync("app/api", "app/guide/api")
-
+writeGuide(".", (section) => section.startsWith("### With the AI SDK"))
 cpSync(example, ".", { recursive: true, filter: (path) => !["node_modules", ".next"].includes(basename(path)) })
-edit("tsconfig.json", ['"noEmit": true,', '$& "allowImportingTsExtensions": true, "paths": { "@/*": ["./*"] },'])
-edit("tsconfig.json", ['"include": [', '$&"instrumentation.ts", '])
+cpSync("app/api", "app/guide/api", { recursive: true })
+edit("app/guide/api/chat/[[...path]]/route.ts", ["../handler", "../../../handler"])
+edit("instrumentation.ts", ['import("./app/handler")', '(process.env.WORLD ? import("./handler") : $&)'])
+edit("tsconfig.json", ['"noEmit": true,', '$& "allowImportingTsExtensions": true,'])
 
 // The packages that the example lacks come from the directory above.
 symlinkSync(join(example, "node_modules"), "node_modules")

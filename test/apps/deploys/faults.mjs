@@ -93,7 +93,8 @@ for (let i = 0; i < Number(deploys); i++) {
   ids.filter((id) => !inTool.includes(id)).forEach(advance)
   await until("the end of the old servers", () => checkModelCalls(i + 2) && old.every(({ child }) => child.exitCode !== null || child.signalCode))
   for (const [index, [code, signal]] of (await Promise.all(exits)).entries()) {
-    assert.ok(code === 0 || signal === "SIGTERM", `${old[index].name} has ended with ${code} and ${signal}`)
+    // Next.js ends with 143.
+    assert.ok(code === 0 || code === 143 || signal === "SIGTERM", `${old[index].name} has ended with ${code} and ${signal}`)
   }
   await until("the next steps", () => checkModelCalls(i + 2) && ids.every((id) => isPaused(id) && hasServer(id)))
 }

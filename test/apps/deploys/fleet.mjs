@@ -27,14 +27,13 @@ function kill({ child, worker }) {
 }
 
 // Builds the files of the guide, and returns their directory. `edit` can change each of them.
-export async function buildGuide(edit) {
+export async function buildGuide(edit, isServerless = false) {
   const dir = mkdtempSync(join(scratch, "guide-"))
-  writeGuide(dir, (section) => !section.startsWith("### With self-hosted"), edit)
+  writeGuide(dir, (section) => isServerless || !section.startsWith("### On a serverless"), edit)
   copyFileSync(join(import.meta.dirname, "host.ts"), join(dir, "host.ts"))
   const options = { absWorkingDir: dir, bundle: true, format: "esm", logLevel: "error" }
-  const alias = { "@/respond.ts": "./respond.ts", "@/invocation.ts": "./invocation.ts", "next/server": "./host.ts" }
   const output = { outdir: ".", outExtension: { ".js": ".mjs" }, platform: "node", packages: "external" }
-  await build({ ...options, ...output, alias, entryPoints: ["server.ts", "host.ts"] })
+  await build({ ...options, ...output, alias: { "next/server": "./host.ts" }, entryPoints: [isServerless ? "host.ts" : "server.ts"] })
   return dir
 }
 

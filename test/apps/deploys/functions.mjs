@@ -18,12 +18,12 @@ const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true 
 const world = await new World().listen()
 world.usage = { prompt_tokens: 90, completion_tokens: 10, total_tokens: 100 }
 
-const billedCall = "return streamWithUsage(messages, { model, ...prepared }, (id, tokens) => charge(run.data.user, id, tokens))"
+const billedCall = "call: (options) => streamWithUsage(messages, options, (id, tokens) => charge(user, id, tokens)),"
 const billing = `
 import { appendFileSync } from "node:fs"
 import { streamWithUsage } from ${JSON.stringify(join(root, "examples/database/usage.ts"))}
 const charge = (user, _chargeId, tokens) => appendFileSync(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")`
-const withUsage = (code) => code.replace(/return streamText.*\n}/, () => `${billedCall}\n}${billing}`)
+const withUsage = (code) => code.replace(/\({ user }\) => \({(.*)/s, (_, rest) => `({ user, messages }) => ({ ${billedCall}${rest}${billing}`)
 
 // Returns the charges of the handler for a chat, after each message has arrived twice.
 async function chargesOf(chat) {
@@ -37,9 +37,7 @@ async function chargesOf(chat) {
   return [...rows.values()]
 }
 
-// The time limit comes when the test sends a signal.
-const timer = /setTimeout\((.*), 270_000\)/
-const dir = await buildGuide((code) => withUsage(code).replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
+const dir = await buildGuide(withUsage, true)
 const outfile = join(dir, "consumer.mjs")
 await build({ entryPoints: [join(root, "examples/database/consumer.ts")], outfile })
 const { createHandler } = await import(outfile)

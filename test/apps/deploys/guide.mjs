@@ -5,15 +5,16 @@ import { dirname, join } from "node:path"
 import { root } from "./hosts.mjs"
 
 // With these changes, the variables MAX_ATTEMPTS, LEASE_SECONDS and GRACE_SECONDS replace the values of a sample.
-const grace = ["graceSeconds: 20", "graceSeconds: Number(process.env.GRACE_SECONDS ?? 20)"]
+const tuning = `
+  chats: { leaseSeconds: Number(process.env.LEASE_SECONDS) || undefined },
+  runs: {
+    maxAttempts: Number(process.env.MAX_ATTEMPTS) || undefined,
+    graceSeconds: Number(process.env.GRACE_SECONDS ?? 20),
+    onAttempt: ({ chat, attempt, cause }) => console.log(chat, attempt, cause),
+  },`
 const python = [["from app import ", "$&tuning, "], ['folder="runs/chat/",', '$& **tuning("max_attempts"),']]
 const changes = {
-  "agent.ts": [
-    ['folder: "runs/chat/",', "$& maxAttempts: Number(process.env.MAX_ATTEMPTS) || undefined,"],
-    ["history: true,", "$& leaseSeconds: Number(process.env.LEASE_SECONDS) || undefined,"],
-  ],
-  "server.ts": [grace],
-  "start.ts": [grace],
+  "handler.ts": [["user: userOf,", `$&${tuning}`]],
   "server.py": [
     ...python,
     ["file_urls=[],", '$& **tuning("lease_seconds"),'],

@@ -2,7 +2,7 @@
 //   command    returns its program and arguments for a port
 //   env        further variables
 //   base       the path before /api/chat
-//   keepsPort  it goes on listening after SIGTERM
+//   keepsPort  it goes on listening during its hand-over
 //   recycle    ends its worker in an orderly way, and the server starts another one; all others get SIGTERM
 //   ready      a text in its output that shows its start, if it serves no HTTP
 //   isWorker   it needs the hosts redis and django, and the latter gets its requests
@@ -15,11 +15,11 @@ const python = [join(root, "sdk/python/.venv/bin/python"), "-u", "-m"]
 const maxRequests = 50
 
 export const hosts = {
-  javascript: { command: () => [process.execPath, "server.mjs"] },
+  javascript: { command: () => [process.execPath, "server.mjs"], keepsPort: true },
   function: { command: () => [process.execPath, "host.mjs"] },
   nextjs: {
     command: (port) => [process.execPath, next, "start", process.env.NEXTJS, "--hostname=127.0.0.1", `--port=${port}`],
-    env: { NEXT_MANUAL_SIG_HANDLE: "true", NEXT_TELEMETRY_DISABLED: "1" },
+    env: { NEXT_TELEMETRY_DISABLED: "1" },
     base: "/guide",
     keepsPort: true,
   },

@@ -484,7 +484,7 @@ interface Linked {
  * All bundles of a process share the runs of one folder. With `NODE_ENV=development`, a reloaded module
  * replaces the handler, but a change of the option `runs` needs a restart.
  *
- * For your own loop or your own stream of chunks, use [`createChats`](#createchats) and [`createRuns`](#createruns).
+ * For your own loop or your own routes, use [`createChats`](#createchats) and [`createRuns`](#createruns).
  */
 export function createChatHandler<T extends ToolSet = ToolSet, R extends Request = Request, A extends unknown[] = []>(
   mainstem: Mainstem,
@@ -577,7 +577,9 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
  *
  * ```ts
  * const prefix = path`users/${user}/chats/`
- * const chats = createChats(mainstem, { prefix, history: true, context: "store" })
+ * const chats = createChats(mainstem, {
+ *   prefix, history: true, context: "store", fileUrls: [], commonFiles: true,
+ * })
  * ```
  *
  * Besides its own options, it has the [options of all adapters](javascript.md#options-of-all-adapters):

@@ -9,12 +9,12 @@ import type { World } from "@workflow/world"
 import type { UIMessage } from "ai"
 import type { ResumableStreamContext } from "assistant-stream/resumable"
 import {
+  type ChatHandler,
   type Chats,
   createChats,
   type Runs,
   SharedChat,
   type SharedChatTransport,
-  type Steering,
 } from "../../src/adapters/ai-sdk.ts"
 import { MainstemPubSub } from "../../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
@@ -30,6 +30,8 @@ import {
 import { type Reader, UnavailableError } from "../../src/browser.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
+import { testSteering, testSubagent, testSummary } from "./handler-recipes.ts"
+import { userOf } from "./handler-tools.ts"
 import { handlerOf } from "./devices.ts"
 import { examples, isSnippet, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
@@ -293,10 +295,18 @@ describe("the examples of the manual", () => {
 
   example("guides/chats.md: Store a chat", async (run, t) => {
     const [id, user, model] = [unique(), unique(), languageModel(pausing())]
-    const routesFor = async (user?: string) => fetchOf(await run({ model, userOf: () => user }))
-    const laptop = new SharedChat({ id, fetch: await routesFor(user) })
-    const phone = new SharedChat({ id, fetch: await routesFor(user) })
-    const other = new SharedChat({ id, fetch: await routesFor(unique()) })
+    const { handler } = await run<{ handler: ChatHandler }>({ model, userOf })
+    t.after(handler.handOver)
+    const routesFor =
+      (user = ""): typeof fetch =>
+      (url, init) => {
+        const request = new Request(new URL(url as string, "http://localhost"), init)
+        request.headers.set("User", user)
+        return handler(request)
+      }
+    const laptop = new SharedChat({ id, fetch: routesFor(user) })
+    const phone = new SharedChat({ id, fetch: routesFor(user) })
+    const other = new SharedChat({ id, fetch: routesFor(unique()) })
     for (const chat of [laptop, phone, other]) t.after(chat.subscribe(() => {}))
     assert.equal(await laptop.send({ text: "Hi" }), true)
     await until("the token", () => [laptop, phone].every(({ state }) => summary(state.messages).join() === "Hi,Hello"))
@@ -307,7 +317,7 @@ describe("the examples of the manual", () => {
     await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
     await until("the chat of the other user", () => other.state.status === "ready")
     assert.deepEqual([summary(laptop.state.messages), other.state.messages], [["Hi", "Hello"], []])
-    assert.equal((await (await routesFor())("/api/chat", { method: "GET" })).status, 401)
+    assert.equal((await routesFor()("/api/chat", { method: "GET" })).status, 401)
   })
 
   example("javascript-chats.md: `chats.handle`", async (run) => {
@@ -356,19 +366,16 @@ describe("the examples of the manual", () => {
     )
   })
 
-  example("guides/chats.md: Refuse a message", async (run) => {
-    const [id, { chats, idle }, agent, count] = [unique(), openServer(), new Agent(), { checks: 0, models: 0 }]
-    const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
+  example("guides/chats.md: Refuse a message", async (run, t) => {
+    const [id, count] = [unique(), { checks: 0, models: 0 }]
+    const model = languageModel(() => (count.models++, greeting()))
     const hasCredit = (user: string) => (count.checks++, Promise.resolve(user === "ada"))
+    const { handler } = await run<{ handler: ChatHandler }>({ mainstem: connect(), model, userOf, hasCredit })
+    t.after(handler.handOver)
+    const chats = handler.chatsOf("ada")
     const ask = async (user: string, body: object) => {
-      const { response } = await run<{ response: Response }>({
-        chats,
-        request: requestOf(body),
-        generate,
-        user,
-        hasCredit,
-      })
-      await response.text().then(idle)
+      const response = await handler(new Request(requestOf(body), { headers: { User: user } }))
+      await response.text().then(handler.runs.idle)
       return response.status
     }
     const repeated = { ...question(id, "one"), mainstem: { answerId: "the-same-id-for-all" } }
@@ -377,7 +384,7 @@ describe("the examples of the manual", () => {
       [200, 200, { checks: 2, models: 1 }],
     )
     assert.deepEqual([await ask("bob", question(id, "two")), count], [429, { checks: 3, models: 1 }])
-    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
+    assert.deepEqual(await historyOf(chats, id), ["one", "Hello world"])
   })
 
   example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
@@ -413,29 +420,9 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
   })
 
-  example("guides/chats.md: Send a message during an answer", async (run) => {
-    const [id, steered, { chats, idle }] = [unique(), deferred(), openServer()]
-    // The first step of the model ends when the second user message has reached it.
-    const observe = (steering: Steering): Steering => ({
-      steer: (...args) => (steering.steer(...args), steered.resolve()),
-    })
-    const handle: Chats["handle"] = (request, generate, options) =>
-      chats.handle(
-        request,
-        (signal, messages, answer) =>
-          generate(signal, messages, { ...answer, steer: (steering) => (answer.steer(observe(steering)), steering) }),
-        options,
-      )
-    const model = languageModel(pausing(steered.promise))
-    const ask = async (text: string) =>
-      (
-        await run<{ response: Response }>({ chats: { handle }, request: requestOf(question(id, text)), model })
-      ).response.text()
-    const first = ask("Hi")
-    await until("the answer", async () => (await chats.history(id)).isAnswering)
-    await Promise.all([first, ask("left")]).then(idle)
-    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world (left) Hello world"])
-  })
+  example("guides/chats.md: Send a message during an answer", testSteering)
+  example("guides/chats.md: Summarise a long chat", testSummary)
+  example("guides/chats.md: Run a subagent", testSubagent)
 
   example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]

@@ -40,7 +40,7 @@ import { createResumableStreamContext, type MakeStream, newId, type ResumableStr
 import { mainstemStream } from "@mainstem/sdk/tanstack-ai"
 import { createStreams } from "@mainstem/sdk/workflow"
 import { useChat } from "@ai-sdk/react"
-import { convertToModelMessages, DefaultChatTransport, experimental_createSteering, stepCountIs, streamText, type Tool } from "ai"
+import { convertToModelMessages, DefaultChatTransport, experimental_createSteering, stepCountIs, streamText, type Tool, toUIMessageStream } from "ai"
 declare const writer: Writer, fetchToken: () => Promise<string>, redisPubSub: import("@mastra/core/events").PubSub
 declare const context: ResumableStreamContext, makeStream: MakeStream, store: MainstemStreamStore
 declare const run: ModelRun, runs: Runs, tools: { search: Tool }, list: ReturnType<typeof useChatList>
@@ -82,7 +82,7 @@ export function compileExamples() {
   // package.test.ts runs the other samples of these two pages.
   for (const [i, page] of ["../README.md", "../sdk/js/README.md"].entries()) {
     const blocks = [...read(page).matchAll(/^```tsx?\n(.*?)^```/gms)].map((match) => match[1]!)
-    const ofChats = blocks.filter((code) => /createChats|useSharedChat/.test(code))
+    const ofChats = blocks.filter((code) => /createChatHandler|useSharedChat/.test(code))
     assert.equal(ofChats.length, 2, page)
     files.set(join(root, `test/readme-${i}.tsx`), ofChats.join(""))
   }

@@ -14,10 +14,13 @@ export type AgentRun = Omit<ModelRun<UIMessage, Record<string, unknown>>, "prepa
 
 type LoopAgent = { version: "agent-v1"; stream: (options: never) => unknown }
 
+type StreamOptions<T extends ToolSet> = Parameters<typeof ai.streamText<T>>[0]
+
 /** The result of the option `agent` of `createChatHandler`. */
 export type AgentCall<T extends ToolSet = ToolSet> =
-  | (Omit<Parameters<typeof ai.streamText<T>>[0], "messages" | "prompt" | "abortSignal"> & {
+  | (Omit<StreamOptions<T>, "messages" | "prompt" | "abortSignal"> & {
       idempotent?: readonly string[]
+      call?: (options: StreamOptions<T>) => Answer | Promise<Answer>
     })
   | LoopAgent
   | { agent: LoopAgent; idempotent?: readonly string[]; options?: unknown; experimental_steering?: unknown }
@@ -57,9 +60,10 @@ function isAgent(value: unknown): value is Agent {
   return isFields(value) && value.version === "agent-v1" && isFields(value.settings)
 }
 
-async function streamOptions({ idempotent, ...call }: Call, run: ModelRun): Promise<Answer> {
-  const prepared = await run.prepare({ ...call, idempotent, stopWhen: call.stopWhen ?? ai.stepCountIs(defaultSteps) })
-  return answerOf(ai.streamText({ ...(call as { model: ai.LanguageModel }), ...prepared }), prepared.tools)
+async function streamOptions({ idempotent, call, ...own }: Call, run: ModelRun): Promise<Answer> {
+  const prepared = await run.prepare({ ...own, idempotent, stopWhen: own.stopWhen ?? ai.stepCountIs(defaultSteps) })
+  const options = { ...(own as { model: ai.LanguageModel }), ...prepared }
+  return call ? (call as (options: object) => Answer)(options) : answerOf(ai.streamText(options), prepared.tools)
 }
 
 // The agent's own `prepareCall` can replace its tools and hooks, so the protection is added after it.

@@ -27,9 +27,23 @@ export interface ChatHandlerOptions<
    * request, so do not read cookies or headers here. The argument has the [fields of `run`](#the-function-generate),
    * and also `user` and the `UIMessage`s in `messages`.
    *
-   * Add [`idempotent`](#idempotent) to the options to name the tools that may run twice. For an agent,
-   * return `{ agent, idempotent }`. This object can also have the `options` and the `experimental_steering` of
-   * `agent.stream`. To change the messages, use [`prepareStep`](#preparestep).
+   * The options can have two further fields. [`idempotent`](#idempotent) names the tools that may run twice.
+   * `call` takes the place of `streamText`, and gets its complete options. Use it to send sources or metadata,
+   * or to [bill the tokens](guides/database.md#bill-each-call-of-the-model):
+   *
+   * ```ts
+   * createChatHandler(mainstem, {
+   *   user: userOf,
+   *   agent: () => ({
+   *     model,
+   *     call: (options) =>
+   *       toUIMessageStream({ stream: streamText(options).stream, sendSources: true }),
+   *   }),
+   * })
+   * ```
+   *
+   * For an agent, return `{ agent, idempotent }`. This object can also have the `options` and the
+   * `experimental_steering` of `agent.stream`. To change the messages, use [`prepareStep`](#preparestep).
    */
   agent: (run: AgentRun) => AgentCall<T> | Promise<AgentCall<T>>
   /**
