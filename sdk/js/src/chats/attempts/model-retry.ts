@@ -89,7 +89,7 @@ export class ModelRetry {
       return { ...source, next: () => this.#rest?.next() ?? this.#next(source) }
     } catch (error) {
       await this.#pauseOrThrow(error)
-      return { ...sourceOf([]), isOfFramework: false }
+      return { ...sourceOf([]), isOfFramework: false, runsAhead: false }
     }
   }
 

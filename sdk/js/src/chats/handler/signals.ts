@@ -19,13 +19,13 @@ export function delaySignals(work: () => Promise<unknown>): void {
   const emit = process.emit.bind(process)
   let state: "waiting" | "working" | "done" = "waiting"
 
-  function begin(signal: string, pass: () => void): void {
+  // `pass` reports whether the signal has reached another listener.
+  function begin(signal: string, pass: () => boolean): void {
     const end = () => {
       if (state === "done") return
       state = "done"
       for (const [name, listener] of listeners) process.off(name, listener)
-      if (process.rawListeners(signal).length) pass()
-      else process.exit()
+      if (!pass()) process.exit()
     }
     // A second Ctrl-C ends the wait. A supervisor and npm can both send SIGTERM.
     if (state === "working") return signal === "SIGINT" ? end() : undefined
@@ -33,8 +33,12 @@ export function delaySignals(work: () => Promise<unknown>): void {
     void work().then(end, end)
   }
 
-  // They keep the signals from killing the process. A runtime that does not call `emit` has already passed the signal on.
-  const listeners = signals.map((signal) => [signal, () => begin(signal, () => {})] as const)
+  // They keep the signals from killing the process. Only a runtime that does not use `emit` calls them, with all others.
+  const listenerOf = (signal: string) => () => {
+    const hasOthers = process.rawListeners(signal).length > 1
+    begin(signal, () => hasOthers)
+  }
+  const listeners = signals.map((signal) => [signal, listenerOf(signal)] as const)
 
   process.emit = (event, ...args) => {
     if (state === "done" || !signals.includes(event)) return emit(event, ...args)

@@ -167,7 +167,7 @@ function isResult(answer: Answer): answer is Exclude<Answer, Source<unknown>> {
 
 // The AI SDK itself verifies an approval with a signature.
 function warnOfApproval({ mainstem, options }: Chat, messages: UIMessage[]): void {
-  const isUnsigned = approvedOf(messages.at(-1)).some(({ approval }) => !("signature" in approval!))
+  const isUnsigned = approvedOf(messages.at(-1)).some(({ approval }) => !approval?.signature)
   if (!isUnsigned || warned.has(mainstem)) return
   warned.add(mainstem)
   const text =
