@@ -25,6 +25,8 @@ if [ "$language" = python ]; then
   rm sdk/python/requirements.txt
   sdk/python/setup.sh lock
   changes sdk/python/requirements.txt
+  # Some tests run the JavaScript package, whose installation must not count towards their time.
+  sdk/js/setup.sh
   # This test fails for each new version, also for one that works.
   sdk/python/run.sh pytest -q --deselect tests/private/test_package.py::test_manual_and_extras_name_the_tested_versions "$@"
 else
