@@ -99,7 +99,8 @@ export class Outage {
   note(error: Error | undefined): Error | undefined {
     this.#since = error && (this.#since ?? Date.now())
     const isShort = isUnreachable(error) && Date.now() - this.#since! < times.deployMs
-    return (this.error = isShort ? undefined : error)
+    this.error = isShort ? undefined : error
+    return this.error
   }
 }
 

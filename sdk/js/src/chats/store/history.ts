@@ -189,7 +189,8 @@ export async function lastTurns(
       outcome: outcome === "finished" ? undefined : outcome,
       ending,
     }
-    outcome = ending = undefined
+    outcome = undefined
+    ending = undefined
     if (await isKept?.(one)) return { shown, before: undefined, kept: one }
     if (!room.takes(node)) {
       shown.length = wholeTurnsIn(shown.map(({ node }) => node))
