@@ -72,7 +72,7 @@ describe("the files of the tests", () => {
   })
 
   it("in public call no method that the package marks as internal", () => {
-    const form = /@internal[^]*?\*\/\s+(?:async \*?)?(\w+)/g
+    const form = /@internal[^]*?\*\/\s+(?:async \*?|get )?(\w+)/g
     const names = filesIn(join(root, "src")).flatMap((file) => [...read(file).matchAll(form)].map((match) => match[1]!))
     assert.ok(names.includes("writeAll"))
     const call = new RegExp(`\\.(${names.join("|")})\\(`)
