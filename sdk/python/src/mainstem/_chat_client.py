@@ -11,7 +11,6 @@ from . import _times
 from ._chats.attempts.reservation import Reservation, reserve
 from ._chats.attempts.runs import Runs
 from ._chats.attempts.start import Plan, checked_data
-from ._chats.format.declared import DeclaredFormat, check_format, encoder_of
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Options, Overlap, check_deadline
 from ._chats.format.request import ChatRequest, check_other_fields, message_of
 from ._chats.format.views import Branch, ChatList, History
@@ -27,6 +26,7 @@ from ._chats.routes.naming import id_in_path, is_folder, name_in
 from ._chats.routes.request import chat_and_question, chat_for, is_body, request_of
 from ._chats.routes.responses import Reply, Request, header
 from ._chats.run.compat.unlogged import UnloggedRun
+from ._chats.run.declared import DeclaredFormat, check_format, encoder_of
 from ._chats.run.local_runs import LocalRuns
 from ._chats.run.model_call import Model, ModelCall, check_model
 from ._chats.run.run import Run

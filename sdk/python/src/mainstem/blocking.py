@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol
 from . import _chat_client, _client, _times, _writer
 from ._chats.attempts import runs
 from ._chats.attempts.reservation import Reservation
-from ._chats.format.declared import DeclaredFormat
 from ._chats.format.options import BODY_BYTES_MAX, FILE_BYTES_MAX, Overlap
 from ._chats.format.views import ChatList
 from ._chats.jobs import sending
@@ -28,6 +27,7 @@ from ._chats.routes import applications, event_source, frameworks, shutdown
 from ._chats.routes.answering import Answering
 from ._chats.routes.responses import Reply, Request
 from ._chats.run.databases import call_and_close, close_databases
+from ._chats.run.declared import DeclaredFormat
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until

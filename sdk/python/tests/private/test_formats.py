@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from mainstem import InvalidRequestError, parts
-from mainstem._chats.format.declared import encoder_of
 from mainstem._chats.format.events import Events
 from mainstem._chats.format.messages import build
 from mainstem._chats.format.prompts import prompt_of
 from mainstem._chats.format.records import COMPLETE, response_record
+from mainstem._chats.run.declared import encoder_of
 
 from cluster import ROOT
 

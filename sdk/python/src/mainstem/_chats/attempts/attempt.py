@@ -13,12 +13,12 @@ from ... import _times
 from ..._connection import impatiently, is_outage
 from ..._writer import InnerWriter
 from ...errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
-from ..format.declared import DeclaredFormat
 from ..format.fields import Json
 from ..format.records import FAILURE
 from ..format.request import ChatRequest
 from ..routes.answering import stored_format
 from ..run.attempt_interface import AttemptState
+from ..run.declared import DeclaredFormat
 from ..run.local_runs import LocalRuns
 from ..run.recording import Recording
 from ..run.run import Run, State

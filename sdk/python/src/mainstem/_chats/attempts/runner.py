@@ -16,10 +16,10 @@ from ... import _times
 from ..._client import Mainstem
 from ..._tasks import is_set_within
 from ...errors import MainstemError
-from ..format.declared import DeclaredFormat
 from ..format.progress import Cause
 from ..routes import shutdown
 from ..routes.answering import stored_format
+from ..run.declared import DeclaredFormat
 from ..store.chat import Chat
 from ..store.logger import logger
 from .attempt import Attempt, Terms

@@ -16,7 +16,6 @@ from ..._names import escape_name
 from ..._tasks import keep
 from ...errors import InvalidRequestError, MainstemError, WebhookError
 from ...parts import InterruptedCall
-from ..format.declared import DeclaredFormat, check_format
 from ..format.options import Options
 from ..format.progress import Cause
 from ..format.request import ChatRequest
@@ -24,6 +23,7 @@ from ..routes import frameworks, shutdown
 from ..routes.answering import Answering, reply_to_delay
 from ..routes.responses import Reply, Request, header, json_reply, text_reply
 from ..run.databases import call_and_close, own_databases
+from ..run.declared import DeclaredFormat, check_format
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
 from ..store.logger import logger

@@ -11,10 +11,10 @@ from ..._messages import decode, encode
 from ..._tasks import both
 from ..._writer import InnerWriter
 from ...errors import InvalidRequestError, LeaseExpiredError, MainstemError, UnavailableError
-from ..format.declared import DeclaredFormat
 from ..format.fields import Json, present
 from ..format.records import response_record
 from ..routes.answering import EVENT_HEADERS
+from ..run.declared import DeclaredFormat
 from ..run.turn import Turn
 from .leases import LeaseFolder
 from .stored_run import is_superfluous

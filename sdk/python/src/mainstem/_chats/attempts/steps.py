@@ -15,11 +15,11 @@ from ... import _times
 from ..._connection import is_outage
 from ..._messages import encode
 from ...errors import ClosedError, InvalidRequestError
-from ..format.declared import Encoder, encoder_of
 from ..format.fields import Json, type_of
 from ..format.formats import has_effect
 from ..format.progress import CALLS, ENDS, STARTS, Calls, has_end, is_complete, is_result
 from ..format.records import SAVED, Format, outcome_of_event
+from ..run.declared import Encoder, encoder_of
 from ..run.model_call import ModelCall
 from ..store.logger import logger
 from .attempt import Attempt

@@ -9,13 +9,13 @@ from typing import Any
 from ... import _times
 from ..._connection import impatiently
 from ...errors import MainstemError
-from ..format.declared import DeclaredFormat
 from ..format.fields import type_of
 from ..format.file_parts import files_of
 from ..format.progress import Progress
 from ..format.records import ATTEMPT_LABEL, PLACEHOLDER, Format, control_of, is_attempt, kept_of, placeholder_of
 from ..format.refusals import STALE_TEXT, UNPERMITTED_TEXT
 from ..format.request import ChatRequest
+from ..run.declared import DeclaredFormat
 from ..run.model_call import ModelCall
 from ..run.run import NO_RESPONSE, Run, State
 from ..run.turn import Turn

@@ -7,7 +7,6 @@ from typing import Any
 
 from ..._messages import encode
 from ...errors import InvalidRequestError
-from ..format.declared import DeclaredFormat
 from ..format.fields import Json
 from ..format.input.permitted import permitted_message, permitted_result
 from ..format.input.user_message import check_own_message, check_user_message
@@ -15,6 +14,7 @@ from ..format.options import BODY_BYTES_MAX, Options
 from ..format.records import Format
 from ..format.request import ChatRequest, message_of
 from ..format.sizes import check_containers, check_message_size
+from ..run.declared import DeclaredFormat
 from ..store.chat import Chat
 from . import ag_ui
 from .naming import id_in_body, is_folder, name_in

@@ -25,7 +25,6 @@ from ..._sources import close, pull, values_of
 from ..._tasks import is_set_within
 from ...errors import ClosedError, InvalidRequestError, MainstemError
 from ...parts import Decision, InterruptedCall, Message, decisions_of
-from ..format.declared import Encoder
 from ..format.endings import finish_reason_of
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
@@ -33,6 +32,7 @@ from ..format.previews import Previews
 from ..format.records import COMPLETE, SAVED
 from ..store.logger import logger
 from .databases import call_and_close, own_databases
+from .declared import Encoder
 from .memory import CanTake, Memory, Messages, Step
 from .run import Run
 

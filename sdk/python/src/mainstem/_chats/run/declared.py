@@ -16,8 +16,8 @@ from typing import Any, Literal, get_args
 from ... import parts
 from ..._messages import decode, encode
 from ...errors import InvalidRequestError
-from .fields import Json, present, type_of
-from .records import Format
+from ..format.fields import Json, present, type_of
+from ..format.records import Format
 
 DeclaredFormat = Literal["text", "parts", "ai-sdk", "ag-ui"]
 
