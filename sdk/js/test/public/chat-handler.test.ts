@@ -139,7 +139,7 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
     options: (settings) => settings as adapter.AgentCall,
     "an agent": (settings, { ToolLoopAgent }) => new ToolLoopAgent(settings),
     "an agent with prepareCall": ({ model, ...more }, { ToolLoopAgent }) => ({
-      agent: new ToolLoopAgent({ model, prepareCall: (call) => ({ ...call, ...more }) as never }),
+      agent: new ToolLoopAgent({ model, prepareCall: (call) => ({ ...call, ...more }) }),
     }),
   }
   for (const version of [5, 6, 7]) {
@@ -157,13 +157,13 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
           stopWhen: ai.stepCountIs(2),
           prepareStep: ({ stepNumber }: { stepNumber: number }) => void steps.push(stepNumber),
         }
-        const first = site.add(() => form(settings as never, sdk.ai), {}, sdk)
+        const first = site.add(() => form(settings, sdk.ai), {}, sdk)
         await ask(first, said("pay look look"))
         assert.deepEqual([calls, site.errors], [["pay"], []])
         await left.promise
         const poll = await first(requestOf("ann"))
         assert.deepEqual([poll.status, poll.headers.get("Connection"), calls], [503, "close", ["pay"]])
-        await site.add(() => form(settings as never, sdk.ai), {}, sdk).start()
+        await site.add(() => form(settings, sdk.ai), {}, sdk).start()
         assert.deepEqual(summary(await site.ended()), ["pay look look", "output-available output-available"])
         assert.deepEqual([calls, steps.at(-1), site.causes, site.errors], [["pay", "look"], 1, ["handover"], []])
       })
@@ -242,7 +242,7 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
       [{ ...settings, messages: [] }, /returned messages, which the package sets/],
       [{ agent: new ai.ToolLoopAgent(settings), toolApproval: {} }, /toolApproval beside an agent/],
       [
-        new ai.ToolLoopAgent({ ...settings, prepareCall: (call) => ({ ...call, messages: [] }) as never }),
+        new ai.ToolLoopAgent({ ...settings, prepareCall: (call) => ({ ...call, messages: [] }) }),
         /changed the messages/,
       ],
     ]

@@ -95,7 +95,8 @@ export class Server<R extends RunsControls> implements Host<R> {
           "and give each further handler its own runs.folder. If you reload modules, set NODE_ENV=development.",
       )
     }
-    this.#hasServed = shared.isServed = true
+    this.#hasServed = true
+    shared.isServed = true
     shared.generate = this.#generate
   }
 
@@ -103,7 +104,8 @@ export class Server<R extends RunsControls> implements Host<R> {
     if (this.#shared) return this.#shared
     const { runs: options, graceSeconds } = this.#settings
     checkProcess()
-    const all = globals[sharedKey] ?? (globals[sharedKey] = handedOverAtSignals())
+    globals[sharedKey] ??= handedOverAtSignals()
+    const all = globals[sharedKey]
     const folder = canonicalName(options.folder)
     const shared: Shared<R> = (all.get(folder) as Shared<R> | undefined) ?? {
       runs: this.#create((...args) => shared.generate(...args)),
@@ -116,7 +118,8 @@ export class Server<R extends RunsControls> implements Host<R> {
       },
     }
     all.set(folder, shared)
-    return (this.#shared = shared)
+    this.#shared = shared
+    return shared
   }
 }
 
