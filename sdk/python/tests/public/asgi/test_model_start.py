@@ -67,6 +67,24 @@ async def test_runs_without_a_server_warn_once(
     assert caplog.text.count("Call Runs.start") == (not is_started)
 
 
+@pytest.mark.parametrize("is_started", [False, True])
+async def test_runs_of_each_request_follow_their_folder_once(
+    client: Mainstem, name: str, caplog: pytest.LogCaptureFixture, is_started: bool
+) -> None:
+    import uvicorn
+
+    chats = Chats(client, lease_seconds=3600)
+    many = [Runs(chats, unused, folder=f"{name}-runs/", deadline_seconds=7200) for _ in range(3)]
+    if is_started:
+        await many[0].start()
+    with uvicorn.Server(uvicorn.Config(unused, log_config=None)).capture_signals():
+        for runs in many[1:]:
+            await Call(await chats.answer(name, "q", runs), "POST /")
+    for runs in many:
+        await runs.hand_over()
+    assert caplog.text.count("Runs starts only now") == (not is_started)
+
+
 @pytest.mark.parametrize("kind", ["threads", "gevent"])
 async def test_django_keeps_no_dead_connection(cluster: Cluster, name: str, tmp_path: Path, kind: str) -> None:
     process = await asyncio.create_subprocess_exec(

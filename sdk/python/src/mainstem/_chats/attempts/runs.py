@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from ..._client import Mainstem
-from ..._connection import impatiently
+from ..._connection import Connection, impatiently
 from ..._names import escape_name
 from ..._tasks import keep
 from ...errors import InvalidRequestError, MainstemError, WebhookError
@@ -39,6 +39,8 @@ T = TypeVar("T")
 
 # A wake lists at most 1,000 streams.
 _WAKE_BYTES_MAX = 4 * 1024 * 1024
+# The runner that follows each folder for a client. A program can create `Runs` in each request.
+_followers: weakref.WeakValueDictionary[tuple[Connection, str], Runner] = weakref.WeakValueDictionary()
 
 
 class AsyncChats(Protocol):
@@ -266,6 +268,7 @@ class Runs:
         if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
         self._runner.has_had_start = True
+        _followers[self._chats._mainstem._connection, self._settings.leases.prefix] = self._runner
         is_checked = await self._settings.leases.try_rights()
         shutdown.end_readers_too()
         self._runner.follow(is_checked)
@@ -350,7 +353,10 @@ class Runs:
         runner, folder = self._runner, self._settings.leases.prefix
         if runner.has_had_start or runner.leaving.is_set() or self._settings.queue:
             return
-        runner.has_had_start = True
+        key = self._chats._mainstem._connection, folder
+        if (follower := _followers.get(key)) and not follower.leaving.is_set():
+            return
+        runner.has_had_start, _followers[key] = True, runner
         if not shutdown.has_server():
             remedy = "Call Runs.start, unless a webhook calls Runs.handle_wake."
             logger.warning("This process continues no run of the folder %s. %s", folder, remedy)
