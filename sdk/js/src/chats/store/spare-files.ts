@@ -1,4 +1,4 @@
-// The files with a framework's own messages give way to all other data in a full folder. A chat works without them.
+// The files with a framework's own results give way to all other data in a full folder. A chat works without them.
 // Only the Python package writes them.
 import type { Connection } from "../../connection.ts"
 import { ignore, MainstemError } from "../../errors.ts"

@@ -22,7 +22,7 @@ from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 from langgraph.types import Send
 
-from .._chats.format.fields import Json
+from .._chats.format.fields import Json, present
 
 ClassName = tuple[str, str]
 
@@ -43,6 +43,15 @@ class Values:
     def __init__(self, history: Iterable[BaseMessage], on_record: Callable[[Json], object]) -> None:
         """`on_record` gets what `restore` needs in another process, before the first value that refers to it."""
         self._history = {message.id: message for message in history}
+        # The ID of a result changes if a full folder loses its note. Its response and its call remain.
+        self._places: dict[str | None, str] = {}
+        response = None
+        for id, message in self._history.items():
+            if isinstance(message, ToolMessage):
+                self._places[id] = f"{response} {message.tool_call_id}"
+            else:
+                response = id
+        self._results = {place: self._history[id] for id, place in self._places.items()}
         self._on_record = on_record
         # These are copies, because a node can change a message in place. None is a message that the context has lost.
         self._messages: list[BaseMessage | None] = []
@@ -63,8 +72,8 @@ class Values:
             self._value_numbers[_digest_of(json.dumps(record["value"]))] = len(self._values)
             self._values.append(record["value"])
         elif "id" in record:
-            self._keep(self._history.get(record["id"]))
-            self.lacks_question = record["id"] not in self._history
+            self._keep(message := self._results.get(record.get("place", "")) or self._history.get(record["id"]))
+            self.lacks_question = message is None
         else:
             self._keep(self._counted(self.decode(record["value"])))
 
@@ -90,7 +99,10 @@ class Values:
         if kind is Send and getattr(value, "timeout", None) is None:
             return ["send", value.node, self.encode(value.arg)]
         # The error of a task.
-        return repr(value) if isinstance(value, BaseException) else self._packed(value)
+        if isinstance(value, BaseException):
+            return repr(value)
+        # NaN does not equal itself.
+        return self._packed(value, is_exact=kind is not float)
 
     def decode(self, value: Any) -> Any:
         match value:
@@ -142,7 +154,7 @@ class Values:
         if number is not None and _is_same(message, self._messages[number]):
             return number
         if _is_same(message, self._history.get(message.id)):
-            self._on_record({"type": "message", "id": message.id})
+            self._on_record({"type": "message", "id": message.id, **present({"place": self._places.get(message.id)})})
             return self._keep(self._history[message.id])
         # LangGraph too turns the tuples and objects within a message into lists and dicts.
         self._on_record({"type": "message", "value": self._packed(self._counted(message), is_exact=False)})

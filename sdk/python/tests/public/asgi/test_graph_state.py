@@ -213,3 +213,10 @@ async def test_reader_of_a_chat_gives_the_state_the_lifetime_of_its_files(client
     async with Mainstem(cluster.urls, token=cluster.api_key) as other:
         await Chats(other).history(book.name)
     assert (await book.state_stream()).ttl_seconds == 50_000
+
+
+async def test_field_with_nan_is_kept(client: Mainstem) -> None:
+    book = Notebook(client)
+    book.more = lambda _: {"other": {"rows": 2, "mean": float("nan")}}
+    assert [await book.send(text) for text in "ab"] == ["a", "a b"]
+    assert str(book.states[-1].get("other")) == "{'rows': 2, 'mean': nan}"

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from pydantic_ai import Agent, BinaryContent, ToolReturn
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
+from test_graph_state import Notebook
 
 from mainstem import Chats, Mainstem, MainstemError, path
 from mainstem.frameworks import pydantic_ai
@@ -103,3 +104,62 @@ async def test_oldest_screenshots_give_way(url: str, write: str) -> None:
         assert await screens.ask(f"{ADA}chats/c") == [7]
         assert await screens.chats.read_file(f"{ADA}chats/c", own["url"])
         assert await screens.ask("users/bob/chats/c") == [1]
+
+
+async def test_large_response_stays_with_what_the_graph_has_redacted(url: str) -> None:
+    from langchain_core.messages import AIMessage, HumanMessage
+    from langgraph.graph import START, MessagesState, StateGraph
+
+    from mainstem.frameworks import langgraph
+
+    async def say(state: MessagesState) -> Any:
+        questions.append([one.text for one in state["messages"] if one.type == "human"])
+        return {"messages": [AIMessage("essay " * 8000 if len(questions) == 1 else "Done.")]}
+
+    async def redact(state: MessagesState) -> Any:
+        return {"messages": [HumanMessage("[redacted]", id=state["messages"][-2].id)]}
+
+    async def ask(text: str) -> None:
+        id = await chats.reserve(name, text, format="parts")
+        await chats.write(name, id, lambda run: langgraph.stream(graph, run, keep_state=True), is_last=True)
+
+    graph = StateGraph(MessagesState).add_sequence([say, redact]).add_edge(START, "say").compile()
+    async with Mainstem(url, retry_seconds=120) as client:
+        chats, name, questions = Chats(client, lease_seconds=3600), f"{ADA}chats/c", []
+        await ask("secret")
+        # The screenshots are newer than the response.
+        assert await Screens(client).ask(f"{ADA}chats/screens", 5) == [2, 3, 4]
+        await ask("next")
+        assert questions[-1] == ["[redacted]", "next"]
+
+
+async def test_waiting_graph_keeps_the_results_whose_notes_give_way(url: str) -> None:
+    from langchain_core.messages import AIMessage, ToolMessage
+    from langgraph.checkpoint.memory import InMemorySaver
+    from langgraph.graph import START, MessagesState, StateGraph
+    from langgraph.prebuilt import tools_condition
+    from langgraph.types import interrupt
+
+    from mainstem.frameworks import langgraph
+
+    async def agent(state: MessagesState) -> Any:
+        if (text := state["messages"][-1].text) == "ask":
+            interrupt("Go on?")
+        results[:] = [(one.tool_call_id, one.additional_kwargs) for one in state["messages"] if one.type == "tool"]
+        calls = [{"id": id, "name": "read", "args": {}} for id in "ab" if text == "read"]
+        return {"messages": [AIMessage("Yes.", tool_calls=calls)]}
+
+    async def tools(_: MessagesState) -> Any:
+        large = ToolMessage("page", tool_call_id="a", additional_kwargs={"scan": "a" * 50_000})
+        return {"messages": [large, ToolMessage("page", tool_call_id="b")]}
+
+    builder = StateGraph(MessagesState).add_node(agent).add_node(tools).add_edge(START, "agent")
+    builder.add_conditional_edges("agent", tools_condition).add_edge("tools", "agent")
+    async with Mainstem(url, retry_seconds=120) as client:
+        book, results = Notebook(client), []
+        book.name, book.model = f"{ADA}chats/c", lambda run: langgraph.stream(builder.compile(InMemorySaver()), run)
+        await book.send("read")
+        await book.send("ask")
+        await Screens(client).ask(f"{ADA}chats/screens", 4)
+        await book.approve()
+        assert results == [("a", {}), ("b", {})]

@@ -135,7 +135,9 @@ class Memory:
             if len(data) <= _INLINE_BYTES_MAX:
                 note["messages"] = decode(data)
             else:
-                url = await self._from_store(chat.files.add(data, "application/json", is_spare=True), is_optional=True)
+                # The note of a response has its ID and the edits of the history, on which later notes depend.
+                adding = chat.files.add(data, "application/json", is_spare="result" in fields)
+                url = await self._from_store(adding, is_optional=True)
                 note |= {"file": url, "size": len(data)}
         except Exception as error:
             logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
