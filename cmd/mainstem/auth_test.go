@@ -42,6 +42,9 @@ func TestAuthCheckExplainsTokens(t *testing.T) {
 		{"--issuer=me --streams=chat/* --expires=2100-01-01", "chat/1", 0, `2100-01-01T00:00:30Z\nmay +read: chat/\*\n`},
 		{"--issuer=me --sub=a", "users/a/1", 0, `limits +of subject a, on this node\n(.*\n)?limit +live readers: \d+ \(limits.max_live_readers\)`},
 		{"--issuer=me --streams=a", "a", 0, `(?s)of this token at address 127.0.0.1,.*request bytes: [\d.]+ ?MiB \(limits.max_in_flight_bytes\)`},
+		{"--issuer=me --sub=a", "users/a/__ds-backend.1", 1, `(?s)stream +nothing.*only backends`},
+		{"--issuer=me --sub=a --streams=users/a/** --scopes=read,delete", "users/a/__ds-backend.1", 0, `stream +delete: `},
+		{"--issuer=me --sub=app --streams=users/** --scopes=read,create", "users/a/__ds-backend.1", 0, `stream +read, create: `},
 		{"--issuer=me --claim=name=a", "a", 1, "refused: .* has no claim sub"},
 		{"--issuer=you --sub=a", "a", 1, `(?s)"iss":"you".*refused: .* auth.jwt.issuer`},
 	} {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"mainstem/auth"
 	"mainstem/httpapi/admit"
+	"mainstem/httpapi/problem"
 	"mainstem/internal/textfile"
 	"mainstem/stream"
 )
@@ -41,6 +43,8 @@ type accessReport struct {
 	Node          admit.Description          `json:"node,omitzero"`           // older nodes omit it
 	Claims        map[string]json.RawMessage `json:"claims,omitempty"`        // of a JWT; not verified if it is refused
 	StreamActions []string                   `json:"stream_actions,omitzero"` // with --stream
+
+	streamRefusal string // set if only backends can use the stream, and the client is none
 }
 
 func newCheckCommand(in Invocation) *cobra.Command {
@@ -76,16 +80,9 @@ func (c *checkCommand) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	report, err := requestAccess(ctx, to)
+	report, err := requestAccess(ctx, to, c.stream)
 	if err != nil {
 		return err
-	}
-	if c.stream != "" && report.Accepted && !report.PerRequest {
-		name, err := stream.ParseName(c.stream)
-		if err != nil {
-			return fmt.Errorf("--stream: %w", err)
-		}
-		report.StreamActions = report.ActionsOn(name)
 	}
 	if c.json {
 		err = printJSON(c.out, report)
@@ -98,7 +95,7 @@ func (c *checkCommand) run(ctx context.Context, args []string) error {
 	case !report.Accepted:
 		return errors.New("refused: " + report.Refusal)
 	case report.StreamActions != nil && len(report.StreamActions) == 0:
-		return errors.New("no pattern of the token matches the stream " + c.stream)
+		return errors.New(cmp.Or(report.streamRefusal, "no pattern of the token matches the stream "+c.stream))
 	}
 	return nil
 }
@@ -125,7 +122,7 @@ func (c *checkCommand) setToken(ctx context.Context, args []string) error {
 }
 
 // requestAccess asks the first node that responds. It never uses the admin token of a local node.
-func requestAccess(ctx context.Context, to server) (report accessReport, err error) {
+func requestAccess(ctx context.Context, to server, streamName string) (report accessReport, err error) {
 	urls, err := reachableFirst(ctx, mapURLs(to.URLs, withStreamPath), to.context)
 	if err != nil {
 		return report, err
@@ -147,7 +144,32 @@ func requestAccess(ctx context.Context, to server) (report accessReport, err err
 		return report, fmt.Errorf("the server at %s is not a Mainstem node; correct --url", withoutPassword(urls[0]))
 	}
 	report.Accepted = true
-	return report, nil
+	if streamName != "" && !report.PerRequest {
+		err = report.addStream(ctx, node, streamName)
+	}
+	return report, err
+}
+
+// addStream adds the actions on a stream. The permissions do not show whether the client counts as a backend, so it tries a read.
+func (r *accessReport) addStream(ctx context.Context, node *adminClient, streamName string) error {
+	name, err := stream.ParseName(streamName)
+	if err != nil {
+		return fmt.Errorf("--stream: %w", err)
+	}
+	r.StreamActions = r.ActionsOn(name)
+	if len(r.StreamActions) == 0 || !strings.Contains(string(name), "/"+auth.BackendPrefix) {
+		return nil
+	}
+	body, err := node.fetch(ctx, nodeTimeout, http.MethodGet, node.urls[0], "/"+string(name)+"?offset=now", nil)
+	if _, isResponse := errors.AsType[*statusError](err); !isResponse {
+		return err
+	}
+	var refusal struct{ Cause string }
+	if json.Unmarshal(body, &refusal) == nil && refusal.Cause == problem.OnlyForBackends.Cause {
+		r.streamRefusal = problem.OnlyForBackends.What + "; " + problem.OnlyForBackends.Remedy
+		r.StreamActions = slices.DeleteFunc(r.StreamActions, func(action string) bool { return action != auth.Delete.String() })
+	}
+	return nil
 }
 
 // claimsOf returns the claims of a JWT without a check of its signature, or nil for another token.
