@@ -174,7 +174,8 @@ class Values:
             self._allow((module, name))
             self._on_record({"type": "class", "module": module, "name": name})
         kind, data = self._strict().dumps_typed(value)
-        if is_exact and self._strict().loads_typed((kind, data)) != value:
+        # NaN differs from itself.
+        if is_exact and (copy := self._strict().loads_typed((kind, data))) != value and repr(copy) != repr(value):
             raise UnstorableError(f"LangGraph cannot restore a value of the type {type(value).__name__}.")
         return ["packed", kind, base64.b64encode(data).decode()]
 

@@ -193,6 +193,13 @@ async def test_unstorable_field_costs_only_itself(client: Mainstem, caplog: pyte
     assert "loses its field other" in caplog.text
 
 
+async def test_table_with_an_empty_cell_is_kept(client: Mainstem) -> None:
+    book, table = Notebook(client), {"rows": [{"price": float("nan")}], "price": {0: 1.5, 1: float("nan")}}
+    book.more = lambda _: {"other": table}
+    assert [await book.send(text) for text in "ab"] == ["a", "a b"]
+    assert repr(book.states[-1].get("other")) == repr(table)
+
+
 async def test_only_streams_of_backends_have_the_state_and_hidden_messages(client: Mainstem) -> None:
     book = Notebook(client)
     book.more = lambda state: {} if state["notes"] else {"other": "bank-key", "messages": [("system", "document")]}
