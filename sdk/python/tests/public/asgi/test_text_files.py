@@ -4,6 +4,7 @@ import base64
 import json
 from typing import Any
 
+import pytest
 from test_javascript import JavaScript, client, js, node  # noqa: F401
 
 from mainstem.frameworks import anthropic, openai
@@ -37,3 +38,12 @@ def test_provider_gets_no_key_of_the_application() -> None:
     messages = [{"id": "q", "role": "user", "parts": [{"type": "file", "mediaType": "image/png", "url": "up/a.png"}]}]
     for prompt in openai.messages_of(messages), anthropic.prompt_of(messages):
         assert "image/png is omitted" in json.dumps(prompt)
+
+
+@pytest.mark.parametrize("name", ["langgraph", "openai_agents"])
+def test_agent_gets_a_note_for_an_empty_file(name: str) -> None:
+    messages_of = pytest.importorskip(f"mainstem.frameworks.{name}").messages_of
+    file = {"type": "file", "mediaType": "text/csv", "url": "data:text/csv;base64,"}
+    prompt = str(messages_of([{"id": "q", "role": "user", "parts": [file]}]))
+    assert "text/csv is omitted" in prompt
+    assert "data:" not in prompt

@@ -37,7 +37,7 @@ def unreadable_text(file: Json) -> str:
 # A browser takes the type of an image from its name, and providers compare it with the bytes.
 def _file_of(file: Json) -> Json:
     url = str(file["url"])
-    if url[:1] in ("", "/"):
+    if url[:1] in ("", "/") or re.fullmatch("data:[^,]*,", url):
         return _note_of(unreadable_text(file))
     if start := re.match("data:image/[^,]*;base64,", url):
         for name, pattern in _IMAGE_STARTS.items():
