@@ -10,7 +10,7 @@ var (
 	ElectionsRepeat = declare(Kind{Name: "elections_repeat", Check: "leader", Severity: Notice,
 		Summary: "the leader changes often",
 		Risk:    "appends wait during each election, and can time out",
-		Fix:     "check the CPU time, the disks and the network of the voters; on a slow network, raise the election timeout",
+		Fix:     "check the CPU time, the disks and the network of the voters; on a slow network, raise raft.heartbeat_timeout on all nodes",
 		Runbook: "Machine", Ends: "when there were fewer than five elections in two minutes"})
 	MemberRestarts = declare(Kind{Name: "member_restarts", Check: "availability", Severity: Notice,
 		Summary: "a member restarts again and again",
