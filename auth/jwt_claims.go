@@ -108,10 +108,10 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 			"without them, it needs auth.jwt.grants")
 	}
 	p.isProgram = c.isOfProgram(p, subject, backendSubjects)
+	p.mayBeOfPage, p.ofManyUsers = subject == "" && !c.hasRightsOfBackend(p), c.patternsOfManyUsers(p, subject)
 	if subject != "" {
 		// The limits that an operator sets for one user would be too small for a program, and for a person with wide rights.
 		p.isUser = !p.isProgram && !c.hasRightsOfBackend(p)
-		p.servesManyUsers = c.servesManyUsers(p, subject)
 		p.backend = c.backendRightsOf(p, subject, backendSubjects)
 	}
 	return p, err

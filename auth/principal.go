@@ -18,13 +18,13 @@ type Principal struct {
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
-	isProgram   bool           // The client is known to be no person, so the refusal of its credential is no forgotten tab.
-	backend     *backendRights // nil unless the client is known to be a backend
-	// servesManyUsers is set for a token that counts as a backend for IsOnlyForBackends, also if isUser is set.
-	servesManyUsers bool
-	tokenHash       uint64
-	expires         time.Time   // of the credential; zero for never
-	keyValid        func() bool // reports whether the key of the credential is still accepted; nil for always
+	isProgram   bool             // The client is known to be no person, so the refusal of its credential is no forgotten tab.
+	backend     *backendRights   // nil unless the client is known to be a backend
+	mayBeOfPage bool             // a token without a subject and without wide rights
+	ofManyUsers []stream.Pattern // see patternsOfManyUsers
+	tokenHash   uint64
+	expires     time.Time   // of the credential; zero for never
+	keyValid    func() bool // reports whether the key of the credential is still accepted; nil for always
 }
 
 // permission allows actions on the streams that match one of the patterns.

@@ -83,7 +83,10 @@ func TestWhichTokensReadAStreamOfBackends(t *testing.T) {
 		"person":            {map[string]any{"sub": "bob", "amr": "pwd", "streams": "users/**", "scopes": all}, 403},
 		"backend":           {map[string]any{"sub": "app", "streams": "users/**", "scopes": all}, 200},
 		"backend of chats":  {map[string]any{"sub": "app", "streams": "users/*/chat/**", "scopes": all}, 200},
-		"unnamed backend":   {map[string]any{"streams": "users/ann/**", "scopes": all}, 200},
+		"unnamed backend":   {map[string]any{"streams": "users/**", "scopes": all}, 200},
+		"unnamed, of all":   {map[string]any{"streams": "**", "scopes": all}, 200},
+		"page that creates": {map[string]any{"streams": "users/ann/**", "scopes": all}, 403},
+		"user with rooms":   {map[string]any{"sub": "ann", "streams": []string{"users/ann/**", "rooms/*"}, "scopes": all}, 403},
 		"service account":   {map[string]any{"sub": "app", "client_id": "app", "streams": "users/ann/**", "scopes": "read"}, 200},
 		"backend of others": {map[string]any{"sub": "app", "streams": "teams/**", "scopes": all}, 403},
 	} {
