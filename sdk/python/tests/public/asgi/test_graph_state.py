@@ -13,7 +13,7 @@ from differential import Stage, stage
 from providers import Step
 from test_same_prompts_langgraph import Agent
 
-from mainstem import Chats, Mainstem, parts
+from mainstem import Chats, Mainstem, create_token, parts
 
 from support import send_to_node
 
@@ -227,3 +227,18 @@ async def test_field_with_nan_is_kept(client: Mainstem) -> None:
     book.more = lambda _: {"other": {"rows": 2, "mean": float("nan")}}
     assert [await book.send(text) for text in "ab"] == ["a", "a b"]
     assert str(book.states[-1].get("other")) == "{'rows': 2, 'mean': nan}"
+
+
+async def test_server_with_the_token_of_a_user_keeps_its_thread(
+    cluster: Any, end_of_runs: Any, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A program of version 0.4.0 can have one token for each tenant."""
+    folder, scopes = f"tests/{uuid.uuid4().hex}", ["read", "append", "create", "delete"]
+    token = create_token(private_key=cluster.private_key, subject="app", streams=f"{folder}/**", scopes=scopes)
+    async with Mainstem(cluster.urls, token=token) as client:
+        book = Notebook(client)
+        book.name, book.options = f"{folder}/chat", {}
+        await book.send("ask")
+        assert (await book.approve(), len(book.states)) == ("ask", 1)
+        await end_of_runs()
+    assert "auth.jwt.backend_subjects" in caplog.text

@@ -9,7 +9,7 @@ import math
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 
 from ... import _times
 from ..._connection import JSON, NO_RULES, Request, impatiently
@@ -135,13 +135,22 @@ class Journal:
         log = await mainstem._connection.request(Request("HEAD", mainstem._connection.path_of(self._chat.log_name)))
         ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
         if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
-            _warn_of_old_nodes()
+            _warn_of_readable_state("Upgrade the nodes.")
         if self._is_of_chat:
             await self._chat.change(_let_readers_renew)
         seconds = lifetime_of(ttl) if self._is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
         # With this label, an append does not wake the lists of chats.
         labels = {FILE_LABEL: "application/json"}
-        info = await mainstem.create(self._name, ttl_seconds=seconds, labels=labels, headers=NO_RULES)
+        create = partial(mainstem.create, ttl_seconds=seconds, labels=labels, headers=NO_RULES)
+        try:
+            info = await create(self._name)
+        except MainstemError as error:
+            if error.cause_code != "BACKEND" or self._name == self._names[-1]:
+                raise
+            # With such a token, a program of version 0.4.0 continues its graphs on other servers.
+            _warn_of_readable_state("Give this server an API key, or add its subject to auth.jwt.backend_subjects.")
+            self._name = self._names[-1]
+            info = await create(self._name)
         self._offset = info.offset
         return not info.next_index
 
@@ -179,5 +188,5 @@ async def _let_readers_renew(log: Log) -> None:
 
 
 @cache
-def _warn_of_old_nodes() -> None:
-    logger.warning("The nodes let each reader of a chat's folder read the state of its graph. Upgrade the nodes.")
+def _warn_of_readable_state(remedy: str) -> None:
+    logger.warning("The nodes let each reader of a chat's folder read the state of its graph. %s", remedy)
