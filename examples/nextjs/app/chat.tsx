@@ -24,6 +24,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
   const send = (form: FormData) => void chat.send({
     text: form.get("text") as string, files: form.getAll("files") as File[],
   })
+  const last = chat.messages.at(-1)?.id ?? ""
   return <main aria-busy={["loading", "submitted", "streaming"].includes(chat.status)}>
     {chat.hasOlder && button("Older messages", chat.loadOlder)}
     {chat.messages.map(({ id, role, parts }) => <p key={id}>
@@ -31,7 +32,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
       {role === "assistant" && button("Regenerate", () => chat.regenerate(id))}
     </p>)}
     {chat.error && <div role="alert">{chat.error.message}</div>}
-    {chat.outcomes[chat.messages.at(-1)?.id ?? ""] &&
+    {(chat.outcomes[last] || chat.endings[last]?.finishReason === "length") &&
       button("Continue", () => chat.continueAnswer())}
     {chat.failed[0] && button("Try again", chat.failed[0].retry)}
     <form action={send}>

@@ -11,6 +11,7 @@ import type { ResumableStreamContext } from "assistant-stream/resumable"
 import {
   type ChatHandler,
   type Chats,
+  createChatHandler,
   createChats,
   type Runs,
   SharedChat,
@@ -119,14 +120,12 @@ describe("the examples of the manual", () => {
     ])
   })
 
-  example("guides/attachments.md: Refuse a file", async (run) => {
+  example("guides/attachments.md: Refuse a file", async (run, t) => {
+    const { handler } = await run<{ handler: ChatHandler }>({ mainstem: connect(), userOf: unique })
+    t.after(handler.handOver)
     const upload = async (type: string) => {
-      const request = new Request(`http://localhost/api/chat/${unique()}/stream?mainstem-file`, {
-        method: "PUT",
-        body: new Blob(["1"], { type }),
-      })
-      return (await run<{ response: Response }>({ chats: openServer().chats, request, generate: new Agent().generate }))
-        .response.status
+      const init = { method: "PUT", body: new Blob(["1"], { type }) }
+      return (await handler(new Request("http://localhost/api/chat/c/stream?mainstem-file", init))).status
     }
     assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
   })
@@ -137,17 +136,14 @@ describe("the examples of the manual", () => {
 
   example("guides/database.md: 2. Run the consumers", testReceiver)
 
-  example("guides/database.md: When a chat is deleted", async (run) => {
-    const [id, deleted, { chats }] = [`${unique()}:/+`, [] as string[][], openServer()]
+  example("guides/database.md: When a chat is deleted", async (run, t) => {
+    const [id, deleted, user] = [`${unique()}:/+`, [] as string[][], "user:42"]
+    const handler = createChatHandler(connect(), { user: () => user, agent: () => assert.fail() })
+    t.after(handler.handOver)
+    const chats = handler.chatsOf(user)
     const db = { deleteChat: (...ids: string[]) => deleted.push(ids) }
     const send = (method: string, route: string) =>
-      run({
-        chats,
-        db,
-        user: "user:42",
-        generate: () => assert.fail(),
-        request: new Request(`http://localhost/api/chat${route}`, { method }),
-      })
+      run({ handler, db, user, request: new Request(`http://localhost/api/chat${route}`, { method }) })
     await chats.addMessages(id, [message("q")])
     const escaped = encodeURIComponent(id)
     await send("DELETE", `/${escaped}/stream?id=${escaped}`)
@@ -421,8 +417,8 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/chats.md: Send a message during an answer", testSteering)
-  example("guides/chats.md: Summarise a long chat", testSummary)
-  example("guides/chats.md: Run a subagent", testSubagent)
+  example("javascript-chats.md: Summarise a long chat", testSummary)
+  example("javascript-chats.md: Run a subagent", testSubagent)
 
   example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]

@@ -1,4 +1,4 @@
-// The tests of the samples of guides/chats.md that steer, summarise and delegate.
+// The tests of the samples of the manual that steer, summarise and delegate.
 import assert from "node:assert/strict"
 import type { TestContext } from "node:test"
 import { experimental_createSteering } from "ai"

@@ -49,16 +49,10 @@ declare const files: FileList, approvalId: string, toolCallId: string`
 
 const application = `
 export declare const model: import("ai").LanguageModel
+export declare const handler: import("@mainstem/sdk/ai-sdk").ChatHandler
 export declare const hasCredit: (user: string) => Promise<boolean>
 export declare const takeCredit: (user: string, creditId: string) => Promise<boolean>
 export declare function userOf(request: Request): Promise<string | undefined>`
-
-// guides/database.md describes this call in a sentence.
-const billedAgent = `
-import { streamWithUsage } from "./usage.js"
-declare const tools: { search: import("ai").Tool<{ query: string }, string> }
-export const agent: import("@mainstem/sdk/ai-sdk").GenerateRun = async (_signal, messages, run) =>
-  streamWithUsage(messages, { model, ...(await run.prepare({ tools })) })`
 
 /** Returns the program. */
 export function compileExamples() {
@@ -77,7 +71,6 @@ export function compileExamples() {
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
   for (const file of ["usage.ts", "consumer.ts"]) files.set(join(root, "test", file), readRecipe(file))
   files.set(join(root, "test/db.ts"), 'export declare const db: import("./consumer.js").Database')
-  files.set(join(root, "test/billed-agent.ts"), billedAgent)
   files.set(join(root, "test/app.ts"), application)
   // package.test.ts runs the other samples of these two pages.
   for (const [i, page] of ["../README.md", "../sdk/js/README.md"].entries()) {

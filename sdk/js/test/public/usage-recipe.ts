@@ -1,13 +1,15 @@
 // Tests examples/database/usage.ts, and the samples of docs/guides/database.md that bill an answer.
 import assert from "node:assert/strict"
+import type { TestContext } from "node:test"
 import type * as ai from "ai"
-import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
-import { withSite, Worker } from "./attempts.ts"
+import type { ChatHandler } from "../../src/adapters/ai-sdk.ts"
+import { connect } from "./cluster.ts"
 import { importRecipe } from "./examples.ts"
 import { languageModel } from "./frameworks.ts"
-import { Agent, openServer, question, summary } from "./pages.ts"
+import { scriptedModel } from "./handler-tools.ts"
+import { question, summary } from "./pages.ts"
 import { valuesOf } from "./streams.ts"
-import { all, streamOf, unique } from "./support.ts"
+import { aborted, all, streamOf, unique, until } from "./support.ts"
 
 type OnUsage = (chargeId: string, tokens: number) => unknown
 type StreamWithUsage = (
@@ -18,20 +20,29 @@ type StreamWithUsage = (
 
 type Run = <T>(given: Record<string, unknown>) => Promise<T>
 
-const requestOf = (body: object) =>
-  new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
+async function open(run: Run, t: TestContext, given: object): Promise<ChatHandler> {
+  const { handler } = await run<{ handler: ChatHandler }>({ mainstem: connect(), userOf: () => "ada", ...given })
+  t.after(handler.handOver)
+  return handler
+}
 
-export async function testUsage(run: Run): Promise<void> {
+async function post(handler: ChatHandler, body: object): Promise<number> {
+  const response = await handler(new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) }))
+  await response.text().then(handler.runs.idle)
+  return response.status
+}
+
+export async function testUsage(run: Run, t: TestContext): Promise<void> {
   const errors: unknown[] = []
   const console = { error: (error: unknown) => errors.push(error) }
   const { streamWithUsage } = await importRecipe<{ streamWithUsage: StreamWithUsage }>("usage.ts", { console })
   const saying = (text: string) => languageModel(() => valuesOf(streamOf(text)))
 
-  const [{ chats, idle }, id, rows] = [openServer(), unique(), [] as unknown[][]]
+  const [id, rows] = [unique(), [] as unknown[][]]
   const db = { charge: (...row: unknown[]) => rows.push(row) }
-  const given = { chats, db, streamWithUsage, user: "ada", model: saying("Hi"), request: requestOf(question(id, "q")) }
-  await (await run<{ response: Response }>(given)).response.text().then(idle)
-  const { tokens } = (await chats.history(id)).messages[1]!.metadata as { tokens: object }
+  const handler = await open(run, t, { db, streamWithUsage, model: saying("Hi") })
+  await post(handler, question(id, "q"))
+  const { tokens } = (await handler.chatsOf("ada").history(id)).messages[1]!.metadata as { tokens: object }
   assert.deepEqual(rows, [["ada", ...Object.keys(tokens), 2]])
 
   // A database that hangs or fails must not affect the answer.
@@ -56,24 +67,18 @@ export async function testUsage(run: Run): Promise<void> {
   }
 }
 
-export async function testCredits(run: Run): Promise<void> {
-  const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
-  const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
-  const paid = new Set<string>()
-  const takeCredit = (user: string, id: string) =>
-    paid.has(user + id) || (count.credits > 0 && !!paid.add(user + id) && count.credits-- > 0)
-  const ask = async (body: object, hasCredit = () => count.credits > 0) => {
-    const { response } = await run<{ response: Response }>({
-      chats,
-      request: requestOf(body),
-      generate,
-      user: "ada",
-      hasCredit,
-      takeCredit,
-    })
-    await response.text().then(idle)
-    return response.status
+export async function testCredits(run: Run, t: TestContext): Promise<void> {
+  const [count, paid] = [{ credits: 3, models: 0 }, new Set<string>()]
+  let isLate = false
+  const given = {
+    // The fourth call waits for a hand-over.
+    model: scriptedModel(7, (_, signal) => ++count.models === 4 && aborted(signal)),
+    hasCredit: () => isLate || count.credits > 0,
+    takeCredit: (user: string, id: string) =>
+      paid.has(user + id) || (count.credits > 0 && !!paid.add(user + id) && count.credits-- > 0),
   }
+  const handler = await open(run, t, given)
+  const [chats, ask] = [handler.chatsOf("ada"), (body: object) => post(handler, body)]
   const [id, mainstem] = [unique(), { answerId: "the-same-id-for-all" }]
   const repeated = { ...question(id, "one"), mainstem }
   assert.deepEqual([await ask(repeated), await ask(repeated), count], [200, 200, { credits: 2, models: 1 }])
@@ -81,23 +86,19 @@ export async function testCredits(run: Run): Promise<void> {
   await ask(question(unique(), "three"))
   assert.deepEqual(count, { credits: 0, models: 3 })
   // This request has passed the check before another one took the last credit.
-  await ask(question(unique(), "four"), () => true)
+  isLate = true
+  await ask(question(unique(), "four"))
+  isLate = false
   assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
-  assert.deepEqual(summary((await chats.history(id)).messages), ["one", "re one"])
+  assert.deepEqual(summary((await chats.history(id)).messages), ["one", "done"])
 
-  // With runs, the second attempt needs no second credit.
+  // The second attempt needs no second credit.
   count.credits = 1
-  await withSite(async (site) => {
-    const worker = new Worker()
-    const gate = worker.at("text 2")
-    const handle = (request: Request, paying: GenerateRun, options: object) =>
-      site.add(paying).runs.handle(request, { ...options, prefix: site.prefix })
-    const request = requestOf(question(site.id, "six"))
-    const given = { request, generate: worker.generate, user: "ada", hasCredit: () => true, takeCredit }
-    const { paying } = await run<{ paying: GenerateRun }>({ ...given, chats: { handle } })
-    await gate.reached
-    await site.start(paying)
-    await site.servers[0]!.handOver(0)
-    assert.deepEqual([(await site.ended()).outcomes, site.attempts.length, count.credits], [undefined, 1, 0])
-  })()
+  const asked = ask(question(id, "six"))
+  await until("the model", () => count.models === 4)
+  await handler.runs.handOver({ graceSeconds: 0 })
+  await Promise.all([handler.handOver(), asked])
+  await (await open(run, t, given)).start()
+  await until("the end", async () => !(await chats.history(id)).isAnswering)
+  assert.deepEqual([(await chats.history(id)).outcomes, count], [undefined, { credits: 0, models: 5 }])
 }
