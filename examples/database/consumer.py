@@ -51,11 +51,14 @@ class Turns:
         page = await self.chats.history(name, branch=branch, limit=2)
         messages = page.messages
         incomplete = set(page.outcomes)
+        # The user is continuing the last answer, or can still do so.
+        ending = page.endings.get(messages[-1]["id"], {}) if messages else {}
+        can_grow = page.answer_id or ending.get("finishReason") == "length"
         while page.before and not self._has_any(user, id, page.messages):
             page = await self.chats.history(name, before=page.before)
             messages = page.messages + messages
             incomplete.update(page.outcomes)
-        if messages and any(_is_open_call(part) for part in messages[-1]["parts"]):
+        if messages and (can_grow or any(_is_open_call(part) for part in messages[-1]["parts"])):
             messages.pop()  # It is not finished yet.
 
         # Insert the oldest turn first. A crash then leaves only the newest turns missing, for the next call.

@@ -50,6 +50,8 @@ async function copyBranch(chats: Chats, db: Database, user: string, id: string, 
   // Read backwards until a page has an answer that the table has too.
   let page = await chats.history(id, { branch, limit: 2 })
   const { messages, outcomes = {} } = page // Only an incomplete answer has an outcome.
+  // The user is continuing the last answer, or can still do so.
+  const canGrow = page.isAnswering || page.endings?.[messages.at(-1)?.id ?? ""]?.finishReason === "length"
   while (page.before) {
     const ids = page.messages.flatMap((one) => (one.role === "assistant" ? one.id : []))
     if (ids.length > 0 && (await db.hasAny(user, id, ids))) break
@@ -57,7 +59,7 @@ async function copyBranch(chats: Chats, db: Database, user: string, id: string, 
     messages.unshift(...page.messages)
     Object.assign(outcomes, page.outcomes)
   }
-  if (messages.at(-1)?.parts.some(isOpenCall)) messages.pop() // It is not finished yet.
+  if (canGrow || messages.at(-1)?.parts.some(isOpenCall)) messages.pop() // It is not finished yet.
 
   // Insert the oldest turn first. A crash then leaves only the newest turns missing, and the next call copies them.
   let userMessage: UIMessage | undefined

@@ -4,8 +4,9 @@ import type { TestContext } from "node:test"
 import type { UIMessage } from "ai"
 import { type Mainstem, type MessageHandler, path } from "../../src/index.ts"
 import { connect, startNode } from "./cluster.ts"
+import { Device, handlerOf } from "./devices.ts"
 import { importRecipe } from "./examples.ts"
-import { Agent, answer, approve, message, openServer, routesOf, summary } from "./pages.ts"
+import { Agent, answer, approve, message, openServer, routesOf, say, summary } from "./pages.ts"
 import { deferred, range, until } from "./support.ts"
 
 interface Recipe {
@@ -68,6 +69,27 @@ export async function testReceiver(
   await odd.addMessages("c", [message("unanswered"), message("unanswered too")])
   await copyChat("users/odd/chats/c")
   assert.deepEqual([db.rows.size, db.rows.get("odd c z")], [62, "a: z"])
+
+  // The user continues an answer that was cut at the limit of tokens.
+  const [cut, goOn] = [{ count: 0 }, deferred()]
+  const routes = handlerOf(odd, async function* () {
+    if (cut.count++) await goOn.promise
+    yield* say(`part${cut.count}`)
+    yield { type: "finish", finishReason: cut.count === 1 ? "length" : "stop" }
+  })
+  const tab = new Device(routes, { id: "cut" })
+  t.after(() => tab.close())
+  await tab.chat.send({ text: "q" })
+  await tab.rests("q", "part1")
+  await copyChat("users/odd/chats/cut")
+  const continued = tab.chat.continueAnswer()
+  await until("the continuation", async () => (await odd.history("cut")).isAnswering)
+  await copyChat("users/odd/chats/cut").finally(goOn.resolve)
+  await continued
+  await tab.rests("q", "part1 part2")
+  await copyChat("users/odd/chats/cut")
+  assert.deepEqual([...db.rows.values()].slice(62), ["q: part1 part2"])
+  tab.close()
   await mainstem.deletePrefix("users/odd/")
   db.rows.clear()
 

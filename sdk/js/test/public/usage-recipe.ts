@@ -27,7 +27,9 @@ async function open(run: Run, t: TestContext, given: object): Promise<ChatHandle
 }
 
 async function post(handler: ChatHandler, body: object): Promise<number> {
-  const response = await handler(new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) }))
+  const response = await handler(
+    new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) }),
+  )
   await response.text().then(handler.runs.idle)
   return response.status
 }

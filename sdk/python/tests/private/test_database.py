@@ -58,6 +58,17 @@ async def test_each_finished_turn_reaches_the_database_once(client: Mainstem, mo
     await chats.add_messages(odd, [{**message("a"), "role": "user"}, message("z")])
     await names["turns"].copy_chat(odd)
     assert db.execute("DELETE FROM turns").rowcount == 62
+
+    # The user can continue an answer that was cut at the limit of tokens, until another message follows.
+    async def cut(run: ModelRun) -> AsyncIterator[str]:
+        run.finish_reason = "length"
+        yield "part"
+
+    await Call(await chats.answer(f"{odd}ut", "q", cut), "POST /chat")
+    for count in 0, 1:
+        await names["turns"].copy_chat(f"{odd}ut")
+        assert db.execute("DELETE FROM turns").rowcount == count
+        await chats.add_messages(f"{odd}ut", [message(f"q{count}")])
     earlier_changes = db.total_changes
     await client.delete_prefix(f"{users}/odd/")
 
