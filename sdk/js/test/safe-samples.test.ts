@@ -29,17 +29,24 @@ function dangersOf(code: string): string[] {
   const dangers: string[] = []
   const demand = (isMet: boolean, danger: string) => isMet || dangers.push(danger)
   demand(!/context(: |=)"page"/.test(code), "context")
-  if (/\.(handle|answer)\(|createRuns\(|\bRuns\(/.test(code)) {
+  if (/\.(handle|answer|serve)\(|createRuns\(|\bRuns\(/.test(code)) {
     for (const call of callsOf(code, "createChats\\(")) {
       demand(/fileUrls: \[/.test(call), "fileUrls")
       demand(/context: "store"/.test(call) || !/history|\btools\b/.test(code), "context")
     }
     for (const call of callsOf(code, "Chats\\(")) demand(/file_urls=\[/.test(call), "file_urls")
   }
-  for (const call of callsOf(code, "(Resumable\\(|add_middleware\\((?=\\s*Resumable))"))
-    demand(!/history=True/.test(call) || /context="store"/.test(call), "context")
-  if (/createRuns\(/.test(code) && /streamText\(|ToolLoopAgent/.test(code))
+  for (const call of callsOf(code, "(Resumable\\(|add_middleware\\((?=\\s*Resumable))")) {
+    if (!/history=True/.test(call)) continue
+    demand(/context="store"/.test(call), "context")
+    demand(/file_urls=\[/.test(call), "file_urls")
+  }
+  if (/createRuns\(/.test(code) && /streamText\(|ToolLoopAgent|createAgentUIStream|agent\.stream\(/.test(code))
     demand(/run\.prepare\(/.test(code), "prepare")
+  if (/run\.prepare\(/.test(code)) {
+    const outside = callsOf(code, "run\\.prepare\\(").reduce((rest, call) => rest.replace(call, ""), code)
+    demand(!/\bprepareStep\b/.test(outside), "prepareStep")
+  }
   if (/\bRuns\(/.test(code)) demand(!/\.run_stream\(/.test(code), "stream")
   return dangers
 }
@@ -78,7 +85,9 @@ describe("the samples of the manual", () => {
         "file_urls",
         "stream",
       ],
-      "app.add_middleware(\n    Resumable, history=True)": ["context"],
+      "createRuns(chats, (_, uiMessages) => createAgentUIStream({ agent, uiMessages }))": ["prepare"],
+      "streamText({ ...(await run.prepare({ tools })), prepareStep })": ["prepareStep"],
+      "app.add_middleware(\n    Resumable, history=True)": ["context", "file_urls"],
     }
     for (const [code, dangers] of Object.entries(unsafe)) assert.deepEqual(dangersOf(code), dangers)
   })
@@ -147,10 +156,7 @@ describe("the chat for Next.js", { timeout: 3 * timeout }, () => {
       return await use()
     } catch (error) {
       // Node.js or the package names the mistake, before a tool has run.
-      assert.ok(
-        !paid.length && /^(Syntax|Reference|InvalidRequest)Error|is not a function|of undefined/.test(String(error)),
-        error as Error,
-      )
+      assert.ok(!paid.length && /^(Syntax|Reference|InvalidRequest)Error/.test(String(error)), error as Error)
       return "error"
     } finally {
       for (const handler of handlers) await handler.handOver()
