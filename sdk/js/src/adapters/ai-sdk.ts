@@ -508,7 +508,9 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
     return host.serve(request, async (runs) => {
       const user = userOf(await options.user(request, ...more))
       if (!user) return new Response("Sign in first.", { status: 401 })
-      return chatsOf(user).handle(request, runs, handleOptionsOf(user, await options.handle?.(user, request)))
+      const own = handleOptionsOf(user, await options.handle?.(user, request))
+      // The hand-over can have ended during the login.
+      return host.refusalOf?.(request) ?? chatsOf(user).handle(request, runs, own)
     })
   }
   const methods = { start: () => host.start(), handOver: () => host.handOver(), chatsOf }

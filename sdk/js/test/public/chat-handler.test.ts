@@ -170,6 +170,16 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
     }
   }
 
+  it("refuses a poll whose login has outlasted the hand-over", async (t) => {
+    const login = deferred<string>()
+    const handler = siteOf(t).add(plain, { user: () => login.promise })
+    const poll = handler(requestOf("ann"))
+    await handler.handOver()
+    login.resolve("ann")
+    const { status, headers } = await poll
+    assert.deepEqual([status, headers.get("Connection")], [503, "close"])
+  })
+
   it("continues a run outside the context of the request that has started the server", async (t) => {
     const [site, login, seen] = [siteOf(t), new AsyncLocalStorage<string>(), [] as unknown[]]
     const first = site.add(plain, { runs: { maxRuns: 0 } })

@@ -14,6 +14,8 @@ export interface Host<R extends RunsControls> {
   start: () => Promise<void>
   handOver: () => Promise<void>
   serve: (request: Request, respond: (runs: R) => Promise<Response>) => Promise<Response>
+  /** Returns the response to a request that the host no longer serves. */
+  refusalOf?: (request: Request) => Response | undefined
 }
 
 /** The runs of one folder. All bundles of a process share them, and so do the versions of a reloaded module. */
@@ -69,11 +71,14 @@ export class Server<R extends RunsControls> implements Host<R> {
   async serve(request: Request, respond: (runs: R) => Promise<Response>): Promise<Response> {
     const shared = this.#join()
     this.#claim(shared)
-    // A tab polls without end, so its connection would keep the host from draining.
-    if (shared.hasLeft && request.method === "GET" && !asksForFile(request))
-      return refuse("UNAVAILABLE", "The server is stopping. Try again.", { Connection: "close" })
     if (!shared.hasLeft) this.#startLater()
-    return respond(shared.runs)
+    return this.refusalOf(request) ?? respond(shared.runs)
+  }
+
+  // A tab polls without end, so its connection would keep the host from draining.
+  refusalOf(request: Request): Response | undefined {
+    if (!this.#join().hasLeft || request.method !== "GET" || asksForFile(request)) return undefined
+    return refuse("UNAVAILABLE", "The server is stopping. Try again.", { Connection: "close" })
   }
 
   // The start keeps the async context of the constructor. In that of a request, the runs of all users would see its login.
