@@ -19,7 +19,7 @@ import type { ChatListPage, HistoryPage, Metadata } from "../chats/format/views.
 import { generateOf } from "../chats/handler/agent.ts"
 import { Server, serverless } from "../chats/handler/hosts.ts"
 import { type ChatHandlerOptions, handlerSettingsOf } from "../chats/handler/options.ts"
-import { checkRequest, handleOptionsOf, userOf } from "../chats/handler/request.ts"
+import { checkRequest, handleOptionsOf, incomingOf, userOf } from "../chats/handler/request.ts"
 import { answer, conflictOf, startRun } from "../chats/routes/answering.ts"
 import { areMessages } from "../chats/routes/request.ts"
 import { resume } from "../chats/routes/resume.ts"
@@ -43,7 +43,7 @@ import type { ListChatsOptions } from "../chats/store/listing.ts"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
-import { guarded } from "./shared.ts"
+import { guarded, report } from "./shared.ts"
 import { warnIfUntested } from "./versions.ts"
 
 export { Mainstem } from "../mainstem.ts"
@@ -503,8 +503,8 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
   const chatsOf = (user: string) =>
     createChats(mainstem, { ...settings.chats, prefix: settings.chats.prefix + path`${user}/chats/` })
 
-  async function handler(request: R, ...more: A): Promise<Response> {
-    checkRequest(request)
+  async function respond(request: R, more: A): Promise<Response> {
+    checkRequest(request, incomingOf(more))
     return host.serve(request, async (runs) => {
       const user = userOf(await options.user(request, ...more))
       if (!user) return new Response("Sign in first.", { status: 401 })
@@ -513,6 +513,12 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
       return host.refusalOf?.(request) ?? chatsOf(user).handle(request, runs, own)
     })
   }
+  const handler = (request: R, ...more: A) =>
+    respond(request, more).catch((error: unknown) => {
+      // `getRequestListener` responds with status 500, but logs nothing.
+      if (incomingOf(more)) report(error, settings.chats)
+      throw error
+    })
   const methods = { start: () => host.start(), handOver: () => host.handOver(), chatsOf }
   return Object.defineProperty(Object.assign(handler, methods), "runs", { get: () => host.runs() }) as ChatHandler<R, A>
 }

@@ -244,6 +244,32 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
     await assert.rejects(handler({ headers: {} } as Request), /needs a Request/)
   })
 
+  it("reports the errors that getRequestListener would hide", async (t) => {
+    const site = siteOf(t)
+    const handler = site.add(plain, { user: () => 7 as never }) as (...args: unknown[]) => Promise<Response>
+    for (const incoming of [{ readableDidRead: true }, { readableDidRead: true, rawBody: Buffer.of(1) }, undefined])
+      await assert.rejects(handler(requestOf("ann", [said("Hi")]), { incoming }))
+    assert.equal(site.errors.length, 2)
+    assert.match(site.errors.join(), /before express\.json.*Return the ID as a string/)
+  })
+
+  it("refuses toolApproval of version 6, and passes on the instructions", async (t) => {
+    const [sdk, calls, prompts] = [await copyWith(6), [] as string[], [] as unknown[]]
+    const model = scriptedModel(6, (prompt) => prompts.push(prompt[0]!.content))
+    const tools = { pay: toolOf(() => calls.push("pay"), sdk.ai.jsonSchema) }
+    for (const form of Object.values(forms)) {
+      const site = siteOf(t)
+      const handler = site.add(() => form({ model, tools, toolApproval: () => "user-approval" }, sdk.ai), {}, sdk)
+      await ask(handler, said("pay"))
+      await site.ended()
+      assert.deepEqual(calls, [])
+      assert.match(site.errors.join(), /toolApproval needs version 7/)
+    }
+    const handler = siteOf(t).add(() => ({ model, instructions: "Be brief." }), {}, sdk)
+    await ask(handler, said("Hi"))
+    assert.deepEqual(prompts, ["Be brief."])
+  })
+
   it("fails an answer whose agent is wrong, and runs no tool", async (t) => {
     const settings = { ...plain(), tools: { pay: toolOf(() => assert.fail()) } }
     const mistakes: [unknown, RegExp][] = [

@@ -60,7 +60,18 @@ function isAgent(value: unknown): value is Agent {
   return isFields(value) && value.version === "agent-v1" && isFields(value.settings)
 }
 
+// Before version 7, the AI SDK ignores this option, so the tool would run without an approval.
+function checkApproval({ toolApproval }: Call): void {
+  if (!toolApproval || converter()) return
+  throw new InvalidRequestError(
+    "toolApproval needs version 7 of the AI SDK. Upgrade ai. With version 6, you can set needsApproval in the tool instead.",
+  )
+}
+
 async function streamOptions({ idempotent, call, ...own }: Call, run: ModelRun): Promise<Answer> {
+  checkApproval(own)
+  // Before version 7, `streamText` knows only the other name.
+  if (!converter()) own.system ??= own.instructions
   const prepared = await run.prepare({ ...own, idempotent, stopWhen: own.stopWhen ?? ai.stepCountIs(defaultSteps) })
   const options = { ...(own as { model: ai.LanguageModel }), ...prepared }
   return call ? (call as (options: object) => Answer)(options) : answerOf(ai.streamText(options), prepared.tools)
@@ -79,6 +90,7 @@ async function streamAgent(call: Call, abortSignal: AbortSignal, history: UIMess
     if (own.messages !== messages || own.prompt !== undefined) {
       throw new InvalidRequestError("prepareCall has changed the messages. Change them in prepareStep instead.")
     }
+    checkApproval(own)
     const prepared = await run.prepare({ ...own, idempotent })
     tools = prepared.tools
     return { ...own, ...prepared }
@@ -90,8 +102,12 @@ async function streamAgent(call: Call, abortSignal: AbortSignal, history: UIMess
 }
 
 // Version 7 has replaced the method of the result with a function. A bundler would refuse its name for an earlier one.
+function converter(): typeof ai.toUIMessageStream | undefined {
+  return Reflect.get(ai, "toUIMessageStream")
+}
+
 function answerOf(result: Result, tools: ToolSet): Answer {
-  const convert = Reflect.get(ai, "toUIMessageStream") as typeof ai.toUIMessageStream | undefined
+  const convert = converter()
   if (!convert) return result
   return { toUIMessageStream: (options?: object) => convert({ ...options, stream: result.stream, tools }) }
 }

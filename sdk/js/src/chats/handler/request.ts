@@ -6,7 +6,19 @@ import type { ChatBody } from "../format/request.ts"
 import type { HandleOptions } from "../routes/serve.ts"
 import { defaultBytes } from "./options.ts"
 
-export function checkRequest(request: Request | undefined): void {
+/** The request of `node:http`. */
+type Incoming = { readableDidRead?: boolean; rawBody?: unknown }
+
+/** Returns what `getRequestListener` of @hono/node-server passes in its second argument. */
+export function incomingOf([second]: unknown[]): Incoming | undefined {
+  return (second as { incoming?: Incoming } | null | undefined)?.incoming
+}
+
+export function checkRequest(request: Request | undefined, incoming: Incoming | undefined): void {
+  // `getRequestListener` takes the body from `rawBody`, if a parser has kept it there.
+  if (incoming?.readableDidRead && !incoming.rawBody) {
+    throw new InvalidRequestError("A middleware has read the body. Put the route of the chat before express.json().")
+  }
   if (typeof request?.headers?.get === "function") return
   throw new InvalidRequestError(
     "The handler needs a Request. In Hono, pass c.req.raw. With node:http or Express, wrap the handler in " +
