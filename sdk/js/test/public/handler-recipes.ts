@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import type { TestContext } from "node:test"
 import { experimental_createSteering } from "ai"
-import type { ChatHandler, Steering } from "../../src/adapters/ai-sdk.ts"
+import { type ChatHandler, SharedChat, type Steering } from "../../src/adapters/ai-sdk.ts"
 import { connect } from "./cluster.ts"
 import { languageModel } from "./frameworks.ts"
 import { requestOf, said, scriptedModel, userOf } from "./handler-tools.ts"
@@ -70,6 +70,18 @@ export async function testSummary(run: Run, t: TestContext): Promise<void> {
   assert.ok(prompts.every(({ length }) => length < 200_000))
   const summarised = prompts.filter((prompt) => prompt.includes("Earlier:")).length
   assert.ok(summaries.length >= 2 && summaries.length < summarised, summaries.join(" "))
+  // The summary of a new version has none of the turns that an edit has replaced.
+  const fetch = (...args: Parameters<typeof globalThis.fetch>) => handler(new Request(...args))
+  const chat = new SharedChat({ id: "c", api: "http://localhost/api/chat", headers: { User: user }, fetch })
+  const unsubscribe = chat.subscribe(() => {})
+  t.after(unsubscribe)
+  await until("the history", () => chat.state.messages.length)
+  await until("four turns", () => chat.loadOlder().then(() => chat.state.messages.length >= 8))
+  await chat.edit(chat.state.messages.at(-8)!.id, { text: "x".repeat(45_000) })
+  await until("the prompt", () => prompts.length === 10)
+    .then(unsubscribe)
+    .then(handler.runs.idle)
+  assert.equal(topicsOf(prompts.at(-1)), "topic0,topic1,topic2,topic3,topic4")
   await handler.chatsOf(user).delete("c")
   assert.deepEqual(await all(connect().list(`users/${user}/`)), [])
 }
