@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any
 
-import providers
 import pytest
+from aiohttp import web
 from chats import summary
 from providers import Provider, Step, question
 from test_answer import saying
@@ -83,15 +83,15 @@ async def model_of(framework: str, api: str, url: str, stack: AsyncExitStack) ->
 async def test_framework_reports_a_cut_answer_and_continues_it(
     site: Site, framework: str, api: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    provider, plain = Provider([[Step(says="One"), Step(says="Two")]]), providers._sse
+    provider, plain = Provider([[Step(says="One"), Step(says="Two")]]), web.StreamResponse.write
 
-    def cut(event: Any) -> str:
-        text = plain(event)
+    async def write_cut(response: web.StreamResponse, data: bytes) -> None:
+        text = data.decode()
         for usual, other in {**CUTS, '"completion_tokens": 1': '"completion_tokens": 2'}.items():
             text = text.replace(usual, other) if len(provider.prompts) == 1 else text
-        return text
+        await plain(response, text.encode())
 
-    monkeypatch.setattr(providers, "_sse", cut)
+    monkeypatch.setattr(web.StreamResponse, "write", write_cut)
     async with provider, AsyncExitStack() as stack:
         model = await model_of(framework, api, provider.url, stack)
         runs = site.server(model, format="ai-sdk" if framework == "pydantic-ai" else "parts")
