@@ -172,7 +172,9 @@ class Stage {
     }
     await this.#followers.check(chats, step)
     await idle()
-    assert.deepEqual(this.#errors, [])
+    // Only the first scenario with such an approval gets this warning.
+    const errors = this.#errors.filter((error) => !String(error).includes("an approval that only the browser has"))
+    assert.deepEqual(errors, [])
   }
 
   /** Lets the models end, which would otherwise keep the process alive after a failure. */
