@@ -34,6 +34,9 @@ func (r *release) holding(t *testing.T) []string {
 
 // returned removes the facts that only later programs return.
 func (r *release) returned(t *testing.T, o observation) observation {
+	for _, facts := range o {
+		delete(facts, "extension backend-streams") // No release has it yet, and it needs no feature level.
+	}
 	if r.since(t, "224a57c2") {
 		return o
 	}
