@@ -233,7 +233,7 @@ chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a r
 SOAKS := $(addprefix soak-,e2e promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
 soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
-	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'; exit 1
+	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
