@@ -29,7 +29,8 @@ const (
 
 // Serves reports whether a path belongs to the manual.
 func Serves(path string) bool {
-	return path == "/"+llmsIndex || path == "/"+llmsFull || strings.HasPrefix(path+"/", "/"+folder)
+	const root = "/" + folder
+	return path == "/"+llmsIndex || path == "/"+llmsFull || path == root[:len(root)-1] || strings.HasPrefix(path, root)
 }
 
 // Serve serves the paths that Serves accepts. Browsers get a page as HTML, and other clients as Markdown.

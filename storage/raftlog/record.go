@@ -144,6 +144,7 @@ type recordCodec struct {
 	first   uint64 // of the current write
 	encoded []byte // the records of the current write that fit into its capacity
 	needed  int    // the size of all records of the current write
+	header  [recordHeaderLen]byte
 }
 
 // encodedBytesMax limits the memory that writes reuse for their records. It grows with the largest write.
@@ -178,8 +179,7 @@ func (c *recordCodec) Encode(l *raft.Log, w io.Writer) error {
 	if b, ok := w.(*bytes.Buffer); ok && b.Len() == 0 {
 		c.reserve(b, recordLen(l))
 	}
-	var header [recordHeaderLen]byte
-	for _, part := range [...][]byte{appendRecordHeader(header[:0], c.id, c.first, l), l.Data, l.Extensions} {
+	for _, part := range [...][]byte{appendRecordHeader(c.header[:0], c.id, c.first, l), l.Data, l.Extensions} {
 		if _, err := w.Write(part); err != nil {
 			return err
 		}
