@@ -28,7 +28,7 @@ var headerTooLarge = []byte("HTTP/1.1 431 ")
 
 // Read implements net.Conn. A timeout counts only if no data follows it, because the fast path also has short ones.
 func (c *conn) Read(b []byte) (int, error) {
-	n, err := c.receive(b)
+	n, err := c.TCPConn.Read(b)
 	if n > 0 {
 		c.hasInput.Store(true)
 		c.endedBy.Store(nil)
@@ -62,7 +62,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			observer.HeaderTooLarge(c.TCPConn)
 		}
 	}
-	return c.send(b)
+	return c.TCPConn.Write(b)
 }
 
 // countEnd is called when the connection is closed.

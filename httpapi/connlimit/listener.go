@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -152,8 +151,7 @@ func (c *Listener) admit(tcp *net.TCPConn) *conn {
 	c.awaited = nil
 	c.open++
 	addr := admit.ClientAddr(tcp.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
-	raw, _ := tcp.SyscallConn() // It fails only for a nil connection.
-	admitted := &conn{TCPConn: tcp, raw: raw, listener: c, accepted: time.Now(), state: http.StateClosed, addr: c.conns.open(addr)}
+	admitted := &conn{TCPConn: tcp, listener: c, accepted: time.Now(), state: http.StateClosed, addr: c.conns.open(addr)}
 	c.setState(admitted, http.StateNew)
 	c.mu.Unlock()
 	if replaced != nil {
@@ -271,7 +269,6 @@ func (c *Listener) remove(tracked *conn) {
 // hijacked from net/http.
 type conn struct {
 	*net.TCPConn
-	raw      syscall.RawConn
 	listener *Listener
 	accepted time.Time
 	// rank is the lowest number of held connections that this one has seen while it was held, and 0 while it is replaceable. At
