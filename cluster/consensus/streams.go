@@ -115,10 +115,10 @@ func splitID(address raft.ServerAddress) (id, addr string) {
 }
 
 // ServerAddr implements raft.ServerAddressProvider. The result contains the ID of the member, because
-// raft.NetworkTransport passes only the address to Dial. This node dials itself without an ID.
+// raft.NetworkTransport passes only the address to Dial.
 func (s *streams) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if string(id) == s.nodeID {
-		return raft.ServerAddress(s.local), nil
+		return withID(s.nodeID, s.local), nil
 	}
 	if addr := s.peers.Addr(string(id)); addr != "" {
 		return withID(string(id), addr), nil
@@ -132,7 +132,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, raftDialTimeout))
 	defer cancel()
 	id, addr := splitID(address)
-	c, err := s.peers.DialRaft(ctx, id, addr)
+	c, err := s.connect(ctx, id, addr)
 	if err != nil {
 		return nil, &dialError{addr, err}
 	}
@@ -141,6 +141,17 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 		return nil, net.ErrClosed
 	}
 	return &progressConn{Conn: tracked, member: id, diskTime: s.diskTime}, nil
+}
+
+// connect opens a connection to a member. One to this node stays in the process, because the handshake
+// with a join token refuses a node that reaches itself.
+func (s *streams) connect(ctx context.Context, id, addr string) (net.Conn, error) {
+	if id != s.nodeID {
+		return s.peers.DialRaft(ctx, id, addr)
+	}
+	near, far := net.Pipe()
+	go s.serve(far)
+	return near, nil
 }
 
 // Close closes the dialled connections, so that Raft does not wait for a member that does not respond.
