@@ -22,8 +22,11 @@ import (
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
 const (
 	switchesMax    = 4 // to the connection, to Raft, to the state machine, and back to the connection
-	allocationsMax = 60
+	allocationsMax = 56
 )
+
+// ownAllocationsMax limits the allocations of an append that shares its log entry, without those of the entry.
+const ownAllocationsMax = 8
 
 func TestCostsOfAnAppend(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
@@ -69,6 +72,48 @@ func TestCostsOfAnAppend(t *testing.T) {
 	}
 	check("goroutine switches", switches, switchesMax)
 	check("allocations", allocations, allocationsMax)
+}
+
+// The size of a batch depends on the machine. So each batch may need as much as an append of a single writer.
+func TestCostsOfAnAppendAmongMany(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	n := harness.NewNode(t, harness.Dir(t), "a")
+	n.Start()
+	n.WaitReady()
+	writers := make([]streamConn, 64)
+	for i := range writers {
+		writers[i] = dialFastPath(t, n)
+	}
+	counter := func(name string) float64 {
+		value, err := metric(n, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+	const rounds = 50
+	var own []float64
+	for range 10 {
+		batches := counter("mainstem_batch_commands_count")
+		allocations := counter("go_memstats_mallocs_total")
+		ofScrape := counter("go_memstats_mallocs_total") - allocations
+		for range rounds {
+			for _, c := range writers {
+				c.send("POST", "", `{"text":"Hello"}`)
+			}
+			for _, c := range writers {
+				c.receive()
+			}
+		}
+		allocations = counter("go_memstats_mallocs_total") - allocations - 2*ofScrape
+		batches = counter("mainstem_batch_commands_count") - batches
+		own = append(own, (allocations-batches*allocationsMax)/float64(rounds*len(writers)))
+	}
+	least := slices.Min(own) // Periodic tasks add to some rounds.
+	t.Logf("an append needs %.1f allocations of its own: %.1f", least, own)
+	if least > ownAllocationsMax {
+		t.Errorf("want at most %d", ownAllocationsMax)
+	}
 }
 
 // costsBetweenFsyncs counts what happens between two fsyncs of the log. With a switch, a goroutine starts, wakes up or
@@ -151,11 +196,19 @@ func (c streamConn) append(count int) {
 }
 
 func (c streamConn) request(method, query, body string) *http.Response {
+	c.send(method, query, body)
+	return c.receive()
+}
+
+func (c streamConn) send(method, query, body string) {
 	fmt.Fprintf(c.out, "%s /v1/stream/s%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"+
 		"Content-Length: %d\r\n\r\n%s", method, query, len(body), body)
+}
+
+func (c streamConn) receive() *http.Response {
 	res, err := http.ReadResponse(c.in, nil)
 	if err != nil || res.StatusCode >= http.StatusMultipleChoices {
-		c.t.Fatalf("%s: %+v, %v", method, res, err)
+		c.t.Fatalf("%+v, %v", res, err)
 	}
 	return res
 }
