@@ -1,5 +1,8 @@
 // One attempt at a run, from the opening of its streams to its end. It can also leave the run to another attempt: at a
 // hand-over, for a pause, after a failure of the store, or at once if it only reserves the run.
+//
+// If an append of an attempt fails, the attempt aborts its model. It builds the `end` for the log from its own events
+// only if its own close has succeeded. Otherwise it derives the end from the stream.
 import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
 import { lacksRoom, report, throwToHandler, ttlOf } from "../../adapters/shared.ts"
 import {

@@ -1,5 +1,22 @@
 // Turns a failure of the model into a pause of the run. A framework reports a failure as a chunk with a text for the
 // user, so the error itself must be noted on its way there.
+//
+// After an error of the model that may pass, an attempt can leave its run for `P` seconds:
+//
+// 1. Start no further tool, and store the results of the running ones. Store no other event, and no `error`.
+// 2. Append `{"mainstem":"pause","seconds":P,"spent":S}`, and abort the model.
+// 3. End the heartbeats. Set the lease of the run's stream to the deadline plus `P`, but at most to a day.
+// 4. Set the lease of the lease stream to `P`, with the label `paused=true`. The nodes then close it after the pause.
+//
+// The pauses in a row have 1, 2, 4, 8, 16 and then 30 seconds. Take off a random part of up to a quarter, and round up.
+// `P` is at least the `Retry-After` of the provider. A stored step with text, a file or a tool ends the row.
+//
+// For the first pause of a row, `S` is `P`. For a later one, it is the last `S`, plus the rounded duration of the
+// attempt, plus `P`. If `S` would exceed the limit of the application, the run fails with the error of the model. It
+// also fails if `P` exceeds an hour, or half the TTL of its stream or its log.
+//
+// A server of 0.3.0 continues a paused run with the cause `lost`, and counts the pause as a crash. The next attempt
+// sets the lease of the run's stream to the deadline again.
 import { gateway, type LanguageModel, type UIMessageChunk } from "ai"
 import { noop, readableOf, valuesOf } from "../../streams.ts"
 import type { Puller } from "../../writer.ts"

@@ -1,5 +1,18 @@
 // The attempts that one server runs at a time. It limits their number, lets the suspects of crashes take turns, and
 // marks the attempts whose crash another run can have caused.
+//
+// A crash takes all attempts of a process, although only one of them may be its cause. Four rules separate them:
+//
+// - If a run has lost its last `k` attempts, its next lease is `1 + r × (k − 1)` times as long, where `r` is a random
+//   number from 0 to 1. Round it up to whole seconds. It is at most half the deadline, but at least the usual lease.
+// - An attempt whose loss would reach the limit creates its lease stream with the label `shared=true`. It loses this
+//   label while it is the only attempt at work in its process. Store each change of the label before the model of a new
+//   attempt starts.
+// - A run at its limit gets a further attempt if its lost lease stream has this label, or if its last attempt was a
+//   further one and was not lost. This ends when one of the counts is three above the limit.
+// - Further attempts take turns: a server runs only one at a time, and checks this before the election. It renews the
+//   deadline of the runs that wait. On a server that follows the folder, a run that has lost its last three attempts
+//   also needs this turn, but only until its first periodic check.
 import type { NextAttempt } from "../format/tally.ts"
 import type { Lease } from "./leases.ts"
 

@@ -1,6 +1,10 @@
 // The order in which one attempt stores its steps. A tool starts only when the store has its call, and the next step
 // begins only when the store has the result. A generator waits by itself, because its next event is pulled only then. A
 // framework runs ahead of its events, so prepare.ts lets its tools wait here.
+//
+// After an outage, an append can succeed although the lease has ended. So if the last heartbeat of the lease stream is
+// older than its lease, send one before a tool or a step starts. An attempt that leaves between `started` and the first
+// start of this tool appends `held` again.
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Delivery } from "../../adapters/delivery.ts"
 import { hasEffect } from "../../adapters/effects.ts"

@@ -1,4 +1,23 @@
-// How a server takes a run whose lease stream is closed. docs/chat-format.md has the sequence.
+// How a server takes a run whose lease stream is closed. docs/chat-format.md has the records.
+//
+// For a closed stream `KEY.N`, a server takes these steps:
+//
+// 1. Read this stream, and the stream of the run. If the run's stream is closed or missing, add its end to the log, and
+//    go to step 6. Also go there if the run's stream has another `key`, or an attempt above `N`.
+// 2. Wait until this server has room for the run. Then create `KEY.N+1` with `If-None-Match: *`. Only one server
+//    succeeds, and the others go to step 6.
+// 3. If the log has the run neither as running nor as waiting, close the run's stream with the will and the reason
+//    `lease_expired`.
+// 4. If the run has reached its limit of attempts and still needs a model, close its stream as `failed`, with an
+//    `error` event.
+// 5. Otherwise append the `attempt` message with `If-Match` and the label `attempt=N+1`. After status 412, read the new
+//    messages. Then repeat from step 4, unless the run has ended or has a higher attempt. After `STREAM_REPLACED`, a
+//    stream with the same `key` is a copy. Close it as in step 3.
+// 6. Delete `KEY.N`. If you have created `KEY.N+1` but have not appended an attempt, delete it too.
+//
+// A server checks each closed or paused lease stream that remains, at intervals of half its own `take_within`. It takes
+// step 1 for it, also without room, and deletes `KEY.N` if `KEY.N+1` exists. A full server then renews the deadline of
+// a run that needs a server, unless this run is a reservation.
 import type { UIMessageChunk } from "ai"
 import { lacksRoom, report, unlessRefused } from "../../adapters/shared.ts"
 import { ClosedError, ConflictError, errorOf, GoneError, ignore, isBlocked, NotFoundError } from "../../errors.ts"

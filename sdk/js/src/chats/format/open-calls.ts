@@ -1,4 +1,10 @@
-// What the end of a run says about its calls without a result. docs/chat-format.md has the rules, in "Tools at a stop".
+// What the end of a run says about its calls without a result. docs/chat-format.md has the texts, in "Tools at a stop".
+//
+// The writer of a stopped run adds its end at once, with the field `running` if a tool goes on. It waits up to 5 s for
+// the results, and then replaces this `end` with one that has them, and lacks the field. A client that takes the `end`
+// from a stopped stream sets the field if a call can have started, and has no result. Before you add a run after an
+// `end` with this field, wait up to 6 s for its replacement. Both rules also hold if up to 16 `message` entries, and no
+// `branch`, have followed the `end`. The writer then adds these entries again after the new `end`.
 import type { UIMessageChunk } from "ai"
 import { typeOf } from "./fields.ts"
 import { endedCallOf } from "./progress.ts"

@@ -1,4 +1,28 @@
 // What the next attempt of a run keeps. sdk/attempt-cases.json has these rules as data.
+//
+// The copy after the record "attempt" ends with the last event of one of these kinds:
+//
+// - `start` or `reset-step`;
+// - a whole tool call, its final result, or its approval request or response. A call with `providerExecuted` does not
+//   count. Of a held call, only `tool-output-available` counts;
+// - a `finish-step` that another event follows;
+// - the message `{"mainstem":"saved"}` or `started`, or the last kept event of the previous attempt;
+// - `finish`, `error` or `abort`.
+//
+// In the last case, the attempt calls no model, and only ends the run. It does the same if a request for approval is
+// waiting. In AG-UI, the corresponding events are `RUN_STARTED`, `TOOL_CALL_END`, `TOOL_CALL_RESULT`, `RUN_FINISHED`
+// and `RUN_ERROR`.
+//
+// The copy has the joined form that the events have in an `end`. It omits preliminary results and calls whose input is
+// incomplete, and it ends each open text. A job that starts again from its beginning keeps only the results of the
+// calls in the message that it continues.
+//
+// An attempt begins with the record "retry" and no copy if it has nothing to discard:
+//
+// - The last message of the stream is the `pause`.
+// - The kept events have no open text and no open call.
+// - At most one `finish-step` or `start-step` follows them, apart from `message-metadata` and transient events. After a
+//   `start-step`, the attempt omits its own first one.
 import type { UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { typeOf } from "./fields.ts"

@@ -1,4 +1,47 @@
-// Decides where the messages of a request belong. docs/chat-format.md has the rules.
+// Decides where the messages of a request belong. sdk/chat-scenarios.json has these rules as data.
+//
+// A request has the messages that its tab knows, and the chat may have changed since. Three terms describe how they
+// differ:
+//
+// - The "match" is the last message of the request that the chat has, in any branch. Two messages match if their IDs
+//   and roles are equal. User messages must also have equal parts, except for the last message of the request.
+// - The "later" messages are those of the current branch that the branch of the match lacks.
+// - A tab is "stale" if it has not shown the last later message. The field `seen` of the request has the IDs of the
+//   last messages that the tab has shown.
+//
+// The last message of the request decides on the change.
+//
+// It is a new user message. If `seen` has the last later message, the user has removed the later messages on purpose,
+// so start a branch after the match. Otherwise add the message to the current branch. Before you add it, move the
+// waiting messages to the branch.
+//
+// It is a user message that the chat has. A request is "plain" if it has neither `messageId` nor the trigger
+// `regenerate-message`. The first of these rules that applies decides:
+//
+// 1. If the request is plain and the stored message is `revised`, the request is late. Change nothing.
+// 2. If the parts differ from the stored ones, the request is an edit. Start a branch before the match.
+// 3. If the request is plain, it is also late if a later message is a `message` entry, or if a run has `steered` the
+//    message. Change nothing.
+// 4. Otherwise start a branch after the match.
+//
+// It is an answer. If this answer is the last message of the chat, add its `results`, and continue it.
+//
+// Refuse the following requests, and change nothing:
+//
+// - an edit or a regeneration from a stale tab;
+// - a regeneration without `seen` and `messageId`, if there are later user messages;
+// - an answer that is deleted, or has later messages, or has fewer parts than the stored one;
+// - an approval that the stored answer does not show as requested, with the same ID.
+//
+// If the browser owns the context, also add the messages of the request between the match and the last one. Omit system
+// messages, and omit an answer if its user message would not precede it. If the tab has more of a stopped or lost
+// answer than the log has, add the tab's version with `replaces`. If the log lacks the last answer of the tab, add this
+// answer with its approvals, and carry them out. The log cannot tell whether such a chat was deleted, has expired, was
+// never stored, or comes from another database.
+//
+// If the server owns the context, a browser can add only user messages, approvals, and the results of its own tools.
+// The application can name these tools. Otherwise they are the tools whose calls a finished run could have run, and has
+// left open. Refuse an answer that has any other result.
 import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
 import type { Step } from "../format/entries.ts"

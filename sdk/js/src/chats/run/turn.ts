@@ -1,4 +1,9 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
+//
+// If the chat is deleted during a request, the request must not bring it back. Refuse a request whose log has vanished
+// since you last tried to append to it. If a run has created the log and then finds that its own stream was deleted,
+// delete this log. Any other run whose stream is gone reads the log before it sends its `end`, so that no text of a
+// deleted chat reaches the nodes.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
@@ -360,6 +365,21 @@ export class Turn {
   }
 
   // Returns no result if the user message has nothing to wait for.
+  //
+  // A request first waits two seconds for each earlier waiting message, so that the requests of those messages can go
+  // first.
+  //
+  // A message with `asks: "steer"` must not deny an approval that its sender could not see. So it stays in `waiting` if
+  // its entry precedes the `end` that is the `head`, and if the last message has a request for approval. Its request
+  // removes the item's `run`, and ends without events. The history then has it in `waiting`, although no run is in
+  // progress. The run of the approval passes it to its model. A later user message takes it along, and does not wait
+  // two seconds for it.
+  //
+  // An approval also waits for the end of the run, but gets no entry meanwhile.
+  //
+  // A waiting run can end before its turn, for example if its job finds no worker. Suppose that no run is in progress,
+  // and that the first item of `waiting` with `asks` has a `run` whose stream is closed or missing. Any client can then
+  // move this message and those before it to the branch, and add this run with its end.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
     const message = this.request.messages.at(-1)!
     const isIdle = await this.chat.runs.end(log)

@@ -1,6 +1,16 @@
 // The messages for a model. With the context of the store, these are the system notes at the start of the chat, and a
 // window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
 // limit, and then drops a third at once. With the context of the browser, only `loadOlder` adds messages.
+//
+// A model gets at most N user messages with their answers from the log, by default 50. Let M be N − ⌈N/3⌉ + 1, which is
+// 34 by default. If the branch has more than N user messages, choose the start of the model's messages as follows:
+//
+// 1. Find the last `window` in the branch. If starting there gives between M and N user messages, start there. The
+//    beginning of the prompt then stays the same.
+// 2. Otherwise take the last M user messages.
+//
+// With a limit in bytes, also choose a start if the branch exceeds it. Consider only the last turns that fit, but at
+// least one. Lower M to the number of turns that reach two thirds of the limit.
 import type { UIMessage } from "ai"
 import { report } from "../../adapters/shared.ts"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"

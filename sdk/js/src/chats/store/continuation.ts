@@ -1,5 +1,20 @@
 // Prepares an incomplete answer for a run that continues it. Its last end gives way to one that has only the finished
-// steps. docs/chat-format.md has the rules, in "Continue an answer".
+// steps. docs/chat-format.md has the entries, in "Continue an answer".
+//
+// The second `end` has no `afterError`, and these events:
+//
+// 1. A `start`, and what an attempt would keep if the run had no `finish`, `error` and `abort`. Take them from the
+//    first `end` with its `afterError`, where a call counts as held if its error says that it was not started. Take
+//    them from the stream of the run if this keeps more, for example a saved text.
+// 2. Each `steering-message` that these events lack.
+// 3. `tool-output-denied` for each denied call without a result, and its error for each other call that has no result
+//    and waits for no approval. So no decision is carried out twice.
+//
+// After the finish reason `length`, all events of the first `end` take the place of items 1 and 2, and no open call has
+// started. Until the answer has further content, its model also gets a last user message that asks it to go on.
+//
+// A model does not get a continued answer that has no parts. While the new run is in progress, the answer has no
+// outcome. A reader of version 0.3.0 shows the earlier outcome until then.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { hasEffect } from "../../adapters/effects.ts"
 import { ignore, NotFoundError } from "../../errors.ts"

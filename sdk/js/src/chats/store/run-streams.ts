@@ -1,5 +1,17 @@
 // The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The
 // request that closes it states the outcome in a label, and the first close decides.
+//
+// If the tab has chosen the ID of the run, three cases differ from a normal run:
+//
+// - The stream is stopped, and has no label `request`. A stop has overtaken the request. Add the messages with a run
+//   that ends as `stopped`, and start no model. If another run is in progress, leave it alone, and add the user message
+//   as a `waiting` entry.
+// - Another request has created the stream. Respond with the events of this stream, and change nothing.
+// - The stream is yours, but the log already has the run. The first stream of the run has expired. Write the events of
+//   its `end` to the new stream, and change nothing else.
+//
+// If you refuse the request, write the refusal to the stream as an `error` event. If you cannot append the request to
+// the log, delete the stream, so that a repetition can start again.
 import { lacksRoom, unlessRefused } from "../../adapters/shared.ts"
 import {
   ClosedError,
@@ -76,6 +88,8 @@ export class RunStreams {
    * Lets a stream last as long as the log that has no room for its end. An answer that must expire counts as failed.
    */
   async keep(id: string, logName: string): Promise<void> {
+    // Readers derive the end from the stream, until a later change can store it. If the nodes refuse the TTL too, the
+    // label `outcome` changes from `finished` to `failed`.
     const mainstem = this.#mainstem
     const name = this.nameOf(id)
     const log = await mainstem.fetch(mainstem.url(logName), { method: "HEAD" })

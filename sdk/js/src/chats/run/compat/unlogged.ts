@@ -1,6 +1,10 @@
 // The run of a request that does not name it, and can therefore be answered without the log: the retries after an
 // outage, and the late entry into the log. Programs for 0.2.0 and earlier need it, because they have no hook. create.ts
 // chooses it in place of a `Run`. This file gets corrections, but no features.
+//
+// If the nodes do not respond within a second, the model can start before the log has its run. It must not do so if it
+// gets an approval, or messages from the log. The run then tries to enter the log again each second, and after the
+// model has ended, it adds what the log still lacks. It gives up if the nodes refuse it with `FOLDER_BLOCKED`.
 import { lacksRoom, report } from "../../../adapters/shared.ts"
 import { UnavailableError, WrongUrlError } from "../../../errors.ts"
 import { noop, sleep, within } from "../../../streams.ts"

@@ -2,6 +2,8 @@
 next step.
 
 An attempt that has been replaced cannot store its next call, so it starts no further tool.
+
+If a tool is to get its denial, its call is held before the denial, and `saved` is appended before the tool starts.
 """
 
 import asyncio

@@ -1,4 +1,13 @@
-"""The interrupts of AG-UI. A run ends with what it needs from the user, and the next request has the responses."""
+"""The interrupts of AG-UI. A run ends with what it needs from the user, and the next request has the responses.
+
+A request with `resume` waits for the end of a running answer. It needs a usable entry for each open interrupt. An entry
+is usable if it is cancelled. It is also usable if it is resolved, has not expired, and has the fields that
+`responseSchema` requires. Refuse the request in these cases:
+
+- An open interrupt has no usable entry.
+- The request has neither an entry for an open interrupt nor a new user message.
+- The request has both an approval and a new user message.
+"""
 
 from contextlib import suppress
 from datetime import datetime, timezone

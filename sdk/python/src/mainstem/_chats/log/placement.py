@@ -1,4 +1,4 @@
-"""Decides where the messages of a request belong. docs/chat-format.md has the rules."""
+"""Decides where the messages of a request belong. sdk/js/src/chats/log/placement.ts has the rules."""
 
 from dataclasses import dataclass, field
 from typing import Literal
