@@ -23,9 +23,7 @@ export interface ConnectionOptions {
    * and adapters, use an address that has no cache in front of it.
    *
    * The client sends all requests to one node. It changes to the next node if a request fails, or if the
-   * node sends nothing for 15 seconds (45 seconds during a live read). `fetch` does not report the progress
-   * of an upload, so the client allows one more second for each 50 KB of a request. When it repeats the
-   * request, it allows five seconds for each 50 KB.
+   * node sends nothing for 15 seconds (45 seconds during a live read). A large request gets more time.
    */
   url: string | URL | readonly (string | URL)[]
   /**
@@ -87,8 +85,8 @@ export interface ConnectionOptions {
    * - **Multiplexed reads.** The live reads of a client [use one request](http-api.md#follow-many-streams).
    *
    * Your own `fetch` might add the cookie of the user for whom it is called. A batch would then send the
-   * messages of several users with the cookie of one. This is why the client does not batch appends with
-   * your own `fetch`, unless you set this option to `true`.
+   * messages of several users with the cookie of one. Set this option to `true` only if your `fetch` does not
+   * do so.
    *
    * @defaultValue `true`. For appends, the default is `false` if you have set `fetch`.
    */
@@ -178,6 +176,7 @@ export class Connection {
     let bearer = init.keepsToken || typeof token === "string" ? credentials?.last : undefined
     let rejected: Token | undefined
     // `fetch` hides progress. Repeated uploads that break count as moving, together for the time of a very slow link.
+    // A request gets one more second for each 50 KB, and its repetition five seconds for each 50 KB.
     let movingMsMax = uploadMs(init.body, 1)
     for (let failures = 0, firstFailure = 0, refreshed = false; ;) {
       init.signal?.throwIfAborted()

@@ -15,12 +15,14 @@ const oneWord = /^\s*[!-~]+\s*$/
 const keyOrJwt = /^\s*(ms_|eyJ)/
 
 /**
- * Provides the token of each request. docs/javascript.md states these rules:
+ * Provides the token of each request. It follows these rules:
  *
  * 1. A result of the function is used for `tokenSeconds`, or until the nodes reject it.
  * 2. A result is a token if it is one word. After an API key or a JWT, it must be one of these too.
  * 3. An `AuthenticationError` ends the session. After each other failure, the last token stays in use.
  * 4. After two new tokens that were also forbidden, status 403 causes a call at most every 5 s.
+ * 5. Without a valid token, the client tries for `retrySeconds` after a `TypeError` or an `UnavailableError`. After
+ *    other errors, it gives up within five seconds.
  */
 export class Credentials {
   /** The last token, unless the session has ended. */

@@ -59,13 +59,9 @@ export interface DeleteOptions extends Abortable {
    */
   dryRun?: boolean
   /**
-   * Suppose a user deletes their account just as an answer starts. The request that creates the stream of
-   * this answer can arrive after the deletion, and the stream then remains. With `blockSeconds`, the nodes
-   * [refuse new streams](http-api.md#block-a-folder) in the folder for this time, which is at most seven
-   * days. Such a request gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
-   *
-   * An erase without a block catches most of these streams, but not all. It waits for the streams that this
-   * client is creating, and looks for new streams once more after half a second.
+   * Without a block, a request that is on its way can create a stream after the deletion. With `blockSeconds`,
+   * the nodes [refuse new streams](http-api.md#block-a-folder) in the folder for this time, which is at most
+   * seven days. Such a request gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
    *
    * @defaultValue no block.
    */
@@ -220,6 +216,8 @@ export class Mainstem extends Reader {
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
     if (!options.erase || options.dryRun || options.blockSeconds !== undefined)
       return this.#deletePrefix(prefix, options)
+    // An erase without a block catches most late streams, but not all. It waits for the streams that this client is
+    // creating, and looks for new streams once more after half a second.
     const creations = [...this.#creations].filter(([, name]) => name.startsWith(escapeName(prefix)))
     await within(times.patienceMs, Promise.allSettled(creations.map(([created]) => created)))
     const first = await this.#deletePrefix(prefix, options)
@@ -286,8 +284,7 @@ export class Mainstem extends Reader {
    * await mainstem.consume("mailer", "orders/*", (order, { key }) => show([key, order]))
    * ```
    *
-   * If the handler throws, its stream pauses and then continues with the same message. The other streams go on.
-   * If several processes use the same name, one works at a time.
+   * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), it gets the same message again.
    *
    * The call returns after `signal` is aborted, and outlasts each outage. It throws if the token is refused, if
    * the subscription exists with another pattern, type or `wakeOn`, or if the subscription is deleted.

@@ -104,18 +104,13 @@ export type GenerateAnswer<M extends UIMessage = UIMessage> = (
  *   streamText({ model, abortSignal, messages: await convertToModelMessages(messages) })
  * ```
  *
- * The adapter [selects and repairs the messages](chat-behaviour.md#what-a-model-gets). A tool call without
- * a result gets an error, which says that its outcome is unknown or that it has not started.
- * Earlier steps that
- * have only reasoning are omitted. A step that a stop has cut loses its references to the provider's
- * response, which the provider has not stored.
+ * The adapter [selects and repairs the messages](chat-behaviour.md#what-a-model-gets).
  *
  * If a tool has `toModelOutput`, call `convertToModelMessages(messages, { tools })` or
  * [`run.prepare`](#runprepare). Without the tools, later turns get an image from this tool as text.
  *
  * If your server has stored system messages, `streamText` refuses them unless you pass
- * `allowSystemInMessages: true`. If you do not want this option, put your text into `instructions`
- * instead.
+ * `allowSystemInMessages: true`.
  */
 export type GenerateRun<M extends UIMessage = UIMessage, D = unknown> = (
   abortSignal: AbortSignal,
@@ -131,12 +126,8 @@ export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, 
 
 interface RunsRoutes<M extends UIMessage, D> {
   /**
-   * Responds to each request of a browser, like [`chats.handle`](#chatshandle). It takes the same options,
-   * and also `prefix`.
-   *
-   * ```ts
-   * await runs.handle(request, { prefix: path`users/${user}/chats/`, data: { user } })
-   * ```
+   * Responds to each request of a browser, like [`chats.handle`](#chatshandle). It takes the same options, and
+   * also `prefix`.
    */
   handle(this: void, request: Request, options: RunsHandleOptions<M, D>): Promise<Response>
 }
@@ -144,9 +135,8 @@ interface RunsRoutes<M extends UIMessage, D> {
 interface RunsHandleOptions<M extends UIMessage, D> extends HandleOptions<M, D> {
   /**
    * The folder of the chats that this request can read and change, with a slash at its end. It replaces the
-   * `prefix` of the chats that you have passed to `createRuns`, which covers all users. Without it,
-   * `runs.handle` throws an `InvalidRequestError`. If all your users share their chats, pass the same folder
-   * for each of them.
+   * `prefix` of the chats that you have passed to `createRuns`, which covers all users. If all your users share
+   * their chats, pass the same folder for each of them.
    */
   prefix: string
 }
@@ -325,12 +315,6 @@ export interface Chats {
   /**
    * Makes another branch the current one, in all tabs. It takes an ID from `chats.branches` or from
    * `versions`. While an answer is running, it throws a `ConflictError`.
-   *
-   * ```ts
-   * const { versions } = await chats.history(id)
-   * const oldest = versions?.[messageId]?.branches[0]
-   * if (oldest) await chats.openBranch(id, oldest)
-   * ```
    */
   openBranch: (chatId: string, branchId: string) => Promise<void>
   /**
@@ -351,21 +335,13 @@ export interface Chats {
    * Stores a file in a chat, and returns a part that you can put into a message. If no message refers to the
    * file, it expires, but not before a day has passed.
    *
-   * ```ts
-   * const part = await chats.addFile(id, new File(["a,b"], "a.csv", { type: "text/csv" }))
-   * await chats.addMessages(id, [{ id: messageId, role: "assistant", parts: [part] }])
-   * ```
+   * [The guide](guides/attachments.md#use-files-on-the-server) has an example with `readFile` and
+   * `inlineFiles`.
    */
   addFile: (chatId: string, file: Blob) => Promise<FileUIPart>
   /**
    * The file parts in the result of `chats.history` have only a reference as their `url`. This method
    * returns the file for such a reference as a `Blob`, or `undefined` if the chat lacks it.
-   *
-   * ```ts
-   * for (const part of messages.flatMap(({ parts }) => parts)) {
-   *   if (part.type === "file") show(await chats.readFile(id, part.url))
-   * }
-   * ```
    */
   readFile: (chatId: string, url: string) => Promise<Blob | undefined>
   /**
@@ -373,10 +349,6 @@ export interface Chats {
    * [`maxContextFileBytes`](#maxcontextfilebytes). Use it before you pass a history to a model yourself. It
    * also omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). The messages that
    * `generate` gets already have their files.
-   *
-   * ```ts
-   * const whole = await chats.inlineFiles(id, (await chats.history(id)).messages)
-   * ```
    */
   inlineFiles: <M extends UIMessage>(chatId: string, messages: M[]) => Promise<M[]>
   /**
@@ -478,11 +450,10 @@ interface Linked {
  *
  * At SIGTERM or SIGINT, the handler first [hands over](#runshandover) its runs. The listeners of your server or
  * of Next.js get the signal after that, and can finish their requests as usual. Without a listener, the process
- * exits. A second SIGINT ends the wait. In Bun and Deno, listeners get the signal at once, so let yours await
- * `handler.handOver()`.
+ * exits. In Bun and Deno, listeners get the signal at once, so let yours await `handler.handOver()`.
  *
- * All bundles of a process share the runs of one folder. With `NODE_ENV=development`, a reloaded module
- * replaces the handler, but a change of the option `runs` needs a restart.
+ * With `NODE_ENV=development`, a reloaded module replaces the handler, but a change of the option `runs` needs
+ * a restart.
  *
  * For your own loop or your own routes, use [`createChats`](#createchats) and [`createRuns`](#createruns).
  */
@@ -529,16 +500,13 @@ export function createChatHandler<T extends ToolSet = ToolSet, R extends Request
  * `history`, and such a run never starts while the nodes are down.
  *
  * `runs.handle` and all later attempts use the client and the options of these chats. The token of this
- * client therefore needs the rights for the chats of all users. If it lacks them for a chat, the server
- * cannot continue that run, and reports each try to `onError`.
+ * client therefore needs the rights for the chats of all users.
  *
  * You can also pass `runs` to `chats.handle`, `chats.answer` or `chats.start` in place of your function.
- * The first attempt then uses the client and the options of those chats. Both objects can come from
- * different bundles of your application, if these have the same version of the package.
+ * The first attempt then uses the client and the options of those chats.
  *
  * Do not wrap `runs` in a function of your own, such as `(...args) => runs(...args)`. Such a function
- * answers, but no other server can continue its answers. `onError` of the runs' chats gets an error at the
- * first one. Put your code into `generate` instead.
+ * answers, but no other server can continue its answers. Put your code into `generate` instead.
  */
 export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   chats: Chats,

@@ -1,4 +1,6 @@
 // The entry point for Mastra.
+//
+// Each topic of an agent is a stream, and an event has the index of its message. The agents therefore need no cache.
 import {
   type Event,
   type EventCallback,
@@ -89,9 +91,6 @@ const endTypes = new Set(["finish", "error", "abort", "suspended"])
  * A `PubSub` of Mastra for durable agents. It takes `others` and the
  * [options of all adapters](#options-of-all-adapters), except `waitUntil`. If Mastra recovers your runs
  * after a crash, set `leaseSeconds: 0`, so that their streams stay open.
- *
- * Each topic of an agent is a stream, and an event has the index of its message. The agents therefore need
- * no cache, so set `cache: false`.
  */
 export class MainstemPubSub extends PubSub {
   readonly #mainstem: Mainstem

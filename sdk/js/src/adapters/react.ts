@@ -35,8 +35,6 @@ const loading: ChatListState = { chats: undefined, hasMore: false, error: undefi
  *
  * The hook sends only the new message, and the model gets the others from the history, whatever the option
  * `context` of your server is.
- * [Update servers with version 0.2.0](older-interfaces.md#servers-and-tabs-with-version-020) before you
- * deploy the hook.
  */
 export function useSharedChat<M extends UIMessage = UIMessage>(
   options: SharedChatOptions<M>,

@@ -1,4 +1,8 @@
 // Stores one answer in the background. A stop of its stream aborts the signal that the model has.
+//
+// A stop that arrives at the server that runs the model takes effect without the nodes. A stop at another server goes
+// through the nodes, and reaches the model within half a second, also while the model is silent. Once storing an answer
+// has failed, such a stop works only with the adapter for the Vercel AI SDK.
 import { ClosedError, ConflictError, isBlocked, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"

@@ -1,4 +1,7 @@
 // The entry point for programs that use the interface of resumable-stream.
+//
+// The adapter replaces the whole context, and not only its publisher and subscriber, because that package keeps the
+// text only in the memory of the writer.
 import { ConflictError, MainstemError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
@@ -80,9 +83,6 @@ const isAbort = (message: Message) => typeof message === "string" && message.sta
 /**
  * Returns a context with the four methods of the package `resumable-stream`, and with `stopStream`. It
  * takes the [options of all adapters](#options-of-all-adapters).
- *
- * The adapter replaces the whole context, and not only its publisher and subscriber, because that package
- * keeps the text only in the memory of the writer.
  */
 export function createResumableStreamContext(
   mainstem: Mainstem,

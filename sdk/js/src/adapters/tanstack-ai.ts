@@ -1,4 +1,7 @@
 // The entry point for TanStack AI.
+//
+// Each run is a stream. An offset consists of the ID of the run and the index of a message, because a reconnection can
+// have only the offset.
 import { EventType, resolveResumeRunId, RUN_CANCEL_REASON, type StreamChunk, type StreamDurability } from "@tanstack/ai"
 import { ClosedError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
@@ -53,9 +56,6 @@ const stopChunk = runError(stoppedText, "aborted")
 /**
  * Returns the durability adapter for one request. The second argument is the request, or an object with a
  * `runId` and an optional `offset`. The third has the [options](#options-of-all-adapters).
- *
- * Each run is a stream. An offset consists of the ID of the run and the index of a message, because a
- * reconnection can have only the offset.
  *
  * Call `stop` of the result in the route that the client has as its `cancelUrl`:
  *

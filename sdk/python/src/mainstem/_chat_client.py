@@ -72,11 +72,7 @@ class Chats:
     three can share them.
 
     If no node is reachable, a method raises an error after five seconds, or returns a response with status 503. If
-    you have set `retry_seconds` on the client, it tries for that time instead. `write` and `follow` do not have the
-    limit of five seconds. Neither does a run that reads its files or older messages.
-
-    With [`Runs`](#runs-that-continue), no request of a run has this limit. Only the sender can still get status 503,
-    before its message is stored: the hook after five seconds, because it asks again, and other clients after 25.
+    you have set `retry_seconds` on the client, it tries for that time instead.
 
     Args:
         context: Where the model gets the earlier messages of the chat. With `"store"`, they come from the stored
@@ -205,8 +201,6 @@ class Chats:
         The response has the ID of the answer in its header `Mainstem-Answer`. An invalid body, a conflict and a
         failure of the store get [a status, a reason and a text](chat-routes.md#refusals).
 
-        The sender gets each event at once, [before it is stored](chat-behaviour.md#when-tokens-are-stored).
-
         Args:
             model: The [function that yields the answer](#models). Pass a [`Runs`](#runs-that-continue) object in its
                 place if the answer must survive this server. You must pass either `model` or `job`.
@@ -221,16 +215,12 @@ class Chats:
                 [older interface for jobs](older-interfaces.md#jobs). It gets the name of the chat and the ID of the
                 answer. `answer` calls it once, and only if the chat has accepted the message.
 
-                If the function raises an exception, the answer ends as `failed`. If the request was an approval and
-                no worker has seen it, the user can approve again.
+                If the function raises an exception, the answer ends as `failed`.
             format: [What the model yields](#formats). `None` means `"text"`, unless you pass a `Runs` object that
                 has a format.
             overlap: What a [message during an answer](chat-behaviour.md#a-message-during-an-answer) does: it stops
                 this answer, waits for its end, or steers it. To be steered, your model must call
                 [`run.steering()`](#modelrunsteering).
-
-                The response to a queued message sends its headers at once. It then sends a comment every three
-                seconds, so that proxies keep the connection open.
             data: A JSON value of at most 16 KiB, which the model gets as `run.data`. A browser cannot set it, so use
                 it for what the model must trust, such as the ID of the user.
 
@@ -269,10 +259,9 @@ class Chats:
         ```
 
         The first argument is the name of the chat, or a folder. The package adds the parameter `id` of the route to
-        a folder. The framework decodes the path first, so this parameter must match each character that your IDs
-        have. `{id:path}` and `<path:id>` also match slashes, but no line breaks. The examples for
-        [FastAPI](guides/fastapi.md#write-the-server) and [Django](guides/jobs.md) match all characters. In Flask,
-        use a converter with `regex = "(?s:.+)"` and `part_isolating = False`.
+        a folder. This parameter must match each character that your IDs have. `{id:path}` and `<path:id>` match all
+        except line breaks. For these too, use a converter with `regex = "(?s:.+)"`, as
+        [the guide](guides/fastapi.md#write-the-server) does. In Flask, it also needs `part_isolating = False`.
         """
         return await self._respond(request, lambda plain: self._serve(chat, plain))
 
@@ -367,10 +356,7 @@ class Chats:
 
         Put this part into a message, because a file without a message expires.
 
-        ```python
-        part = await chats.add_file(name, b"a,b", "text/csv", filename="report.csv")
-        await chats.add_messages(name, [{"role": "assistant", "parts": [part]}])
-        ```
+        [The guide](guides/attachments.md#use-files-on-the-server) has an example with `read_file` and `inline_files`.
 
         Args:
             filename: The name that the part shows to the user.
@@ -382,12 +368,7 @@ class Chats:
         return {"type": "file", "mediaType": media_type_of(media_type), **name, "url": url}
 
     async def read_file(self, chat: str, url: str) -> StoredFile | None:
-        """Returns the file to which the `url` of a part refers, or `None` if the chat does not have it.
-
-        ```python
-        file = await chats.read_file(name, part["url"])
-        ```
-        """
+        """Returns the file to which the `url` of a part refers, or `None` if the chat does not have it."""
         return await impatiently(self._chat(chat).files.read(url))
 
     async def inline_files(self, chat: str, messages: Sequence[object]) -> list[dict[str, Any]]:
@@ -396,10 +377,6 @@ class Chats:
         The messages of `history` contain only references to their files. The limit `max_context_file_bytes` applies,
         and the result omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). Call it before you
         convert a history yourself.
-
-        ```python
-        messages = await chats.inline_files(name, history.messages)
-        ```
         """
         return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
 
@@ -555,21 +532,13 @@ class Chats:
     ) -> str:
         """Runs the model in a worker.
 
-        Pass the two values that `job` has received, and the model as `source`. Each call is an *attempt*, and
-        replaces all earlier attempts for this answer.
-
-        ```python
-        @celery.task
-        def write_answer(name, answer_id):
-            return chats.write(name, answer_id, model, is_last=True)
-        ```
+        Pass the two values that `job` has received, and the model as `source`, as in
+        [this task](older-interfaces.md#jobs). Each call is an *attempt*, and replaces all earlier attempts for this
+        answer.
 
         The result is the [outcome of the answer](chat-behaviour.md#how-an-answer-ends). It is `"replaced"` if
         another attempt has taken over, or if a running answer has taken the message by steering. If the model raises
         an exception, `write` raises it too.
-
-        If the message is [queued](older-interfaces.md#queue-messages-during-an-answer) behind an answer that needs a
-        retry, `write` can raise `UnavailableError` to free its worker.
 
         `source` can also be the values themselves, [as in version 0.2.0](older-interfaces.md#jobs-from-version-020).
 
@@ -578,17 +547,12 @@ class Chats:
         Args:
             is_last: Whether this is the last attempt that your queue will make. With `True`, an exception ends the
                 answer as `failed`. With `False`, the answer stays open and waits for the next attempt.
-
-                ```python
-                is_last = task.request.retries == task.max_retries
-                chats.write(name, answer_id, model, is_last=is_last)
-                ```
             continues: With `True`, an attempt keeps the finished steps of the earlier ones, as in
                 [a run that continues](#tools-in-a-run-that-continues).
 
-                With `False`, the model starts from its beginning, so its tools run again. The exception is an
-                approved call whose result is stored: `run.messages` has this result. If the result was not stored,
-                the call is repeated with the same ID, so use this ID as the idempotency key.
+                With `False`, the model starts from its beginning, so
+                [its tools run again](older-interfaces.md#keep-the-finished-steps-of-an-agent). The exception is an
+                approved call whose result is stored.
         """
         job = Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
@@ -622,10 +586,6 @@ class Chats:
 
         After `reset`, remove what the browser shows of the answer. After one of the last three events, close the
         `EventSource`.
-
-        `EventSource` resumes a broken response by itself, but it gives up after any status other than 200. So while
-        the store is unreachable, `response` has status 200 and waits. During a silent answer, it repeats the last
-        event ID with a comment every three seconds.
 
         Args:
             request: The request of your framework. The events then begin after its header `Last-Event-ID`, and the

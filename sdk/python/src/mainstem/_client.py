@@ -601,9 +601,7 @@ class Mainstem:
             block_seconds: [Refuses new streams](http-api.md#block-a-folder) in the folder for this time, which is at
                 most seven days. An attempt to create one raises `ConflictError` with the reason `FOLDER_BLOCKED`.
 
-                Suppose an answer is just starting while you delete its user. Without a block, its stream can be
-                created after the deletion, and remain. An erase without a block looks for such streams once more,
-                after half a second.
+                Without a block, a request that is on its way can create a stream after the deletion.
             dry_run: With `True`, the call only counts the streams, and deletes nothing.
         """
         first = await self._delete_prefix(prefix, erase=erase, dry_run=dry_run, block_seconds=block_seconds)
@@ -687,8 +685,8 @@ class Mainstem:
         await mainstem.consume("mailer", "orders/*", mail)
         ```
 
-        If the handler raises an exception, its stream pauses and then continues with the same message. The other
-        streams go on. If several processes use the same name, one works at a time.
+        [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), it gets the same message
+        again.
 
         The call returns after `stop` is set, and outlasts each outage. It raises an error if the token is refused, if
         the subscription exists with another pattern, type or `wake_on`, or if the subscription is deleted.

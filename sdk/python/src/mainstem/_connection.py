@@ -449,6 +449,9 @@ def impatience() -> None:
     seconds_max.set(_times.IMPATIENT_SECONDS)
 
 
+# `Chats.write` and `Chats.follow` do not have this limit. Neither does a run that reads its files or older messages.
+# With `Runs`, no request of a run has it. Only the sender can still get status 503, before its message is stored: the
+# hook after five seconds, because it asks again, and other clients after `ENTRY_SECONDS`.
 async def impatiently(work: Coroutine[Any, Any, T]) -> T:
     """Runs work in a task of its own, which keeps the lower limit away from the caller."""
     context = copy_context()

@@ -240,6 +240,7 @@ export class LeasedAttempt implements Attempt {
     this.#leave()
   }
 
+  // The package cannot notice such a loop if a generator of the application passes on its chunks.
   #warnOfUnprepared(): void {
     if (warned.has(this.#settings)) return
     warned.add(this.#settings)

@@ -1,4 +1,9 @@
 // The steps of earlier attempts, in the form that the AI SDK gives to `prepareStep` and `stopWhen`.
+//
+// Such steps lack files, contexts and the request. A step that a crash has cut has only plain JSON, and no sources. It
+// keeps its `usage` and its metadata only with `stopWhen`, and unless `prepareStep` has chosen the model by a string.
+//
+// An answer that the user continues also has the finished steps of its earlier runs, but without their `usage`.
 import type { ModelMessage, StepResult, ToolSet, UIMessage } from "ai"
 import type { StepNote } from "../format/progress.ts"
 import { nameOf } from "../format/results.ts"

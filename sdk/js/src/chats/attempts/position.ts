@@ -20,6 +20,8 @@ interface Carried<T extends ToolSet> {
 
 // The notes count for the user's quota. So an attempt stores only this many characters of instructions, and of new
 // messages other than summaries.
+// A summary of up to 256 KiB does not count, if it replaces at least twice as much. Instances of classes are never
+// stored, and neither is anything with the option `direct`.
 const instructionsMax = 4096
 const addedMax = 16_384
 

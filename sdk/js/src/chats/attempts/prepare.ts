@@ -1,4 +1,7 @@
 // `run.prepare` for an attempt: the options with which `streamText` keeps the order of steps.ts.
+//
+// Version 5 of the AI SDK starts tools before the response has ended. A crash then keeps the response up to the first
+// tool that has started, and can lose its `usage`.
 import type { StopCondition, ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
 import { nameOf } from "../format/results.ts"

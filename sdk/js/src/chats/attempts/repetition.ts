@@ -5,6 +5,22 @@
 // - The other calls come from a model of this file, in a step of their own.
 //
 // A call whose tool does not start again keeps its error, unless it is denied or waits for the user or the browser.
+//
+// In the following cases, a call is not repeated, also that of a tool that runs in the browser:
+//
+// - Another call of the same step waits for an approval. The next attempt then only ends the run.
+// - The schema, or a callback such as `experimental_refineToolInput`, changes or refuses the stored input. For example,
+//   a schema may turn a text into a `Date`, but it must not turn dollars into cents. `onError` reports a changed input.
+// - The new attempt lacks the tool, or `activeTools` excludes it.
+// - The provider runs the tool.
+// - A steering message is waiting. The model gets the error together with this message.
+// - The application has passed its own `prepareStep` to `streamText`, and not to `run.prepare`.
+// - The function of the application has written text or metadata before it calls `run.prepare`, or has written a step
+//   before the repetition.
+// - The tool runs in the browser, and the user has already approved the call.
+//
+// An approved call of a tool on the server is repeated without a step. `activeTools`, a steering message and
+// `prepareStep` therefore do not prevent its repetition.
 import { asSchema, isDeepEqualData, type LanguageModel, type ModelMessage, type ToolSet } from "ai"
 import type { Call } from "../format/progress.ts"
 import { unknownText, unstartedText } from "../format/results.ts"

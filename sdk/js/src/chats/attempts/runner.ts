@@ -31,22 +31,17 @@ export interface RunsControls {
    * It first checks the token, and throws if a right for `folder` is missing or TLS fails. If the chats have a `prefix`,
    * it also throws if the token cannot read there.
    *
-   * An outage of the nodes does not make it throw. It returns after five seconds at most, reports the outage
-   * to `onError`, and keeps trying. A mistyped host looks like an outage, so watch this error after a change
-   * of `url`.
+   * An outage of the nodes does not make it throw. It reports the outage to `onError`, and keeps trying. A
+   * mistyped host looks like an outage, so watch this error after a change of `url`.
    */
   start: () => Promise<void>
   /**
    * Leaves all runs of this server to other servers, including the runs of requests that arrive later. It
    * then ends the open responses of `runs.handle`. When it returns, your process can exit.
    *
-   * ```ts
-   * process.once("SIGTERM", () => runs.handOver().then(() => process.exit()))
-   * ```
-   *
-   * Each run finishes its current step, and leaves if its loop asks for another one. `handOver` then aborts
-   * the signal of the model. Your `onAbort` and `onFinish` therefore run as after a stop, although the
-   * answer continues on another server.
+   * When a run [has finished its step](chat-behaviour.md#hand-overs-and-crashes), `handOver` aborts the signal
+   * of the model. Your `onAbort` and `onFinish` therefore run as after a stop, although the answer continues on
+   * another server.
    *
    * You cannot undo a hand-over. If a serverless function calls `handOver`, let it call `createRuns` in each
    * invocation.
@@ -64,9 +59,8 @@ export interface RunsControls {
   /**
    * Replaces `runs.start` on a serverless host, where no process is always running. It responds to the
    * webhook of a [subscription](guides/subscriptions.md) to the closes of streams in `folder`. It verifies
-   * the signature, and continues the runs that have lost their server. If it cannot take a run, for example
-   * because of `maxRuns`, it responds with status 503, and the nodes call the webhook again. The work on the
-   * runs goes to `waitUntil`.
+   * the signature, and continues the runs that have lost their server. The work on the runs goes to
+   * `waitUntil`.
    */
   handleWake: (request: Request) => Promise<Response>
   /** Waits until this object has no run, for example at the end of a test. */
@@ -141,6 +135,7 @@ export class Runner implements RunsControls, FirstAttempts {
       if (error instanceof WebhookError) return new Response(error.message, { status: 401 })
       report(error, options)
     }
+    // The nodes then call the webhook again.
     return new Response("A run could not be taken. Send the wake again.", { status: 503 })
   }
 

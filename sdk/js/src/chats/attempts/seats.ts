@@ -13,6 +13,8 @@
 // - Further attempts take turns: a server runs only one at a time, and checks this before the election. It renews the
 //   deadline of the runs that wait. On a server that follows the folder, a run that has lost its last three attempts
 //   also needs this turn, but only until its first periodic check.
+//
+// Below its limit, a run thus waits about a minute for its turn. With a webhook or a queue, it does not wait.
 import type { NextAttempt } from "../format/tally.ts"
 import type { Lease } from "./leases.ts"
 

@@ -16,10 +16,9 @@ export interface RunsOptions {
    */
   folder: string
   /**
-   * Ends a run that crashes each server or makes no progress. The run fails when this many attempts have
-   * lost their server, or when this many attempts in a row have stored no step. If another run can have
-   * caused the last crash, the run gets up to three
-   * [further attempts](chat-behaviour.md#a-run-that-crashes-its-server).
+   * Ends [a run that crashes each server](chat-behaviour.md#a-run-that-crashes-its-server) or makes no
+   * progress. The run fails when this many attempts have lost their server, or when this many attempts in a row
+   * have stored no step.
    *
    * @defaultValue `10`.
    */
@@ -33,9 +32,9 @@ export interface RunsOptions {
    */
   deadlineSeconds?: number
   /**
-   * For how long a run outlasts an [outage of its model](chat-behaviour.md#when-the-model-fails). After an
-   * error that may pass, the run pauses, and then gets another attempt. The time counts from the first of
-   * the errors in a row, and each finished step starts it anew. With 0, the first error fails the run.
+   * For how long a run outlasts an [outage of its model](chat-behaviour.md#when-the-model-fails). The time
+   * counts from the first of the errors in a row, and each finished step starts it anew. With 0, the first
+   * error fails the run.
    *
    * A paused run needs a server that has called `runs.start`, or the webhook of `runs.handleWake`. `onError`
    * gets an error for each pause, with that of the model as its `cause`.
@@ -45,11 +44,7 @@ export interface RunsOptions {
    * - Your function returns the result of `streamText`.
    * - `streamText` has the `prepareStep` of [`run.prepare`](#runprepare). You can then convert or wrap its
    *   result as you like. Choose the model of a step in the `prepareStep` that you pass to `run.prepare`.
-   * - Your function throws the error. While a tool call has no result, the error counts as that of the tool,
-   *   and fails the run.
-   *
-   * The option `timeout` of `streamText` aborts the answer, and leads to no pause. A run also fails if the
-   * provider asks for a pause of more than half the TTL of the answer or the chat, or more than an hour.
+   * - Your function throws the error.
    *
    * @defaultValue `0`.
    */
@@ -80,8 +75,8 @@ export interface AttemptInfo {
   attempt: number
   /**
    * `"lost"` after a crash, and `"handover"` after `handOver`. After a pause it is `"retry"`, or
-   * `"handover"` on a server without `modelRetrySeconds`. With this option, `createRuns` adds `"retry"` to
-   * the type of the argument.
+   * `"handover"` on a server without `modelRetrySeconds`. With this option, `createRuns` adds `"retry"` to the
+   * type of the argument.
    */
   cause: "lost" | "handover"
   /** The [tool calls that were running](chat-behaviour.md#interrupted-tools) when the last attempt ended. */

@@ -1,5 +1,10 @@
 // What the application has of a chat. It passes each call on to the owner of the chat in this tab, so a user who leaves
 // a chat and returns finds the uploads and the repetitions that have gone on meanwhile.
+//
+// Several handles of one chat can have different options. An action keeps the `body`, `headers`, `credentials` and
+// `fetch` of its own handle. `retry()` uses the current login, and after a reload all current options apply. A tool
+// call runs if any of the handles has the tool in `tools`. Each other option comes from the handle that has acted or
+// subscribed last, or from another handle if that one lacks it.
 import type { UIMessage } from "ai"
 import type { SharedChatActions, SharedChatOptions, SharedChatState } from "./interface.ts"
 import { OpenChat } from "./open-chat.ts"

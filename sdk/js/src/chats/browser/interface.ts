@@ -81,10 +81,6 @@ export interface SharedChatOptions<M extends UIMessage = UIMessage> {
    * The model gets the result of the function, or the message of its error. The function gets the input
    * of the call, and `{ toolCallId, abortSignal }`.
    *
-   * ```ts
-   * useSharedChat({ id, user, tools: { getLanguage: () => navigator.language } })
-   * ```
-   *
    * @defaultValue none.
    */
   tools?: Record<string, PageTool> | undefined
@@ -276,15 +272,9 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
    * no harm.
    *
    * The continuation is a new run, like the one after an approval. It has a new `answerId`, and gets the
-   * `body` and `data` of the new request. With `createRuns`, the `stopWhen` and `prepareStep` of
-   * `run.prepare` also get the finished steps, but without their `usage`. All other loops count their steps
-   * from 0 again. So if such a loop forces a tool in step 0, let it check that the last message is from the
-   * user.
-   *
-   * If the answer has no finished step or no message, the model answers the user message.
-   *
-   * In `pending` and `failed`, the action has the type `"regenerate"`. A server of version 0.3.0 refuses it,
-   * unless the answer is empty. One of version 0.4.0 refuses it for an answer that was cut at the limit of tokens.
+   * `body` and `data` of the new request. Unless it uses `createRuns` and `run.prepare`, as `createChatHandler`
+   * does, your loop counts its steps from 0 again. So if it forces a tool in step 0, let it check that the last
+   * message is from the user.
    */
   continueAnswer: (options?: AskOptions) => Promise<boolean>
   /** Approves or denies a tool call. The answer continues when all of its calls have a response. */
@@ -307,11 +297,6 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
    * Merges values into the metadata of the chat, or of the message with the given ID. `null` removes a key.
    * The limits are those of [`chats.setMetadata`](#chatssetmetadata).
    *
-   * ```ts
-   * await chat.setMetadata({ pinned: true })
-   * await chat.setMetadata({ vote: "up" }, messageId)
-   * ```
-   *
    * A chat exists only from its first message on. If you call `setMetadata` before that, it returns `true`
    * at once, and the values wait in `pending`. They are stored after the first message, so the first answer
    * can start without them. If your model needs a value, pass it in `body`.
@@ -322,10 +307,6 @@ export interface SharedChatActions<M extends UIMessage = UIMessage> {
   /**
    * Returns a file of a message as a `Blob`. You need it if your login uses `headers`, because an `img`
    * element cannot send these.
-   *
-   * ```ts
-   * const src = URL.createObjectURL(await chat.loadFile(url))
-   * ```
    */
   loadFile: (url: string) => Promise<Blob>
 }

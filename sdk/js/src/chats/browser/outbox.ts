@@ -1,5 +1,8 @@
 // What the user has done and the server has not confirmed. An action leaves the outbox only when the chat has it, or
 // when the user discards it after a failure.
+//
+// If the chat is deleted, its actions fail. There is one exception. Suppose the very first message of a chat gets no
+// response, and another device deletes this chat. The repeated request then creates the chat again.
 import type { FileUIPart, UIMessage } from "ai"
 import { noop, unlessAborted } from "../../streams.ts"
 import { times } from "../../times.ts"

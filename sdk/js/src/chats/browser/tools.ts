@@ -1,5 +1,8 @@
 // Runs the calls that an answer has left to the browser. All open tabs see them, so a tab first claims a call at the
 // server. The claim expires when its tab is gone, and another tab then takes the call over.
+//
+// If the tab closes while one of two functions is still running, or if the user discards their failed results, another
+// tab can run both again.
 import type { UIMessage } from "ai"
 import { sleep } from "../../streams.ts"
 import { answerTimes } from "../../times.ts"

@@ -74,8 +74,7 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    *
    * **Choose `"store"` if your tools have effects,** because a browser can otherwise
    * [invent an approval](chat-behaviour.md#what-a-browser-can-add). The requests of `useSharedChat` always
-   * use the stored history, but a user can send other requests to the same route. `onError` gets a warning
-   * at the first approval that no stored answer has asked for.
+   * use the stored history, but a user can send other requests to the same route.
    *
    * @defaultValue `"page"`.
    */

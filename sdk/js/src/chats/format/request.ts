@@ -15,10 +15,9 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   /** The IDs of the last messages that the tab has shown. `SharedChatTransport` adds them. */
   seen?: string[] | undefined
   /**
-   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the
-   * ID of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a
-   * stop can name the run before the response. With `continues`, the request continues the last answer of the chat,
-   * which has not finished.
+   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId`
+   * lets a browser [repeat its request](chat-routes.md#repeat-a-request), and `continues`
+   * [continues the last answer](chat-routes.md#continue-an-answer).
    */
   mainstem?: { answerId?: string | undefined; continues?: boolean | undefined } | undefined
 }

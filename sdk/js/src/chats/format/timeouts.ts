@@ -1,5 +1,6 @@
 // The AI SDK ends a response with the chunk abort after its option `timeout`, as it does after a stop. Only the reason
-// tells them apart. Any other abort is the stop of an application that has a signal of its own.
+// tells them apart. Any other abort is the stop of an application that has a signal of its own. Version 5 of the AI SDK
+// states no reason.
 import type { UIMessageChunk } from "ai"
 
 /** What the user gets in place of the abort. The reason can be any text of the application, so it stays on the server. */

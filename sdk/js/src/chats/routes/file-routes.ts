@@ -1,4 +1,6 @@
 // The responses that store and serve the files of a chat.
+//
+// A file whose first message was stored by version 0.3.0 has no name.
 import type { UIMessage } from "ai"
 import { lacksRoom, report } from "../../adapters/shared.ts"
 import { isBlocked, MainstemError } from "../../errors.ts"

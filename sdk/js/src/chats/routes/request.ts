@@ -1,4 +1,12 @@
 // Checks the body of a request that starts a run.
+//
+// The packages differ for these requests, which neither the hook nor `useChat` sends:
+//
+// - Only Python accepts a message without `id` or `parts`, such as those of OpenAI, and `NaN` or `Infinity` outside of
+//   the messages.
+// - Only JavaScript accepts an integer with thousands of digits. It reads `1e999` in metadata as `null`, and invalid
+//   UTF-8 in the body with replacement characters.
+// - JavaScript refuses invalid UTF-8 in the path. In Python, the framework decides.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { areTexts, isFields } from "../format/fields.ts"

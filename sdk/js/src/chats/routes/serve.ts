@@ -37,14 +37,6 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
    * [refuse the file](guides/attachments.md#refuse-a-file). A browser uploads its files before it sends
    * their message, so this function runs before `check`.
    *
-   * ```ts
-   * await chats.handle(request, generate, {
-   *   checkFile(file) {
-   *     if (file.type !== "image/png") return new Response("Only PNG.", { status: 415 })
-   *   },
-   * })
-   * ```
-   *
    * @defaultValue none.
    */
   checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>

@@ -1,5 +1,9 @@
 // The results of tools that go on after a stop. The AI SDK drops them with its abort, and the model would run the tool
 // again.
+//
+// A late result is also kept without `createRuns`. The model gets it only with the context of the store, and only from
+// the tools of `run.prepare` or from a generator. A tool that yields its results has no late result, because its last
+// one can be a fragment.
 import type { ToolSet, UIMessageChunk } from "ai"
 import { noop, within } from "../../streams.ts"
 import { answerTimes } from "../../times.ts"

@@ -37,10 +37,6 @@ export interface RunningAnswer {
    * With `overlap: "steer"`, passes the user messages that arrive during this answer to the model, from
    * whichever server receives them. It takes a steering object of version 7 of the AI SDK, and returns it.
    * [The guide](guides/chats.md#send-a-message-during-an-answer) has a whole example.
-   *
-   * ```ts
-   * const experimental_steering = run.steer(experimental_createSteering())
-   * ```
    */
   steer: <S extends Steering>(steering: S) => S
 }
@@ -55,8 +51,7 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
   hasOlder: boolean
   /**
    * Adds older turns from the history, and returns all messages for the model. Call it if `run.hasOlder` is
-   * true and your model needs more. `hasOlder` is always `false` if the model has started while the nodes
-   * were down.
+   * true and your model needs more.
    *
    * ```ts
    * const all = run.hasOlder ? await run.loadOlder() : messages
@@ -101,10 +96,9 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
    * For a `ToolLoopAgent`, pass `tools`, `prepareStep` and `stopWhen` to its constructor, and `messages` and
    * `abortSignal` to `stream`.
    *
-   * After a stop, a result that arrives within five seconds is kept, also without `createRuns`. The model
-   * gets such a late result only with [`context: "store"`](#context), and only from these tools or from
-   * [your own loop](#tools-in-your-own-loop). A tool that yields its results has no late result, because its
-   * last one can be a fragment. Any other tool should throw if the abort has cut its work.
+   * With [`context: "store"`](#context), the model also gets the result of a tool that
+   * [finishes just after a stop](chat-behaviour.md#a-stop-while-a-tool-runs). So a tool should throw if the
+   * abort has cut its work.
    *
    * A later attempt gets the messages and the steps, but
    * [not all state of the loop](chat-behaviour.md#what-a-later-attempt-gets).

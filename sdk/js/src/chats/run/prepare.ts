@@ -37,24 +37,11 @@ export interface PrepareOptions<T extends ToolSet> {
    *
    * The `messages` and `instructions` that it returns hold for later steps, so the stream of the run stores
    * them. The routes keep them from the browser, but a token for the user's folder can read them. A later
-   * attempt calls your function again only for these finished steps:
+   * attempt can call your function again for a finished step, for example for step 0. So put each action that
+   * must not happen twice into a tool.
    *
-   * - Step 0, so that the function can set its variables. The stored messages and instructions still apply.
-   * - A step whose tools this attempt runs.
-   * - A step in which it has returned a context, which is never stored.
-   * - A step in which it has returned messages or instructions that are not stored. This concerns instances of
-   *   classes, and the option [`direct`](#direct). To save quota, an attempt also stores at most 4,096 characters of
-   *   new instructions, and 16,384 of new messages. A summary of up to 256 KiB does not count, if it replaces at least
-   *   twice as much.
-   *
-   * Earlier steps lack files, contexts and the request. A result that has an instance of your own class is
-   * plain JSON. A step that a crash has cut has only plain JSON, and no sources. It keeps its `usage` and
-   * its metadata if you also pass [`stopWhen`](#stopwhen), unless your function has chosen the model by a
-   * string.
-   *
-   * If your function throws a `TypeError` without a `cause` in a later attempt, it is called once more with
-   * only the steps of this attempt, counted from 0. A tool that it has already forced is not forced again,
-   * and `onError` gets a warning.
+   * The steps of an earlier attempt lack files, contexts and the request. An instance of your own class in a
+   * result is plain JSON there.
    *
    * ```ts
    * await run.prepare({

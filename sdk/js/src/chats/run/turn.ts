@@ -375,7 +375,8 @@ export class Turn {
   // progress. The run of the approval passes it to its model. A later user message takes it along, and does not wait
   // two seconds for it.
   //
-  // An approval also waits for the end of the run, but gets no entry meanwhile.
+  // An approval also waits for the end of the run, but gets no entry meanwhile. It is refused if the answer has gained
+  // parts by then.
   //
   // A waiting run can end before its turn, for example if its job finds no worker. Suppose that no run is in progress,
   // and that the first item of `waiting` with `asks` has a `run` whose stream is closed or missing. Any client can then

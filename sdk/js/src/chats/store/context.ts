@@ -45,7 +45,7 @@ export class Context {
   // The older messages are on the branch that ends with `leaf`. With `before`, they precede the message with this ID.
   #older: { leaf?: number | undefined; before?: string | undefined } = {}
 
-  /** Without the log, the model gets just these messages. */
+  /** Without the log, the model gets just these messages, and `hasOlder` is false. */
   constructor(chat: Chat, messages: UIMessage[]) {
     this.#chat = chat
     this.#window = messages

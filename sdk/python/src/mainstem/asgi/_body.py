@@ -1,4 +1,9 @@
-"""Finds the events in the body with which a route answers."""
+"""Finds the events in the body with which a route answers.
+
+Plain text and events differ only in the first bytes of the body. If all earlier answers of this worker at the path were
+plain text, no comment precedes the first bytes, unless the request has `Accept: text/event-stream`. But the worker's
+first answer still gets a comment if it begins with 15 seconds of silence.
+"""
 
 import uuid
 from collections.abc import AsyncGenerator

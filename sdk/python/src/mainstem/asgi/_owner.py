@@ -2,6 +2,16 @@
 
 Neither is sufficient alone. All users behind a site password send the same header, and all users of a backend share
 its cookie jar. The exception is a browser whose token names its user.
+
+- If a client sends `Authorization` and no cookies, this header is the owner. Users who share one key thus share their
+  answers.
+- If a browser sends a JWT whose `sub` is a user, this token is the owner. An app with the same token can then resume
+  the answer. With a history, this applies only until the browser has the cookie of the next case.
+- Any other browser gets the cookie `mainstem-owner`. The owner is this cookie together with the header `Authorization`.
+- The same applies to curl or an app that keeps the cookie, as with `-b jar -c jar`. If the client drops it, its other
+  cookies take its place.
+- For a backend that uses httpx, requests or aiohttp, the owner is the `Authorization` and the cookies that it forwards.
+  A backend that also forwards the browser's `User-Agent` needs the option `owner`.
 """
 
 import base64

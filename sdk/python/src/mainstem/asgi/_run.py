@@ -4,6 +4,11 @@ await run.preview()     if the route needs messages from the log: reads them, an
 run.announce()          if the route is slow: creates the stream, and lets reloads and stops find it
 await run.enter()       the route has accepted the request, and the run goes on as each other one
 await run.withdraw()    or the route has refused it
+
+During an outage, an answer begins without the store. Until the store has such an answer, another worker can stop it
+only by the answer's own ID, and not by the ID of its chat. A client sends the DELETE to the `Answer-Id` of the
+response. With a history, it adds `?answer=` and the value of the header `Mainstem-Answer`. If the request has chosen
+`Answer-Id` itself and there is no history, only the worker that runs the answer can stop it.
 """
 
 import asyncio

@@ -1,4 +1,9 @@
-"""What each framework needs for a run that continues: the order of storage, and the calls that run again."""
+"""What each framework needs for a run that continues: the order of storage, and the calls that run again.
+
+The frameworks differ in which IDs of calls they accept. The OpenAI Agents SDK fails an answer that repeats an ID. With
+LangGraph, only the calls within one response of the LLM need different IDs. With AG-UI, all calls of an answer do,
+because the chat keeps only one call for each ID.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterable

@@ -1,4 +1,9 @@
-"""Turns the events of a graph into the parts of an answer, and decisions into the responses to its interrupts."""
+"""Turns the events of a graph into the parts of an answer, and decisions into the responses to its interrupts.
+
+A tool whose `interrupt` returns False does not learn the user's reason. Later turns get this reason in place of the
+text that the tool has returned. If a crash interrupts a tool after its denial, the LLM gets the denial as an error. The
+tool can have acted on the denial, so it does not run again.
+"""
 
 import json
 import secrets

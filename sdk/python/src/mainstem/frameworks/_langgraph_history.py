@@ -6,6 +6,8 @@ edit has messages of its own, the chat gets only a reference to it.
 
 A graph can count on a new thread for each answer, and add its instructions or documents each time. So an edit has only
 what the graph has taken back or replaced, unless the application asks for all.
+
+If the graph has a checkpointer, a replacement such as a summary lasts too, unless it is a system message.
 """
 
 from collections import Counter

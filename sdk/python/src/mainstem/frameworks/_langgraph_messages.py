@@ -1,4 +1,8 @@
-"""Turns the messages of a chat into those of LangChain, in a form that the model takes."""
+"""Turns the messages of a chat into those of LangChain, in a form that the model takes.
+
+Only the LLM that has written a response gets all of its blocks, such as a web search. Any other one gets its text and
+its calls. Once another LLM has got an earlier response, the rest of the answer has it only in this form.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

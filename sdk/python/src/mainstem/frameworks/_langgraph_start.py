@@ -4,6 +4,19 @@
    nodes for tools return the results that the thread lacks.
 2. Otherwise, the graph begins at START with the messages of the chat. If calls must still run, the node that has made
    them returns them again. So they take their usual way, also through a node that asks for an approval.
+
+A thread is also unusable if the answer has two calls with the same ID, or if the previous server had version 0.3.0 and
+no shared checkpointer. A node that chooses its successor with a `Command` cannot pass a repeated call on, so the LLM
+then gets the error for an unknown outcome.
+
+A resumed graph differs from one that never stops in these details:
+
+- `remaining_steps`, the recursion limit of a subgraph, and untracked fields other than counters begin anew. No
+  checkpoint has them.
+- After a crash, a call can have an unknown outcome although its tool has not begun. All calls of a node count as
+  started when the node starts.
+- If the calls of a step share one task, a crash keeps the content of the finished results, but not their `Command`.
+  LangGraph stores a task only as a whole.
 """
 
 import secrets

@@ -3,6 +3,10 @@
 A chat has one journal for this. After each step that has changed a field, a record has all fields and the ID of the
 answer. A run begins with the record of the last answer in its messages, so edits and branches need no rule of their
 own. `Values` stores each value once.
+
+A stopped or failed answer leaves the state of its last finished step. A later tool can have its result in the chat, but
+its `Command` is lost. So is that of a tool that shares its task with an approval that the user ignores. The journal
+lives as long as the files of the chat, and a fork of the log alone has no state.
 """
 
 import secrets

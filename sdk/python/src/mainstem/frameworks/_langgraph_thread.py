@@ -2,6 +2,9 @@
 
 It is LangGraph's `InMemorySaver` with a journal. Each call that changes the thread becomes a record, and another
 server repeats these calls. A failure of the journal never fails an answer.
+
+The journal is also deleted after a stop or a failure, and when a user message takes the place of a decision. Any other
+one expires after 30 days, or with the chat.
 """
 
 import asyncio

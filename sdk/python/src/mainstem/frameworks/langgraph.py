@@ -43,9 +43,7 @@ async def steering(state: Any, config: RunnableConfig) -> dict[str, list[BaseMes
 
     Put it before the node that calls the LLM.
 
-    ```python
-    builder = StateGraph(MessagesState).add_sequence([langgraph.steering, agent])
-    ```
+    [The guide](guides/frameworks.md#langgraph) has a whole graph.
     """
     run: ModelRun | None = config.get("configurable", {}).get(_RUN_KEY)
     messages = await run.steering() if run else []
@@ -74,14 +72,8 @@ async def stream(
 
     Each answer runs in a new [thread](#where-a-graph-continues), so that the user can edit the chat. The thread
     begins with the messages of the chat, in the form in which the graph has left them: with images and reasoning,
-    and without what a guardrail has taken back. The `artifact` of a result is omitted. If the graph has a
-    checkpointer, other replacements last too, such as a summary that is no system message. What a node only adds
-    lasts for one answer, unless you set [`keep_hidden`](#keep_hidden). Otherwise such messages would pile up with
-    each turn.
-
-    Only the LLM that has written a response gets all of its blocks, such as a web search. Any other one gets its
-    text and its calls. Once another LLM has got an earlier response, the rest of the answer has it only in this
-    form.
+    and without what a guardrail has taken back. What a node only adds lasts for one answer, unless you set
+    [`keep_hidden`](#keep_hidden).
 
     An interrupt of the graph becomes an approval request. The value that you pass to `interrupt` selects what the
     user decides on:
@@ -94,18 +86,9 @@ async def stream(
     - If there is no such call, the browser gets a call named `interrupt`, with the value as its input. No LLM gets
       this call.
 
-    A tool whose `interrupt` returns `False` does not learn the user's reason. Later turns get this reason in place
-    of the text that the tool has returned. If a crash interrupts a tool after its denial, the LLM gets the denial as
-    an error. The tool can have acted on the denial, so it does not run again.
+    A tool whose `interrupt` returns `False` does not learn the user's reason.
 
     An interrupted node resumes from its beginning. Its code before the call of the LLM can therefore run twice.
-
-    If a [job](#jobs) fails after an approval, its retry continues from the last checkpoint, so a finished tool does
-    not run again. This also holds if your model raises an exception after the graph has ended.
-
-    ```python
-    langgraph.stream(graph, run, nodes=["agent"])
-    ```
 
     Args:
         state: The other fields of the graph's input. Without [`keep_state`](#keep_state), only `messages` carries over

@@ -66,16 +66,7 @@ async def stream(
     texts, calls and results. A model does not get a text or a result that a guardrail has refused. The browser has got
     such a text already, and keeps it in the failed answer.
 
-    Later turns lack reasoning without `encrypted_content` after 29 days, because OpenAI would refuse the reference.
-    With `store=False`, they lack it at once.
-
-    At a stop, the outcome of a tool in a thread is unknown if an async tool with `failure_error_function=None` runs
-    beside it. The SDK can cancel such a tool only together with its whole step.
-
     A later attempt [lacks the context](chat-behaviour.md#what-a-later-attempt-gets), and calls `on_agent_start` again.
-    After a crash in the first step, parallel input guardrails run again, because their verdict can have been open.
-    A function in `tool_use_behavior` gets the results from before a crash or an approval in the form that the LLM
-    gets. If it then raises an exception, the loop goes on.
 
     Args:
         run_config: The configuration for the run of the agent.
@@ -200,6 +191,7 @@ class _Attempt:
         self._has_ended = answer.result.final_output is not None or bool(answer.result.interruptions)
 
     # The SDK waits for a parallel guardrail only before the second step, and runs none for a `RunState`.
+    # So they run again after a crash in the first step, when their verdict can have been open.
     async def _check_input(self) -> None:
         (first, *others), input = self._history.answer, self._history.items(with_answer=False)
         if others or first.end.keys() & {"goes_on", "is_last"} or not first.is_of_run:

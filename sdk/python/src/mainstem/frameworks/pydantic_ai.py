@@ -57,20 +57,11 @@ def stream(
         return pydantic_ai.stream(agent, run, deps=run.data["user"])
     ```
 
-    To save quota, the stored requests lack their `instructions`. They also lack `metadata` that is larger than 2 KiB
-    or has no JSON form. For the same reason, the agent builds its system prompts again in each attempt.
-
-    The result of a denied call says that the user has denied it. The user's reason alone would read like a result of
-    the tool. The next turn gets the finished steps of a failed answer, because their tools have run.
-
     What a history processor changes lasts until the end of its answer, so the processor gets the whole chat in each
-    turn. A later attempt lacks this change if it makes the history longer, or if your version of Pydantic AI lacks
-    the hook `process_history`. In the first step of each attempt, a processor does not see the agent's system
-    prompts, because `VercelAIAdapter` adds them afterwards.
+    turn. A later attempt lacks this change if it makes the history longer.
 
     In a [run that continues](#runs-that-continue), a `usage` that you pass counts only the current attempt, so you
-    can bill it in each one. The usage limits cover all attempts. If a crash cuts a step, a call of this step that is
-    hidden from the browser gets the error for an unknown outcome.
+    can bill it in each one. The usage limits cover all attempts.
 
     Args:
         idempotent: The names of the tools that are safe to run twice. The next attempt repeats an

@@ -51,8 +51,7 @@ export interface FollowOptions<M extends UIMessage = UIMessage> {
    * ```
    *
    * Without this option, a call stays open if the user reloads while it runs. Also, if a call takes more
-   * than two seconds, another tab with `useSharedChat` runs it a second time. A tab with version 0.2.0 of
-   * this package has the same two problems.
+   * than two seconds, another tab with `useSharedChat` runs it a second time.
    *
    * @defaultValue none.
    */

@@ -127,6 +127,10 @@ class Attempt:
     def is_paused(self) -> bool:
         return self._pause_seconds > 0
 
+    # The run fails instead if the provider asks for a pause of more than an hour, or of more than half the TTL of the
+    # chat. The hook follows the answer through all pauses. So does a plain `useChat`, unless the failed call has
+    # already sent it some text. It then gets an error that asks for a reload. A response in the format of AG-UI breaks,
+    # as at a hand-over.
     async def pause(self, asked_seconds: float, error: Exception) -> bool:
         """Leaves the run for a time after a failure of its model. Returns False if the run has waited long enough."""
         run, chat, took_seconds = self.run, self.run.turn.chat, time.monotonic() - self._started_at

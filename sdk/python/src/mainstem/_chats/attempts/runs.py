@@ -125,31 +125,14 @@ class Runs:
 
             Let the exception leave your model. The package recognises those of `openai`, `anthropic`,
             `google-genai`, `httpx`, Pydantic AI, LangChain and the OpenAI Agents SDK, also as the `__cause__` of
-            your own exception. In an exception group, all errors must be of this kind. For Pydantic AI's
-            `FallbackModel`, one is sufficient.
+            your own exception.
 
-            The run still fails in these cases:
-
-            - A tool is running, so the error can be its own. In your own loop, a tool runs from its `ToolCall` to
-              its result. So yield the calls only when the response of the model is whole.
-            - A node of LangGraph fails outside of a model, for example in a request to another service.
-            - The provider asks for a pause of more than an hour, or of more than half the `ttl_seconds` of the chat.
-
-            The hook follows the answer through all pauses. So does a plain `useChat`, unless the failed call has
-            already sent it some text. It then gets an error that asks for a reload. A response in the format of
-            AG-UI breaks, as at a hand-over.
+            An error fails the run while a tool is running, because it can be that of the tool. In your own loop, a tool
+            runs from its `ToolCall` to its result. So yield the calls only when the response of the model is whole.
         deadline_seconds: A run is `lost` if no server works on it for this time. The value must be above the
             `lease_seconds` of `Chats`. It can be at most its `ttl_seconds`, and at most 86400.
         on_attempt: A function that is called when this server continues a run, for example to log it. It can be
             async.
-
-            ```python
-            def log(start):
-                print(start.chat, start.attempt, start.cause)
-
-            runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300,
-                        on_attempt=log)
-            ```
         max_runs: The most attempts that this process makes at a time. Further runs
             [wait for a server with room](chat-behaviour.md#limit-the-runs-of-a-server). `None` means no limit.
             Paused runs and waiting messages do not count.
@@ -157,14 +140,8 @@ class Runs:
             name, and the task passes this name to [`take`](#runstake). This object then makes attempts only in
             `take`. The function can block or be async.
 
-            ```python
-            runs = Runs(chats, model, folder="runs/chat/", model_retry_seconds=300,
-                        job=write_answer.delay)
-            ```
-
-            A queue can lose a task. So each process that has called `start` sends the task again until a worker has
-            taken the run, with pauses that grow from 5 to 60 seconds. The same happens if the function raises an
-            exception.
+            If the queue loses a task or the function raises an exception, each process that has called `start` sends
+            the task again.
 
             You cannot combine `job` with `max_runs`. Limit the tasks of your workers instead.
     """
@@ -252,18 +229,16 @@ class Runs:
         A server that has had no such request continues no run. It does not start itself with `job`, or outside of
         [a web server](#when-a-server-shuts-down), as in a script or a serverless function.
 
-        It also raises an error for a wrong token, for a failure of TLS, and if another program responds at the URL.
-        An outage does not stop your application. If the store is slow or away, `start` logs a warning, and returns
-        within three seconds. It then repeats the check in the background, and logs each failure as an error. A URL
-        at which nothing responds counts as an outage.
+        `start` also raises an error for a wrong token, for a failure of TLS, and if another program responds at the
+        URL. An outage does not stop your application: `start` logs a warning, and repeats the check in the background.
+        A URL at which nothing responds counts as an outage.
 
         With the blocking class, call `start` in each worker process. The usual place is `wsgi.py`. If gunicorn runs
         with `--preload`, use its hook `post_worker_init` instead. Django's ASGI application has no lifespan, so use
         the blocking classes there too, and call `start` in `asgi.py`.
 
-        `start` cannot check the rights for the chats, because it does not know their names yet. If a server lacks
-        such a right, it logs an error with the chat and the remedy each time it tries to continue the run. Another
-        server can still take the run.
+        `start` cannot check the rights for the chats. If a server lacks such a right, it logs an error each time it
+        tries to continue the run.
         """
         if self._runner.leaving.is_set():
             raise InvalidRequestError("These runs have been handed over. Create another Runs.")
@@ -283,10 +258,6 @@ class Runs:
         Two limits still do, so keep them above `grace_seconds`: `--graceful-timeout` of gunicorn, and
         `--workers-kill-timeout` of Granian. gunicorn replaces a worker only after its end, so run at least two
         workers if you use `--max-requests`.
-
-        The responses of this server then end, and the hook resumes them at another server. A plain `useChat` gets an
-        error that asks for a reload. A user message that still arrives at this server is stored, and handed over at
-        once.
 
         Args:
             grace_seconds: How long to wait for the current steps. `None` means the `grace_seconds` of `Runs`.
@@ -316,17 +287,11 @@ class Runs:
     async def take(self, name: str) -> None:
         """Makes the next attempt at a run, and returns when this attempt has ended.
 
-        Call it in the task of your queue, with the name that [`job`](#job-of-runs) has received. With the
-        blocking class, a task of Celery looks like this:
-
-        ```python
-        @celery.task
-        def write_answer(name):
-            runs.take(name)
-        ```
+        Call it in the task of your queue, with the name that [`job`](#job-of-runs) has received.
+        [The guide](guides/jobs.md#write-the-task) has a task for Celery.
 
         A repeated task is harmless: `take` does nothing if the run has another attempt or has ended. It also does
-        nothing after `hand_over`. A name from another `folder` raises `InvalidRequestError`.
+        nothing after `hand_over`.
 
         If the call is cancelled, it hands the attempt over. The blocking `take` runs the model in another thread,
         and hands the attempt over if the calling thread gets an exception, such as `SystemExit`.

@@ -4,6 +4,10 @@ next step.
 An attempt that has been replaced cannot store its next call, so it starts no further tool.
 
 If a tool is to get its denial, its call is held before the denial, and `saved` is appended before the tool starts.
+
+A hand-over cancels an async loop at its first wait after a result. If its client sends its next request before it
+waits, the next attempt repeats this request. A blocking loop is released after a result even if it was about to end,
+because its next value could need a call of the LLM.
 """
 
 import asyncio

@@ -3,6 +3,9 @@
 A note has such messages, and the digests of what they stand for: the texts and calls of one response, or one result.
 It counts only where the answer has these digests. So an edit, a discarded step or an attempt of another package needs
 no rule of its own.
+
+A step that is larger than `max_file_bytes` gets no note. If the large steps exceed `max_context_file_bytes`, the oldest
+ones are converted instead.
 """
 
 import hashlib

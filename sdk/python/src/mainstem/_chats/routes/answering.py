@@ -1,4 +1,8 @@
-"""`Chats.answer`: the run of a request whose route has made its checks, and the response with its events."""
+"""`Chats.answer`: the run of a request whose route has made its checks, and the response with its events.
+
+The response to a queued message sends its headers at once. It then sends a comment every three seconds, so that proxies
+keep the connection open.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator

@@ -1,4 +1,7 @@
-"""The answer of a job for `EventSource`."""
+"""The answer of a job for `EventSource`.
+
+During a silent answer, the response repeats the last event ID with a comment every three seconds.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator

@@ -4,6 +4,8 @@ A server first waits for its requests, and only then tells its application. serv
 uvicorn, gunicorn and Hypercorn. For any other server, this module puts itself before the handler of the signal.
 Granian is one of these. Its parent also sends SIGTERM at each limit, and its process lasts until the end of the
 lifespan, or of a thread that is no daemon.
+
+A model that still runs in a thread after its answer has ended delays the shutdown by at most five seconds.
 """
 
 import asyncio
@@ -25,6 +27,7 @@ from . import servers
 T = TypeVar("T")
 
 # A process ignores this signal by default, and no server uses it.
+# In Hypercorn and Granian, the blocking class reaches the main thread with it, unless the program handles it.
 _LOOK_AGAIN = getattr(signal, "SIGURG", None)
 
 

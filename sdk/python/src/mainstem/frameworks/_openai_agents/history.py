@@ -10,6 +10,9 @@ The own messages of a step are entries with these fields:
     input    What a handoff has left of all items so far. It applies only within its answer. An item has
              `same` in place of a content that an earlier item has.
     refused  A guardrail has refused the "input" or the "output".
+
+Later turns lack reasoning without `encrypted_content` after 29 days, because OpenAI would refuse the reference. With
+`store=False`, they lack it at once.
 """
 
 import hashlib

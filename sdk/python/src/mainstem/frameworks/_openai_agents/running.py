@@ -2,6 +2,8 @@
 
 The SDK can only cancel a whole run, which drops the results of threads. So this module looks for the task of each async
 tool. If one has none, the whole run is cancelled, and the outcome of the threads is unknown.
+
+An async tool with `failure_error_function=None` can be cancelled only together with its whole step.
 """
 
 import asyncio

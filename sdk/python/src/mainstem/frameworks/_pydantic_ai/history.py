@@ -3,6 +3,11 @@
 The own messages of a step are its response, and the requests that follow it. A request has a reference in place of
 each part that belongs to a result, because the results are stored as they arrive. A result has no `content` if
 that equals the output of its call. An edit of the history can precede a response.
+
+The result of a denied call says that the user has denied it. The user's reason alone would read like a result of the
+tool. The next turn gets the finished steps of a failed answer, because their tools have run.
+
+If a crash cuts a step, a call of this step that is hidden from the browser gets the error for an unknown outcome.
 """
 
 from collections.abc import Callable, Collection, Sequence

@@ -1,4 +1,9 @@
-"""Two hooks that enclose the history processors of an agent of Pydantic AI, and note what these change."""
+"""Two hooks that enclose the history processors of an agent of Pydantic AI, and note what these change.
+
+A later attempt lacks such a change if it makes the history longer, or if the version of Pydantic AI lacks the hook
+`process_history`. In the first step of each attempt, a processor does not see the agent's system prompts, because
+`VercelAIAdapter` adds them afterwards.
+"""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""The stored form of the messages of Pydantic AI. It omits what no later call of a model needs."""
+"""The stored form of the messages of Pydantic AI. It omits what no later call of a model needs.
+
+To save quota, the stored requests lack their `instructions`. They also lack `metadata` that is larger than 2 KiB or has
+no JSON form. For the same reason, the agent builds its system prompts again in each attempt.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

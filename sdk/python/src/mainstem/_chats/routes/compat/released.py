@@ -12,6 +12,9 @@ Such an answer is one stream with the name that its chat has today, and with the
 
 Each new run deletes this stream. If it exists, it is therefore the last answer of its chat. Readers look
 for it only if the log has no run, or shows with the field `released` that a run has found such a stream.
+
+Workers of version 0.1.0 cannot resume the answers of newer workers. Newer workers can resume those of 0.1.0. If a newer
+worker has begun the chat, the request needs `Last-Event-ID` for this.
 """
 
 import re
