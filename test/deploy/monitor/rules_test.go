@@ -116,8 +116,11 @@ func TestPromtool(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out := run(t, "", promtool, "check", "config", filepath.Join(dir, "prometheus.yml")); !strings.Contains(out,
-		"rules found") {
-		t.Errorf("the configuration for compose has no rules: %s", out)
+	for _, file := range []string{
+		filepath.Join(dir, "prometheus.yml"), inRepository(t, "deploy", "prometheus", "prometheus.yml"),
+	} {
+		if out := run(t, "", promtool, "check", "config", file); !strings.Contains(out, "rules found") {
+			t.Errorf("%s has no rules: %s", file, out)
+		}
 	}
 }
