@@ -114,18 +114,34 @@ func (p page) isComplete() bool {
 	return true
 }
 
+// headlines are the lines of the table in the README.
+var headlines = []struct {
+	load, row     string
+	value         int // index in the values of the row
+	server, rival string
+}{
+	{"three nodes, 64 writers", "64 writers", 0, threeNodes, ""},
+	{"one node, 16 writers", "16 writers", 0, oneNode, rust},
+	{"one node, median delay with 1,000 readers of a stream", "SSE, 1,000 readers, 20 messages/s", 0, oneNode, rust},
+	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, oneNode, redisAlways},
+	{"one node, a consumer of one stream", "backlog of 300,000 messages in one stream", 0, oneNode, nats},
+	{"one node, a consumer of 10,000 streams", "backlog of 10 messages in each of 10,000 streams", 0, oneNode, nats},
+}
+
 // updateHeadlines returns the text of the README with those figures of its table that were measured.
 func (p page) updateHeadlines(readme string) string {
-	for _, h := range []struct{ load, form, row, server string }{
-		{"one node, 16 writers", "%s", "16 writers", oneNode},
-		{"three nodes, 64 writers", "%s", "64 writers", threeNodes},
-		{"one node, 1,000 live readers of a stream", "a message arrives after %s (median)", "SSE, 1,000 readers, 20 messages/s", oneNode},
-	} {
-		if result, found := resultOf(p.results[h.row], h.server); found {
-			v := rowNamed(h.row).values[0]
-			line := tableLine([]string{h.load, fmt.Sprintf(h.form, number(result.median(v), v.unit))})
-			readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, line)
+	for _, h := range headlines {
+		own, found := resultOf(p.results[h.row], h.server)
+		rival, hasRival := resultOf(p.results[h.row], h.rival)
+		if !found || h.rival != "" && !hasRival { // Both figures of a line must come from the same measurement.
+			continue
 		}
+		v := rowNamed(h.row).values[h.value]
+		cells := []string{h.load, number(own.median(v), v.unit), ""}
+		if hasRival {
+			cells[2] = h.rival + ": " + number(rival.median(v), v.unit)
+		}
+		readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, tableLine(cells))
 	}
 	return readme
 }
@@ -322,8 +338,9 @@ func TestPageShowsMediansAndRatios(t *testing.T) {
 	if got := p.update(""); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant in it\n%s", got, want)
 	}
-	const other = "| three nodes, 64 writers | 7 |\n"
-	if got := p.updateHeadlines("| one node, 16 writers | 5 |\n" + other); got != "| one node, 16 writers | 2000 appends/s |\n"+other {
+	const other = "| three nodes, 64 writers | 7 |  |\n"
+	const first = "| one node, 16 writers | 2000 appends/s | Rust server: 4000 appends/s |\n"
+	if got := p.updateHeadlines("| one node, 16 writers | 5 | 6 |\n" + other); got != first+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
 	}
 }

@@ -96,12 +96,12 @@ describe("the packed file", { timeout: 600_000 }, () => {
     assert.equal(await run("node", ["readme.js"]), "{ text: 'Hello' }\n{ text: ' world' }\n")
   })
 
-  it("compiles and runs the five lines of the README of the project", async () => {
+  it("compiles and runs the program of the quick start as TypeScript", async () => {
     const node = "process.env.DS_URL!, token: process.env.DS_TOKEN"
-    const lines = firstBlock("../../README.md", "ts").replace('"http://127.0.0.1:4437"', node)
-    write("five.ts", `${lines}async function* model() { yield* ["Hello", "world"] }`)
-    await compile("five.ts")
-    assert.equal(await run("node", ["five.js"]), "Hello\nworld\n")
+    const lines = firstBlock("../../docs/tutorial.md", "js file=answer.mjs")
+    write("answer.ts", lines.replace('"http://127.0.0.1:4437"', node))
+    await compile("answer.ts")
+    assert.equal(await run("node", ["answer.js"]), "{ text: 'Hello' }\n{ text: ' world' }\n")
   })
 
   it("adds at most 8 KB with gzip to the official client in a browser", async (t) => {

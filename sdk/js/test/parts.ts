@@ -12,7 +12,7 @@ export const parts = {
     "public/examples.test.ts",
     "safe-samples.test.ts",
   ],
-  // This test is expensive, and reads only both files README.md, javascript.md and guides/chats.md.
+  // This test is expensive, and reads only the README.md of the package, tutorial.md, javascript.md and guides/chats.md.
   package: ["package.test.ts"],
   // These tests also run after a change of the server.
   server: [

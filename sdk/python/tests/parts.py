@@ -63,7 +63,6 @@ PARTS = {
         "public/asgi/test_files.py::test_guide_for_attachments",
         "public/asgi/test_guides.py",
         "public/asgi/test_older_interfaces.py",
-        "public/asgi/test_readme.py",
         "public/asgi/test_runs.py::test_loop_of_the_manual_repeats_a_call_only_with_its_approval",
         "private/test_database.py",
         "private/test_package.py::test_installs_outside_the_checkout",
@@ -108,7 +107,6 @@ USES = {
     "main": ["sdk/js/test/released"],
     "frameworks": ["docs/guides/frameworks.md", "examples/django"],
     "manual": [
-        "README.md",
         "VERSION",
         "docs",
         "examples/database",
