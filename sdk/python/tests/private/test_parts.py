@@ -12,7 +12,7 @@ FILES = {
     "public/test_new.py": "def test_new(): pass",
     "public/test_writer.py": "def test_new(): pass",
     "public/test_sessions.py": "def test_new(): pass\n"
-    "def test_the_sample_of_the_format(): open('../../README.md').close()",
+    "def test_the_sample_of_the_format(): open('../../VERSION').close()",
     "public/asgi/test_servers.py": "import pytest\n@pytest.mark.parametrize('name', ['uvicorn', 'new'])\n"
     "def test_middleware_changes_nothing_else(name): pass",
 }
@@ -24,7 +24,7 @@ def package(tmp_path: Path) -> Path:
     package = tmp_path / "sdk" / "python"
     (package / "tests/public/asgi").mkdir(parents=True)
     (package / "pytest.ini").write_text("[pytest]\ntestpaths = tests\npythonpath = tests")
-    (tmp_path / "README.md").touch()
+    (tmp_path / "VERSION").touch()
     for name, code in {**FILES, "parts.py": Path(parts.__file__).read_text()}.items():
         (package / "tests" / name).write_text(code)
     return package
@@ -60,6 +60,6 @@ def test_entry_without_a_test_is_an_error(package: Path) -> None:
 
 @pytest.mark.parametrize("code", ["open(page)", "def test_new(): subprocess.run(['cat', page])"])
 def test_part_cannot_use_a_file_that_is_not_its_input(package: Path, tmp_path: Path, code: str) -> None:
-    (package / "tests/public/test_new.py").write_text(f"import subprocess\npage = '{tmp_path}/README.md'\n{code}")
+    (package / "tests/public/test_new.py").write_text(f"import subprocess\npage = '{tmp_path}/VERSION'\n{code}")
     status, output = run(package, "--part=main", "tests")
-    assert status != 0 and "README.md is no input of the part main" in output
+    assert status != 0 and "VERSION is no input of the part main" in output
