@@ -22,7 +22,7 @@ import (
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
 const (
 	switchesMax    = 4 // to the connection, to Raft, to the state machine, and back to the connection
-	allocationsMax = 56
+	allocationsMax = 58
 )
 
 // ownAllocationsMax limits the allocations of an append that shares its log entry, without those of the entry.

@@ -14,8 +14,6 @@ import (
 // watchdogInterval limits the wait of applySoon. An entry that Raft refuses is noticed at most so much later.
 const watchdogInterval = 20 * time.Millisecond
 
-var resultChannels = sync.Pool{New: func() any { return make(chan any, 1) }}
-
 // pendingEntries writes the entries of a leader, and counts those that Raft has not answered.
 type pendingEntries struct {
 	count atomic.Int64
@@ -48,7 +46,6 @@ func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result
 	future := r.Apply(entry, watchdogInterval)
 	select {
 	case result := <-applied:
-		resultChannels.Put(applied) // After the watchdog, the channel can still get a result.
 		p.count.Add(-1)
 		finish(result, nil)
 	case <-watchdog:
@@ -65,7 +62,7 @@ func (p *pendingEntries) applySoon(r *instance, entry []byte, finish func(result
 }
 
 // watch returns a channel for the result of an entry, and the watchdog.
-func (p *pendingEntries) watch(entry []byte) (chan any, <-chan struct{}) {
+func (p *pendingEntries) watch(entry []byte) (<-chan any, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.watchdog == nil || tasks.IsClosed(p.watchdog) {
@@ -73,7 +70,7 @@ func (p *pendingEntries) watch(entry []byte) (chan any, <-chan struct{}) {
 		time.AfterFunc(watchdogInterval, func() { close(watchdog) })
 		p.watchdog = watchdog
 	}
-	applied := resultChannels.Get().(chan any)
+	applied := make(chan any, 1)
 	p.awaited[&entry[0]] = applied
 	return applied, p.watchdog
 }
