@@ -25,10 +25,10 @@ import type { Taken } from "../run/turn.ts"
 import { type Lease, leaseSecondsMax } from "./leases.ts"
 import { ModelRetry } from "./model-retry.ts"
 import { prepare } from "./prepare.ts"
-import { createStreams, isFenced, readStored } from "./run-stream.ts"
 import type { Seat } from "./seats.ts"
 import type { Settings } from "./settings.ts"
 import { Steps } from "./steps.ts"
+import { createStreams, isFenced, readStored } from "./stored-run.ts"
 
 /** What a takeover gives an attempt. */
 export interface Held extends Taken {

@@ -32,10 +32,10 @@ import { Chat } from "../store/chat.ts"
 import { continuedBy } from "../store/history.ts"
 import type { Held } from "./attempt.ts"
 import type { LeaseId, LeftLease, RunName } from "./leases.ts"
-import { readStored, type Stored, writerOptions } from "./run-stream.ts"
 import type { Seat } from "./seats.ts"
 import type { Settings } from "./settings.ts"
 import { approvedCalls } from "./steps.ts"
+import { readStored, type Stored, writerOptions } from "./stored-run.ts"
 
 export interface Takeover extends Held {
   chat: Chat
