@@ -18,7 +18,7 @@ const (
 )
 
 // busyStreams gives the streams that fill a large part of each flush tables of their own. These overlap no older
-// tables, so a compaction can move or combine them without the older data. docs/design/storage.md has the figures.
+// tables, so a compaction can move or combine them without the older data. docs/design/storage.md has the reasons.
 type busyStreams struct {
 	countTables func() int64 // returns the number of tables in the database; call it without mu
 

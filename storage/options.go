@@ -46,7 +46,7 @@ const (
 const databaseFormat = pebble.FormatValueSeparation
 
 // options returns the options of pebble. Value separation is off, because its files would keep
-// erased data. docs/design/storage.md has the measurements for the sizes, and the rejected alternatives.
+// erased data. docs/design/storage.md has the reasons for the sizes, and the rejected alternatives.
 func (e *Engine) options() *pebble.Options {
 	size, count := memTables(e.cfg.MemTableBytes)
 	o := &pebble.Options{

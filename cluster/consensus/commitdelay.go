@@ -19,7 +19,7 @@ const (
 
 // commitDelay delays a batch until it has as many commands as were recently processed together.
 // Without the delay, small groups of commands would each need their own log entry.
-// docs/design/raft.md has the measurements.
+// docs/design/raft.md has the reasons.
 //
 // The limit of the delay depends on the writers. A batch of paced appends waits until one gap after the previous
 // batch; see paceTable.

@@ -11,5 +11,5 @@
 // header map.
 //
 // A handler can also take a shorter way. The method Direct of the response writer has the headers without maps, and the body
-// is a body.Received. docs/design/http.md has the reasons and the measurements.
+// is a body.Received. docs/design/http.md has the reasons.
 package fastpath
