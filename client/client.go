@@ -88,7 +88,7 @@ type Client struct {
 	writers, requests *scope // Close ends them in this order.
 
 	nodes        []*node
-	turn         atomic.Uint64 // number of changes of the node; see nodeAt
+	choice       atomic.Uint64 // number of changes of the node; see nodeAt
 	readsLocally atomic.Bool   // reads use the replica of the current node
 	sentLabels   atomic.Bool
 }
@@ -173,8 +173,8 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 	uncertain := false // an earlier attempt may have been executed
 	var noLeader error // the last response of a node without a leader
 	for {
-		turn, sentAt, moves := c.turn.Load(), time.Now(), new(watch)
-		res, err := c.sendWithToken(ctx, r, turn, moves)
+		choice, sentAt, moves := c.choice.Load(), time.Now(), new(watch)
+		res, err := c.sendWithToken(ctx, r, choice, moves)
 		if err == nil {
 			return res, nil
 		}
@@ -202,7 +202,7 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 		}
 		wait := max(p.nextPause(), responseIn(err).RetryAfter)
 		if ctx.Err() == nil && isNodeFailure(err) {
-			c.leaveNode(turn)
+			c.leaveNode(choice)
 			if triedAll := p.failures%len(c.nodes) == 0; !triedAll {
 				wait = 0
 			}
@@ -220,14 +220,14 @@ func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) 
 	}
 }
 
-// send sends a request once, to the node of a turn. It returns an *Error if the status is not a
+// send sends a request once, to the node of a choice. It returns an *Error if the status is not a
 // success.
-func (c *Client) send(ctx context.Context, r request, turn uint64, moves *watch, authorization string) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, r request, choice uint64, moves *watch, authorization string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, r.url, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
-	node := c.nodeAt(turn).url
+	node := c.nodeAt(choice).url
 	req.URL.Scheme, req.URL.User, req.URL.Host, req.Host = node.Scheme, node.User, node.Host, node.Host
 	if r.canReadLocally && c.Stale() {
 		req.Header.Set("Stream-Read-Consistency", "local")
@@ -236,7 +236,7 @@ func (c *Client) send(ctx context.Context, r request, turn uint64, moves *watch,
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}
-	res, err := c.sendWatched(req, r, turn, moves)
+	res, err := c.sendWatched(req, r, choice, moves)
 	if err != nil {
 		return nil, err
 	}

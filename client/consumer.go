@@ -66,7 +66,7 @@ type consumer struct {
 	onError     func(error, *MessageInfo)
 
 	mu sync.Mutex // guards failed, and the state of each wakeWork
-	// failed has the streams whose last turn has failed. They outlast a wake that ends at its time limit.
+	// failed has the streams whose last visit has failed. They outlast a wake that ends at its time limit.
 	failed map[string]*cursor
 }
 
@@ -223,7 +223,7 @@ func (k *consumer) claimAndRun(ctx context.Context, worker string) error {
 	err := k.client.call(context.WithoutCancel(ctx), claim, map[string]string{"worker": worker}, &lease)
 	switch {
 	case errors.Is(err, ErrConflict):
-		clear(k.failed) // Another process can move the cursors. No turn runs.
+		clear(k.failed) // Another process can move the cursors. No visit runs.
 		return nil
 	case isOutage(err) || isUnrouted(err):
 		return err

@@ -15,14 +15,14 @@ import (
 const (
 	// ackInterval is how often a consumer that works acknowledges its progress, and learns of further streams.
 	ackInterval = 250 * time.Millisecond
-	// consumerBeat is the first pause after a failure, the length of a turn while other streams wait, and the longest
+	// consumerBeat is the first pause after a failure, the length of a visit while other streams wait, and the longest
 	// work without an acknowledgement.
 	consumerBeat = time.Second
 	// wakeTimeMax ends the wake of a consumer that is always busy, because the token of a wake is valid for a day.
 	wakeTimeMax = 12 * time.Hour
 
 	acksMax   = 500     // With the longest names, a request stays below its limit of 1 MiB.
-	readyMax  = 500     // While so many streams wait for their turn, the consumer asks for no more.
+	readyMax  = 500     // While so many streams wait for a visit, the consumer asks for no more.
 	failedMax = 100_000 // Beyond this number of failed streams, another pause ends early.
 )
 
@@ -63,14 +63,14 @@ type ackResponse struct {
 
 // wakeWork is the work on one wake. One loop sends all its requests, one at a time. Each request acknowledges the
 // progress, renews the lease, and returns the streams that have become pending. A stream that it acknowledges is
-// returned again if it is still pending, so each list is current for all streams whose turn had ended before the request.
+// returned again if it is still pending, so each list is current for all streams whose visit had ended before the request.
 type wakeWork struct {
 	*consumer
 	lease  wakeLease
 	stopAt time.Time
 	stop   <-chan struct{}
 	hurry  tasks.Trigger // requests the next exchange
-	turns  sync.WaitGroup
+	visits sync.WaitGroup
 	after  string // the position in the queue of the subscription; only the loop uses it
 	wakeState
 }
@@ -98,8 +98,8 @@ func newWakeWork(k *consumer, lease wakeLease, limit time.Duration, stop <-chan 
 
 // run returns when the wake is over and no handler runs. The error matches ErrUnavailable if the lease is lost.
 func (w *wakeWork) run(ctx context.Context) error {
-	ofTurns, cancel := context.WithCancel(ctx)
-	err := w.work(ofTurns)
+	ofVisits, cancel := context.WithCancel(ctx)
+	err := w.work(ofVisits)
 	w.mu.Lock()
 	w.isOver, w.validUntil = true, time.Time{}
 	if err != nil {
@@ -107,7 +107,7 @@ func (w *wakeWork) run(ctx context.Context) error {
 	}
 	w.mu.Unlock()
 	cancel()
-	w.turns.Wait()
+	w.visits.Wait()
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (w *wakeWork) nextRequest() (q ackRequest) {
 	return q
 }
 
-// add lets a pending stream wait for its turn. It reports whether the stream or its offset is new.
+// add lets a pending stream wait for a visit. It reports whether the stream or its offset is new.
 func (w *wakeWork) add(path, offset string) (isNew bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -202,14 +202,14 @@ func (w *wakeWork) add(path, offset string) (isNew bool) {
 	return isNew
 }
 
-// renew lets the turns go on after a response. It reports whether the work is complete.
+// renew lets the visits go on after a response. It reports whether the work is complete.
 func (w *wakeWork) renew(ctx context.Context, validFor time.Duration, hasNews bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.validUntil = time.Now().Add(validFor)
 	close(w.renewal)
 	w.renewal = make(chan struct{})
-	w.startTurns(ctx)
+	w.startVisits(ctx)
 	switch {
 	case len(w.running) > 0 || len(w.acks) > 0:
 		return false
@@ -232,20 +232,20 @@ func (w *wakeWork) renew(ctx context.Context, validFor time.Duration, hasNews bo
 	return true
 }
 
-// startTurns needs the lock.
-func (w *wakeWork) startTurns(ctx context.Context) {
+// startVisits needs the lock.
+func (w *wakeWork) startVisits(ctx context.Context) {
 	for len(w.order) > 0 && len(w.running) < w.concurrency && !w.isStopping(time.Now()) {
 		c := w.ready[w.order[0]]
 		w.order = w.order[1:]
 		delete(w.ready, c.path)
 		w.running[c.path] = true
-		w.turns.Go(func() { w.takeTurn(ctx, c) })
+		w.visits.Go(func() { w.runVisit(ctx, c) })
 	}
 }
 
-func (w *wakeWork) takeTurn(ctx context.Context, c *cursor) {
-	offset, t := c.offset, turn{wake: w, cursor: c}
-	err := t.take(ctx)
+func (w *wakeWork) runVisit(ctx context.Context, c *cursor) {
+	offset, v := c.offset, visit{wake: w, cursor: c}
+	err := v.run(ctx)
 	isRefused := !isOutage(err) && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrPermission))
 	if err != nil && !isRefused && ctx.Err() == nil {
 		w.report(fmt.Errorf("read %s: %w", c.path, err), nil)
@@ -259,13 +259,13 @@ func (w *wakeWork) takeTurn(ctx context.Context, c *cursor) {
 	if isRefused {
 		w.refusal = err
 	}
-	isDone := err == nil && !t.hasFailed
+	isDone := err == nil && !v.hasFailed
 	if isDone {
 		w.acks[c.path] = c.ack()
 	} else {
 		w.pause(c)
 	}
-	w.startTurns(ctx)
+	w.startVisits(ctx)
 	// Without progress, an early request could begin a busy loop.
 	if isDone && (c.offset != offset || c.closed) && len(w.ready) == 0 {
 		w.hurry.Request()
@@ -291,7 +291,7 @@ func (w *wakeWork) isStopping(now time.Time) bool {
 	return w.isOver || w.refusal != nil || now.After(w.stopAt) || tasks.IsClosed(w.stop)
 }
 
-// mustYield reports whether a turn must end before its next append. beganAt is zero before its first message.
+// mustYield reports whether a visit must end before its next append. beganAt is zero before its first message.
 func (w *wakeWork) mustYield(beganAt, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -74,7 +74,7 @@ func (c *Client) explainHead(ctx context.Context, r request, err error) error {
 	ctx, cancel := c.requests.bind(ctx)
 	defer cancel(nil)
 	r.method, r.canReadLocally, r.keepsToken = http.MethodGet, false, true
-	res, getErr := c.sendWithToken(ctx, r, c.turn.Load(), new(watch))
+	res, getErr := c.sendWithToken(ctx, r, c.choice.Load(), new(watch))
 	if errors.As(getErr, &e) {
 		return getErr
 	}

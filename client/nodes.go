@@ -79,18 +79,18 @@ func parseNodes(urls []string) (nodes []*node, err error) {
 	return nodes, nil
 }
 
-// nodeAt returns the node that the client uses in a turn.
-func (c *Client) nodeAt(turn uint64) *node { return c.nodes[turn%uint64(len(c.nodes))] }
+// nodeAt returns the node that the client uses with a choice.
+func (c *Client) nodeAt(choice uint64) *node { return c.nodes[choice%uint64(len(c.nodes))] }
 
-// leaveNode selects the next node, unless a concurrent request has already ended the turn.
-func (c *Client) leaveNode(turn uint64) { c.turn.CompareAndSwap(turn, turn+1) }
+// leaveNode selects the next node, unless a concurrent request has already changed the choice.
+func (c *Client) leaveNode(choice uint64) { c.choice.CompareAndSwap(choice, choice+1) }
 
 // sendWatched sends a request, and cancels it if it makes no progress before the caller has closed the response. With
 // several nodes, probes notice a node that hangs much earlier. A timeout could not distinguish it from a long-poll.
-func (c *Client) sendWatched(req *http.Request, r request, turn uint64, moves *watch) (*http.Response, error) {
+func (c *Client) sendWatched(req *http.Request, r request, choice uint64, moves *watch) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	giveUp := func(cause error) {
-		c.leaveNode(turn)
+		c.leaveNode(choice)
 		cancel(cause)
 	}
 	if r.silence == 0 && c.ownsHTTP { // Another HTTP client can permit longer long-polls.
@@ -102,7 +102,7 @@ func (c *Client) sendWatched(req *http.Request, r request, turn uint64, moves *w
 			for tasks.Sleep(ctx, probeInterval) == nil {
 				probedAt := time.Now()
 				// On a slow link, a transfer can keep the probe from arriving.
-				if c.hangs(ctx, c.nodeAt(turn)) && !moves.hasMovedSince(probedAt.Add(-probeInterval/2)) {
+				if c.hangs(ctx, c.nodeAt(choice)) && !moves.hasMovedSince(probedAt.Add(-probeInterval/2)) {
 					giveUp(errHangs)
 				}
 			}

@@ -113,7 +113,7 @@ func (r *reader) step(ctx context.Context) error {
 		}
 		return err
 	}
-	turn, from := r.client.turn.Load(), r.offset
+	choice, from := r.client.choice.Load(), r.offset
 	chunk, err := r.readChunk(ctx)
 	beginsToFollow := r.mode != catchUp && !r.waits && (from == Start || from == Now)
 	switch {
@@ -130,7 +130,7 @@ func (r *reader) step(ctx context.Context) error {
 	}
 	r.deliver(chunk)
 	if !r.isDone && chunk.noLeader && !chunk.UpToDate && chunk.Next == from {
-		return r.findLeader(turn)
+		return r.findLeader(choice)
 	}
 	return nil
 }
@@ -155,15 +155,15 @@ func (r *reader) advance(chunk Chunk) {
 
 // findLeader selects the next request after a node without a leader had no more data. Only a leader can confirm
 // the tail.
-func (r *reader) findLeader(turn uint64) error {
+func (r *reader) findLeader(choice uint64) error {
 	c := r.client
 	switch r.leaderless++; {
 	case r.mode != catchUp:
 		r.waits = true
-	case c.turn.Load() != turn: // It is not known which node has responded.
+	case c.choice.Load() != choice: // It is not known which node has responded.
 		r.leaderless--
 	case r.leaderless < len(c.nodes):
-		c.leaveNode(turn)
+		c.leaveNode(choice)
 	case c.allowStale && r.leaderless == len(c.nodes):
 		c.readsLocally.Store(true)
 	default:

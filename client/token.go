@@ -97,9 +97,9 @@ func (s *tokenSource) helped() {
 
 // sendWithToken is send with the credential of the client. If the server rejects a token, it sends the request once
 // more with a new one. That is always safe, because the server has not executed the request.
-func (c *Client) sendWithToken(ctx context.Context, r request, turn uint64, moves *watch) (*http.Response, error) {
+func (c *Client) sendWithToken(ctx context.Context, r request, choice uint64, moves *watch) (*http.Response, error) {
 	if c.tokens == nil || r.authorization != "" {
-		return c.send(ctx, r, turn, moves, cmp.Or(r.authorization, c.authorization))
+		return c.send(ctx, r, choice, moves, cmp.Or(r.authorization, c.authorization))
 	}
 	isOwed := false
 	for isFirst := !r.keepsToken; ; isFirst = false {
@@ -107,7 +107,7 @@ func (c *Client) sendWithToken(ctx context.Context, r request, turn uint64, move
 		if err != nil {
 			return nil, err
 		}
-		res, err := c.send(ctx, r, turn, moves, t.authorization)
+		res, err := c.send(ctx, r, choice, moves, t.authorization)
 		if err == nil {
 			c.tokens.hasWorked.Store(true)
 		}

@@ -118,7 +118,7 @@ func (s *subscriptionState) putLink(c subs.LinkChange) {
 	key := linkKey{c.Number, c.Name}
 	change := s.changedLinks[key]
 	if change == nil {
-		change = &linkChange{stored: had, storedTurn: before.Turn}
+		change = &linkChange{stored: had, storedRank: before.Rank}
 		s.changedLinks[key] = change
 	}
 	change.link, change.removed = c.Link, c.Removed

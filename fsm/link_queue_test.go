@@ -133,9 +133,9 @@ func (w *subscribed) wantDelivered(n int, pos uint64) {
 func (n *node) checkQueue(s *subs.Subscription, links []subs.LinkInfo) {
 	n.t.Helper()
 	var got, want []stream.Name
-	err := n.engine.Queue(s.Number, 0, 1<<62, func(turn uint64, name stream.Name) bool {
-		if got = append(got, name); turn <= s.Queue.Head || turn > s.Queue.Last {
-			n.t.Fatalf("%s has the turn %d in %+v", name, turn, s.Queue)
+	err := n.engine.Queue(s.Number, 0, 1<<62, func(rank uint64, name stream.Name) bool {
+		if got = append(got, name); rank <= s.Queue.Head || rank > s.Queue.Last {
+			n.t.Fatalf("%s has the rank %d in %+v", name, rank, s.Queue)
 		}
 		return true
 	})
@@ -187,7 +187,7 @@ func TestTheHeadOfTheQueueFollowsALongWake(t *testing.T) {
 	}
 }
 
-func TestEachStreamGetsItsTurn(t *testing.T) {
+func TestNoStreamWaitsForEver(t *testing.T) {
 	const n = 2500
 	// Each function ends the wake or the attempt that has listed some streams, and begins the next one.
 	for name, test := range map[string]struct {

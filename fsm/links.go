@@ -49,23 +49,23 @@ func (m *Machine) searchLinks(number uint64, limit int, pendingOnly bool) (infos
 	return infos, cmp.Or(failed, err)
 }
 
-// QueuedLinks reads up to limit entries of the queue of a subscription after a turn. It returns their
-// pending links, and the turn after which the next call continues.
+// QueuedLinks reads up to limit entries of the queue of a subscription after a rank. It returns their
+// pending links, and the rank after which the next call continues.
 //
-// It stops at the last turn of s. The database can already have later entries, but the states of their
+// It stops at the last rank of s. The database can already have later entries, but the states of their
 // streams may not be published yet, so they would seem not to be pending.
 func (m *Machine) QueuedLinks(s *subs.Subscription, after uint64, limit int) (infos []subs.LinkInfo, next uint64, failed error) {
 	if limit == 0 {
 		return nil, after, nil
 	}
 	next = max(after, s.Queue.Last)
-	err := m.engine.Queue(s.Number, max(after, s.Queue.Head), s.Queue.Last, func(turn uint64, name stream.Name) bool {
+	err := m.engine.Queue(s.Number, max(after, s.Queue.Head), s.Queue.Last, func(rank uint64, name stream.Name) bool {
 		info, ok, err := m.Link(s.Number, name)
 		if failed = err; ok && info.Pending {
 			infos = append(infos, info)
 		}
 		if limit--; limit == 0 {
-			next = turn
+			next = rank
 		}
 		return failed == nil && limit > 0
 	})

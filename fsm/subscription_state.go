@@ -50,7 +50,7 @@ type linkChange struct {
 	link       subs.Link
 	removed    bool
 	stored     bool   // the database contains the link
-	storedTurn uint64 // the turn of the link in the database
+	storedRank uint64 // the rank of the link in the database
 }
 
 var _ subs.View = (*subscriptionState)(nil)
@@ -243,7 +243,7 @@ func (s *subscriptionState) stage(b *storage.Batch) {
 		case change.stored:
 			b.DeleteLink(key.name, key.number)
 		}
-		change.stageTurn(b, key)
+		change.stageRank(b, key)
 	}
 	clear(s.changedLinks)
 	for name := range s.feedsChanged {

@@ -207,7 +207,7 @@ type compressor interface {
 }
 
 func newCompressors() compressors {
-	n := admit.ComputeTurns()
+	n := admit.ComputeSlots()
 	return compressors{gzipCoding: make(chan compressor, n), zstdCoding: make(chan compressor, n)}
 }
 
@@ -225,7 +225,7 @@ func (p compressors) take(k coding) (compressor, error) {
 		zstd.WithWindowSize(zstdWindowBytes))
 }
 
-// compress writes the compressed body of a chunk to out. The caller holds a turn of admit.Compute, which limits
+// compress writes the compressed body of a chunk to out. The caller holds a slot of admit.Compute, which limits
 // the number of compressors.
 func (p compressors) compress(k coding, out io.Writer, chunk *stream.Chunk) error {
 	w, err := p.take(k)

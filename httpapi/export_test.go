@@ -38,7 +38,7 @@ const RaceAllocs = raceAllocs
 // TakeCompressors makes each compression wait until restore is called. All compressors must be free.
 func (s *Server) TakeCompressors() (restore func()) {
 	taken, restored := make(chan struct{}), make(chan struct{})
-	for i := range admit.ComputeTurns() {
+	for i := range admit.ComputeSlots() {
 		var permit admit.Permit
 		_ = s.limits.Admit(context.Background(), &permit, admit.Client{Credential: strconv.Itoa(i)}, admit.Cost{}, nil)
 		go admit.Do(context.Background(), &permit, admit.Compute, func() (any, error) {

@@ -38,8 +38,8 @@ func (r *reclaimer) dropLog(ctx context.Context, index uint64, isErase bool) (dr
 	case isClaimed:
 		return false, r.snapshot(ctx)
 	}
-	r.turn.index = end
-	if err := r.takeTurn(ctx); err != nil {
+	r.wait.index = end
+	if err := r.passTransfers(ctx); err != nil {
 		return false, err
 	}
 	err = r.Cluster.Group().DropLog(ctx, end)
@@ -57,7 +57,7 @@ func (r *reclaimer) waitForClaims(ctx context.Context, claim logClaim) (isClaime
 		switch {
 		case i < 0 || claim.waited <= lagGrace:
 			return i < 0, err
-		case r.appendsNeedLog() || r.turn.resume != nil: // No other round frees space meanwhile, and no transfer runs.
+		case r.appendsNeedLog() || r.wait.resume != nil: // No other round frees space meanwhile, and no transfer runs.
 			return true, err
 		}
 		r.noteWait(members[i].NodeID, claim.waited, claim.grace) // Other rounds end before the first notice.

@@ -121,7 +121,7 @@ type reclaimer struct {
 	tables    storage.Reclaimer
 	erases    *rate.Limiter
 	budget    eraseBudget
-	turn      turn
+	wait      transferWait
 	notices   loglimit.Limiter
 	startedAt time.Time
 
@@ -145,7 +145,7 @@ type reclaimer struct {
 func (n *Node) reclaim(ctx context.Context) {
 	now := time.Now()
 	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
-		startedAt: now, endedAt: now, turn: turn{grace: n.cfg.EraseGrace}, lateRounds: rate.NewLimiter(rate.Every(lateSpacing), lateBurst)}
+		startedAt: now, endedAt: now, wait: transferWait{grace: n.cfg.EraseGrace}, lateRounds: rate.NewLimiter(rate.Every(lateSpacing), lateBurst)}
 	r.notices.Interval = time.Minute
 	r.saved = r.tables.InheritedOwed()
 	r.inherited, r.keptLog = r.saved.SinceFull, r.saved.HasLog
@@ -186,7 +186,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	kind := b.nextRound()
 	r.rounds.isDue.Store(kind != noRound || b.hasErase)
 	r.saveOwed()
-	if kind == noRound || !r.beginTurn(kind) {
+	if kind == noRound || !r.beginWait(kind) {
 		return 0, nil
 	}
 	if kind == eraseRound {
@@ -197,7 +197,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	}
 	compacted, err = r.round(ctx, kind, purge)
 	r.endedAt, r.lackedRoom = time.Now(), errors.Is(err, storage.ErrNoRoom)
-	r.endTurn(ctx, err == nil)
+	r.endWait(ctx, err == nil)
 	if errors.Is(err, errMemberReturns) {
 		return compacted, nil
 	} else if err != nil {
@@ -334,7 +334,7 @@ func (n *Node) clearLeftovers(ctx context.Context) (ok bool, _ error) {
 // tables, and clients have the disk to themselves for as long as the step has taken.
 func (r *reclaimer) compact(ctx context.Context, round *storage.Round) (compacted time.Duration, _ error) {
 	for {
-		if err := r.takeTurn(ctx); err != nil {
+		if err := r.passTransfers(ctx); err != nil {
 			return compacted, err
 		}
 		if r.isShortOfRoom() {
@@ -366,7 +366,7 @@ func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) erro
 	return waitUntil(ctx, func() (bool, error) {
 		oldest := r.snapshots.OldestIndex()
 		if oldest < newest[0].Index {
-			if err := r.takeTurn(ctx); err != nil {
+			if err := r.passTransfers(ctx); err != nil {
 				return false, err
 			}
 		}

@@ -17,7 +17,7 @@ import (
 //  2. The return of a member. The node keeps the log that the member lacks, and the snapshot that it receives. It gives
 //     them up if appendsNeed their bytes.
 //  3. Rounds. They free nothing that a return keeps, and their new tables would take its room. They therefore wait for
-//     it: takeTurn for a snapshot, logClaim for the log. Only an erase ends this wait, after Config.EraseGrace.
+//     it: passTransfers for a snapshot, logClaim for the log. Only an erase ends this wait, after Config.EraseGrace.
 //
 // The member that returns protects its own disk; see consensus.receiver.
 
@@ -74,8 +74,8 @@ func (n *Node) isShortOfRoom() bool {
 	return kept >= removedBytesMin && kept > n.room(false)/2
 }
 
-// turn is the wait of the rounds for transfers.
-type turn struct {
+// transferWait is the wait of the rounds for transfers.
+type transferWait struct {
 	index   uint64 // The round must drop the log up to it. It is 0 if none is due.
 	isErase bool
 	since   time.Time     // when the erase has begun to wait, or zero
@@ -84,14 +84,14 @@ type turn struct {
 	resume  func()        // not nil while the running round has suspended the transfers
 }
 
-func (t turn) isOverdue() bool {
+func (t transferWait) isOverdue() bool {
 	return t.isErase && !t.since.IsZero() && time.Since(t.since) > t.grace
 }
 
 // transferInTheWay returns a member whose transfer keeps data that the round must remove.
 func (r *reclaimer) transferInTheWay() (member string, ok bool) {
 	for _, t := range r.Cluster.Group().Transfers() {
-		if t.IsSending || t.Has <= r.turn.index {
+		if t.IsSending || t.Has <= r.wait.index {
 			return t.Member, true
 		}
 	}
@@ -100,29 +100,29 @@ func (r *reclaimer) transferInTheWay() (member string, ok bool) {
 
 // mustWait reports whether the transfer to a member comes before the round.
 func (r *reclaimer) mustWait(member string) bool {
-	if r.turn.isOverdue() || r.appendsNeed(int64(r.removed-max(r.removedAtLast, r.turn.removed))) {
+	if r.wait.isOverdue() || r.appendsNeed(int64(r.removed-max(r.removedAtLast, r.wait.removed))) {
 		return false
 	}
-	if r.turn.isErase {
-		r.turn.since = cmp.Or(r.turn.since, time.Now())
-		r.noteWait(member, time.Since(r.turn.since), r.turn.grace)
+	if r.wait.isErase {
+		r.wait.since = cmp.Or(r.wait.since, time.Now())
+		r.noteWait(member, time.Since(r.wait.since), r.wait.grace)
 	}
 	return true
 }
 
-// beginTurn notes that a round is due, and reports whether it can begin.
-func (r *reclaimer) beginTurn(kind roundKind) bool {
-	r.turn.index, r.turn.isErase = cmp.Or(r.turn.index, r.Machine.AppliedIndex()), kind == eraseRound
+// beginWait notes that a round is due, and reports whether it can begin.
+func (r *reclaimer) beginWait(kind roundKind) bool {
+	r.wait.index, r.wait.isErase = cmp.Or(r.wait.index, r.Machine.AppliedIndex()), kind == eraseRound
 	member, isInTheWay := r.transferInTheWay()
 	return !isInTheWay || !r.mustWait(member)
 }
 
-// takeTurn comes before each step of a round that a transfer would make useless. It returns errMemberReturns if the round
-// must wait, and otherwise suspends the transfers until endTurn. A commit first proves that the quorum needs none of them.
-func (r *reclaimer) takeTurn(ctx context.Context) error {
+// passTransfers comes before each step of a round that a transfer would make useless. It returns errMemberReturns if the round
+// must wait, and otherwise suspends the transfers until endWait. A commit first proves that the quorum needs none of them.
+func (r *reclaimer) passTransfers(ctx context.Context) error {
 	member, isInTheWay := r.transferInTheWay()
 	switch {
-	case r.turn.resume != nil:
+	case r.wait.resume != nil:
 		return r.writeEmptyEntry(ctx)
 	case !isInTheWay:
 		return nil
@@ -133,14 +133,14 @@ func (r *reclaimer) takeTurn(ctx context.Context) error {
 		return err
 	}
 	r.cfg.Log.Warn("removed data cannot wait any longer for a member; it receives another snapshot after the removal",
-		"member", member, "erase_overdue", r.turn.isOverdue(), "grace", r.turn.grace)
-	r.turn.resume, r.turn.removed = r.Cluster.Group().EndTransfers(), r.removed
+		"member", member, "erase_overdue", r.wait.isOverdue(), "grace", r.wait.grace)
+	r.wait.resume, r.wait.removed = r.Cluster.Group().EndTransfers(), r.removed
 	return nil
 }
 
-// endTurn follows each round.
-func (r *reclaimer) endTurn(ctx context.Context, isComplete bool) {
-	t, isStalled := &r.turn, func(m cluster.Member) bool { return m.Stalled != "" }
+// endWait follows each round.
+func (r *reclaimer) endWait(ctx context.Context, isComplete bool) {
+	t, isStalled := &r.wait, func(m cluster.Member) bool { return m.Stalled != "" }
 	switch {
 	case t.resume != nil && t.isOverdue():
 		t.since, t.grace = time.Time{}, max(t.grace, min(t.grace*graceFactor, transferGraceMax))

@@ -39,7 +39,7 @@ import (
 //	u number            subscription
 //	v table ...         copies that forks have made; see copies.go
 //	w                   signing keys of webhooks
-//	w number turn       queue of a subscription: name of a pending stream
+//	w number rank       queue of a subscription: name of a pending stream
 //	x deadline name     expiry index
 //	y table ...         tables of the tier; see tier.go
 //	z name              note of the tail of a stream, which differs between replicas; see tails.go

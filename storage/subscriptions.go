@@ -33,14 +33,14 @@ func (b *Batch) DeleteLink(name stream.Name, number uint64) {
 }
 
 // PutQueueEntry adds a stream to the queue of a subscription.
-func (b *Batch) PutQueueEntry(number, turn uint64, name stream.Name) {
+func (b *Batch) PutQueueEntry(number, rank uint64, name stream.Name) {
 	b.value = append(b.value[:0], name...)
-	b.put(appendQueueKey(b.key[:0], number, turn), b.value)
+	b.put(appendQueueKey(b.key[:0], number, rank), b.value)
 }
 
 // DeleteQueueEntry removes a stream from the queue of a subscription.
-func (b *Batch) DeleteQueueEntry(number, turn uint64) {
-	b.delete(appendQueueKey(b.key[:0], number, turn))
+func (b *Batch) DeleteQueueEntry(number, rank uint64) {
+	b.delete(appendQueueKey(b.key[:0], number, rank))
 }
 
 // PutFeed sets the encoded feed of a stream; nil removes it.
@@ -67,8 +67,8 @@ func appendLinkedKey(b []byte, number uint64, name stream.Name) []byte {
 	return append(appendIncarnation(b, prefixLinked, number), name...)
 }
 
-func appendQueueKey(b []byte, number, turn uint64) []byte {
-	return binary.BigEndian.AppendUint64(appendIncarnation(b, prefixQueue, number), turn)
+func appendQueueKey(b []byte, number, rank uint64) []byte {
+	return binary.BigEndian.AppendUint64(appendIncarnation(b, prefixQueue, number), rank)
 }
 
 // EachSubscription calls fn with all subscriptions in the order of their numbers. fn must not
@@ -116,9 +116,9 @@ func (e *Engine) Linked(number uint64, after stream.Name, fn func(name stream.Na
 	})
 }
 
-// Queue calls fn with the entries of the queue of a subscription whose turns are greater than after and at
+// Queue calls fn with the entries of the queue of a subscription whose ranks are greater than after and at
 // most upTo, in ascending order, until fn returns false.
-func (e *Engine) Queue(number, after, upTo uint64, fn func(turn uint64, name stream.Name) bool) error {
+func (e *Engine) Queue(number, after, upTo uint64, fn func(rank uint64, name stream.Name) bool) error {
 	if after >= upTo {
 		return nil
 	}

@@ -68,7 +68,7 @@ func (c *candidacy) replaceDead(ctx context.Context, leader string) {
 	if position < 0 {
 		return
 	}
-	c.waitForTurn(ctx, position, leader)
+	c.waitForEarlierVoters(ctx, position, leader)
 	r := c.node.current.Load()
 	if !c.leader.isLast(leader) || r.State() != raft.Follower || !c.processEnded(ctx, leader) {
 		return
@@ -79,18 +79,18 @@ func (c *candidacy) replaceDead(ctx context.Context, leader string) {
 	}
 }
 
-// waitForTurn returns when the voters before this one had time to become the leader, or when there
+// waitForEarlierVoters returns when the voters before this one had time to become the leader, or when there
 // is a new leader.
-func (c *candidacy) waitForTurn(ctx context.Context, position int, leader string) {
-	turn := time.NewTimer(time.Duration(position) * (candidacyStep + c.node.electionTime()))
-	defer turn.Stop()
+func (c *candidacy) waitForEarlierVoters(ctx context.Context, position int, leader string) {
+	timer := time.NewTimer(time.Duration(position) * (candidacyStep + c.node.electionTime()))
+	defer timer.Stop()
 	for {
 		now := c.leader.get()
 		if !c.leader.isLast(leader) {
 			return
 		}
 		select {
-		case <-turn.C:
+		case <-timer.C:
 			return
 		case <-now.Changed:
 		case <-ctx.Done():

@@ -13,50 +13,50 @@ import (
 //   - after a request or a snapshot that has succeeded, or whose response has a newer term;
 //   - at any time while they use a pipeline.
 //
-// Both begin a turn. A turn ends when Raft sends the next request or snapshot without a pipeline, because Raft has
-// then finished with all earlier results. A move waits for the end of the turn, and no turn begins during it.
+// Both begin a span. A span ends when Raft sends the next request or snapshot without a pipeline, because Raft has
+// then finished with all earlier results. A move waits for the end of the span, and no span begins during it.
 type moveGuard struct {
 	mu     sync.Mutex                      // guards the fields below
-	turns  map[raft.ServerID]chan struct{} // closed and removed at the end of the turn
+	spans  map[raft.ServerID]chan struct{} // closed and removed at the end of the span
 	moving map[raft.ServerID]chan struct{} // closed and removed at the end of the move
 }
 
 func newMoveGuard() *moveGuard {
-	return &moveGuard{turns: map[raft.ServerID]chan struct{}{}, moving: map[raft.ServerID]chan struct{}{}}
+	return &moveGuard{spans: map[raft.ServerID]chan struct{}{}, moving: map[raft.ServerID]chan struct{}{}}
 }
 
-// tryTurn begins a turn and returns nil. During a move, it only returns a channel that the end of the move closes.
-func (g *moveGuard) tryTurn(id raft.ServerID) (moved <-chan struct{}) {
+// trySpan begins a span and returns nil. During a move, it only returns a channel that the end of the move closes.
+func (g *moveGuard) trySpan(id raft.ServerID) (moved <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.moving[id] == nil && g.turns[id] == nil {
-		g.turns[id] = make(chan struct{})
+	if g.moving[id] == nil && g.spans[id] == nil {
+		g.spans[id] = make(chan struct{})
 	}
 	return g.moving[id]
 }
 
-// beginTurn waits until the follower does not move, and begins a turn.
-func (g *moveGuard) beginTurn(id raft.ServerID) {
-	for moved := g.tryTurn(id); moved != nil; moved = g.tryTurn(id) {
+// beginSpan waits until the follower does not move, and begins a span.
+func (g *moveGuard) beginSpan(id raft.ServerID) {
+	for moved := g.trySpan(id); moved != nil; moved = g.trySpan(id) {
 		<-moved
 	}
 }
 
-func (g *moveGuard) endTurn(id raft.ServerID) {
+func (g *moveGuard) endSpan(id raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if turn := g.turns[id]; turn != nil {
-		close(turn)
-		delete(g.turns, id)
+	if span := g.spans[id]; span != nil {
+		close(span)
+		delete(g.spans, id)
 	}
 }
 
-// beginMove prevents new turns. It returns the channel of the current turn, or nil if there is none.
-func (g *moveGuard) beginMove(id raft.ServerID) (turn <-chan struct{}) {
+// beginMove prevents new spans. It returns the channel of the current span, or nil if there is none.
+func (g *moveGuard) beginMove(id raft.ServerID) (span <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.moving[id] = make(chan struct{})
-	return g.turns[id]
+	return g.spans[id]
 }
 
 func (g *moveGuard) endMove(id raft.ServerID) {
@@ -66,18 +66,18 @@ func (g *moveGuard) endMove(id raft.ServerID) {
 	delete(g.moving, id)
 }
 
-// move runs a change of the address of a member between two turns. It does not wait for the commit, which
+// move runs a change of the address of a member between two spans. It does not wait for the commit, which
 // can need the responses of this member. The caller makes one change at a time.
 func (r *instance) move(id raft.ServerID, change func(*instance) raft.Future) raft.Future {
 	t := r.transport
-	turn := t.moves.beginMove(id)
+	span := t.moves.beginMove(id)
 	defer t.moves.endMove(id)
 	t.early.shutPipelines(id)
-	for deadline := time.Now().Add(changeTimeout); turn != nil; {
+	for deadline := time.Now().Add(changeTimeout); span != nil; {
 		select {
-		case <-turn:
-			turn = nil
-		case <-time.After(redialPause): // The last turn of a term never ends.
+		case <-span:
+			span = nil
+		case <-time.After(redialPause): // The last span of a term never ends.
 			if r.State() != raft.Leader {
 				return failedFuture{raft.ErrNotLeader}
 			}
@@ -92,7 +92,7 @@ func (r *instance) move(id raft.ServerID, change func(*instance) raft.Future) ra
 }
 
 // awaitUnlessStopped waits for a future that can remain incomplete after the shutdown of Raft. A move must end then, because
-// the shutdown waits for the goroutines in beginTurn.
+// the shutdown waits for the goroutines in beginSpan.
 func awaitUnlessStopped(stopped <-chan struct{}, request func() raft.Future) {
 	ended := make(chan struct{})
 	go func() {

@@ -49,10 +49,10 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.receiver.requests }
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest,
 	a *raft.AppendEntriesResponse) error {
-	// Heartbeats and the requests of earlier terms come from other goroutines than the turns of moveGuard.
+	// Heartbeats and the requests of earlier terms come from other goroutines than the spans of moveGuard.
 	replicates := (q.PrevLogEntry > 0 || len(q.Entries) > 0) && q.Term == t.node.term()
 	if replicates {
-		t.moves.endTurn(id)
+		t.moves.endSpan(id)
 	}
 	err := t.appendWhenReachable(id, target, q, a)
 	if err != nil || !a.Success {
@@ -61,7 +61,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 		t.accepted.Store(id, time.Now())
 	}
 	if replicates && err == nil && (a.Success || a.Term > q.Term) {
-		t.moves.beginTurn(id)
+		t.moves.beginSpan(id)
 	}
 	return err
 }
@@ -105,8 +105,8 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 		return nil, err
 	}
 	p := newPipeline(inner, pipelineOwner{t, id})
-	t.early.add(p) // A move that begins after the turn finds the pipeline there.
-	if t.moves.tryTurn(id) != nil {
+	t.early.add(p) // A move that begins after the span finds the pipeline there.
+	if t.moves.trySpan(id) != nil {
 		_ = p.Close() // It has sent nothing.
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
@@ -178,7 +178,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if !t.node.leadsMember(id, q.Term) {
 		return errSnapshotNotLeads // the member would reject the snapshot only after it has read it
 	}
-	t.moves.endTurn(id)
+	t.moves.endSpan(id)
 	transfer, err := t.transfers.begin(string(id), q.LastLogIndex)
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	err = t.installIfNeeded(id, target, q, a, sentSnapshot{data, t.transfers, transfer})
 	t.transfers.answered(transfer, err == nil && a.Success)
 	if err == nil && (a.Success || a.Term > q.Term) {
-		t.moves.beginTurn(id)
+		t.moves.beginSpan(id)
 	}
 	return err
 }

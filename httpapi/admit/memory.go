@@ -12,7 +12,7 @@ const (
 	stalledMin    = time.Second
 	progressBytes = 16 << 10
 	// A transfer with less than movementBytes in pauseMax can also be aborted for its own client. Transfers that share
-	// a slow link take turns, so each of them can pause for some seconds.
+	// a slow link alternate, so each of them can pause for some seconds.
 	pauseMax      = 7 * time.Second
 	movementBytes = 1 << 10
 	// WriteMemoryMin is the memory of a write request without its body: its goroutine, headers of
@@ -136,7 +136,7 @@ func (m *Memory) setLocked(total int64) bool {
 
 // abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. A request of the
 // needy share itself must have stopped, and the other requests of that share must not make room soon. If nothing of that
-// share moves, its pause is no turn of another transfer.
+// share moves, no other transfer explains its pause.
 func (p *memoryPool) abortStalled(needy *share, fromOthers bool, waited time.Duration) bool {
 	now := time.Now()
 	isStuck := min(waited, now.Sub(needy.servedAt)) >= stalledMin

@@ -31,7 +31,7 @@ const (
 	muchFactor = 4
 )
 
-// pool divides a number of units among clients: bytes, or turns at some work.
+// pool divides a number of units among clients: bytes, or slots for some work.
 type pool struct {
 	size  int64
 	full  error // the refusal

@@ -179,7 +179,7 @@ func TestEachWaitEnds(t *testing.T) {
 		for begin := time.Now(); time.Since(begin)+standstillMax < waitMax; next++ { // The queue moves slowly.
 			time.Sleep(standstillMax - time.Second)
 			if !all[next].runs() {
-				t.Fatalf("request %d has not got its turn", next)
+				t.Fatalf("request %d has not got its slot", next)
 			}
 			all[next].Release()
 		}
@@ -321,7 +321,7 @@ func TestTheShareOfAClientWithRequestsOfAllSizes(t *testing.T) {
 	})
 }
 
-func TestTheClientWithLeastGetsTheNextTurn(t *testing.T) {
+func TestTheClientWithLeastGetsTheNextSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, finish := newLimits(t, Config{}), make(chan struct{})
 		var order []string // The test waits after each step.
@@ -346,7 +346,7 @@ func TestTheClientWithLeastGetsTheNextTurn(t *testing.T) {
 			finish <- struct{}{}
 			synctest.Wait()
 		}
-		// The first turn that a returns goes to c. After the second, a has none, and has waited longer than d.
+		// The first slot that a returns goes to c. After the second, a has none, and has waited longer than d.
 		if want := []string{"a", "a", "b", "c", "a"}; !slices.Equal(got, want) {
 			t.Fatalf("got %v, want %v", got, want)
 		}

@@ -36,8 +36,8 @@ const (
 	loadBytesMin = 256 << 10
 )
 
-// ComputeTurns returns the size of the pool Compute. Each turn can need a compressor of 3 MiB.
-func ComputeTurns() int { return int(sizeFor(min(int64(runtime.GOMAXPROCS(0)), 8))) }
+// ComputeSlots returns the size of the pool Compute. Each slot can need a compressor of 3 MiB.
+func ComputeSlots() int { return int(sizeFor(min(int64(runtime.GOMAXPROCS(0)), 8))) }
 
 // sizeFor returns the size of a pool in which a client that is alone gets this many units.
 func sizeFor(alone int64) int64 { return alone + (alone+shareFactor-1)/shareFactor }
@@ -50,7 +50,7 @@ func newWorkPools(waits *prometheus.HistogramVec) (pools [resourceCount]*pool) {
 	}{
 		Read:      {"reads", sizeFor(max(8, int64(runtime.GOMAXPROCS(0))))},
 		Scan:      {"scans", sizeFor(2)}, // Each can need 10 MB.
-		Compute:   {"compute", int64(ComputeTurns())},
+		Compute:   {"compute", int64(ComputeSlots())},
 		logBytes:  {"log", sizeFor(12 << 20)},
 		tierBytes: {"tier", 256 << 20}, // what the tier loads at once
 	} {
@@ -59,7 +59,7 @@ func newWorkPools(waits *prometheus.HistogramVec) (pools [resourceCount]*pool) {
 	return pools
 }
 
-// Do runs work when the client has a turn. work must not wait for the client or for memory. p is nil for work on behalf
+// Do runs work when the client has a slot. work must not wait for the client or for memory. p is nil for work on behalf
 // of the node, which waits for nothing. The same holds for Submit and Load.
 func Do[T any](ctx context.Context, p *Permit, resource Resource, work func() (T, error)) (T, error) {
 	return use(ctx, p, resource, 1, work)

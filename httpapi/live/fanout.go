@@ -23,7 +23,7 @@ import (
 // again. No change is lost, because a connection runs once after it has joined its group.
 //
 // A worker never waits. A connection that needs archived data or lacks memory runs on a goroutine of its
-// own for one step. So does a connection with a large event, which waits for a turn of its client.
+// own for one step. So does a connection with a large event, which waits for a slot of its client.
 type fanOut struct {
 	readers    *Readers
 	workersMax int

@@ -48,7 +48,7 @@ type fanOutConn struct {
 func (c *fanOutConn) wake() { c.readers.fanOut.wake(c) }
 
 // serve reads and writes as much as possible without blocking. It returns the next state: connIdle, connQueued to be
-// served again soon, connRunning if it must wait, connDeferred if it needs a turn of its client, or connEnded.
+// served again soon, connRunning if it must wait, connDeferred if it needs a slot of its client, or connEnded.
 // forced, unless nil, ends the connection at once. A panic ends only this connection.
 func (c *fanOutConn) serve(ctx context.Context, forced error) (next connState) {
 	defer func() {

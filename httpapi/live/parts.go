@@ -27,7 +27,7 @@ type sharedResponse struct {
 	allEnded  chan struct{}
 	cancel    context.CancelCauseFunc // ends all parts; the cause is an end
 
-	turn   chan struct{} // capacity 1; its holder uses the fields below
+	lock   chan struct{} // capacity 1; its holder uses the fields below
 	writer *httpEventWriter
 	last   *part // whose events were sent last
 	broken error // the end after a failed write
@@ -54,7 +54,7 @@ type partEnd struct {
 	Problem json.RawMessage `json:"problem,omitempty"`
 }
 
-// endEvent is an event end that waits for its turn.
+// endEvent is an event end that waits for the lock.
 type endEvent struct {
 	text []byte
 	sent func()
@@ -65,7 +65,7 @@ type endEvent struct {
 func (l *Readers) ServeParts(c *request.Context, count int, serve func(ctx context.Context, number int, w http.ResponseWriter)) (err error) {
 	now := l.cfg.Now()
 	s := &sharedResponse{response: c.Response(), keepAlive: l.newKeepAlive(now), writer: l.newHTTPEventWriter(c),
-		allEnded: make(chan struct{}), turn: make(chan struct{}, 1)}
+		allEnded: make(chan struct{}), lock: make(chan struct{}, 1)}
 	if s.reader, err = l.newReader(c, sseMode, now.Add(l.sseLifetime())); err != nil {
 		return err
 	}
@@ -98,8 +98,8 @@ func (s *sharedResponse) step(_ context.Context, now time.Time) (until time.Time
 	}
 	text := s.keepAlive.take(now, s.readers.cfg.SSEKeepAlive)
 	select {
-	case s.turn <- struct{}{}:
-		err = s.sendInTurn(nil, text)
+	case s.lock <- struct{}{}:
+		err = s.sendAndUnlock(nil, text)
 	default: // A part is sending.
 	}
 	return s.keepAlive.due, err
@@ -113,8 +113,8 @@ func (s *sharedResponse) runParts(ctx context.Context, count int, serve func(con
 	go s.startParts(ctx, ends, serve)
 	for range count {
 		event := <-ends
-		s.turn <- struct{}{}
-		_ = s.sendInTurn(nil, eventText{text: event.text}) // An error ends the response.
+		s.lock <- struct{}{}
+		_ = s.sendAndUnlock(nil, eventText{text: event.text}) // An error ends the response.
 		event.sent()
 	}
 }
@@ -138,9 +138,9 @@ func (s *sharedResponse) startParts(ctx context.Context, ends chan<- endEvent, s
 	}
 }
 
-// sendInTurn sends the events of a part, or for nil, a text of the response itself. It ends the turn of its caller.
-func (s *sharedResponse) sendInTurn(p *part, events eventText) error {
-	defer func() { <-s.turn }()
+// sendAndUnlock sends the events of a part, or for nil, a text of the response itself. It releases the lock of its caller.
+func (s *sharedResponse) sendAndUnlock(p *part, events eventText) error {
+	defer func() { <-s.lock }()
 	if s.broken != nil {
 		s.writer.Memory.Release()
 		return s.broken
@@ -171,7 +171,7 @@ func (p *part) adopt(r *reader, c *request.Context) {
 	never := p.shared.closeAt.Add(time.Hour)
 	r.part, r.closeAt, r.draining, r.drainAt = p, never, nil, never
 	p.memory = &c.Permit.ResponseMemory
-	r.place.OnDisplaced(func() { p.cancel(displaced) }) // It can be waiting for its turn.
+	r.place.OnDisplaced(func() { p.cancel(displaced) }) // It can be waiting for the lock.
 }
 
 // recordEnd returns the reason for the end of the part. A reader takes each end of its context for that of its client.
@@ -227,18 +227,18 @@ func (p *part) isBlocked() bool { return false }
 
 // write implements eventWriter.
 func (p *part) write(events eventText) error {
-	if err := p.awaitTurn(events); err != nil {
+	if err := p.awaitLock(events); err != nil {
 		p.memory.Release()
 		return err
 	}
 	p.memory.MoveTo(p.shared.writer.Memory) // After a release, a waiting read could take it.
-	return p.shared.sendInTurn(p, events)
+	return p.shared.sendAndUnlock(p, events)
 }
 
-// awaitTurn claims the memory of events that must wait. The limit can end such a part, like a stalled connection.
-func (p *part) awaitTurn(events eventText) error {
+// awaitLock claims the memory of events that must wait. The limit can end such a part, like a stalled connection.
+func (p *part) awaitLock(events eventText) error {
 	select {
-	case p.shared.turn <- struct{}{}:
+	case p.shared.lock <- struct{}{}:
 		return nil
 	default:
 	}
@@ -248,7 +248,7 @@ func (p *part) awaitTurn(events eventText) error {
 	p.memory.BeginTransfer(p)
 	defer p.memory.EndTransfer()
 	select {
-	case p.shared.turn <- struct{}{}:
+	case p.shared.lock <- struct{}{}:
 		return nil
 	case <-p.ctx.Done():
 		return clientLeft

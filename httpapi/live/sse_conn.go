@@ -27,7 +27,7 @@ type Conn struct {
 	heldUntil time.Time // until when an incomplete character is held back; zero if there is none
 
 	isLarge     bool // the last chunk has more than largeChunkBytes
-	defersLarge bool // the connection is in the fan-out, and holds no turn of its client
+	defersLarge bool // the connection is in the fan-out, and holds no slot of its client
 }
 
 // largeChunkBytes is the size above which a write takes many times as long as that of a message.
@@ -77,7 +77,7 @@ func (c *Conn) tryStep(ctx context.Context, now time.Time) (until time.Time, err
 	return until, nil
 }
 
-// mustDefer reports whether the next step needs a turn of the client. A large chunk is often followed by another one, so
+// mustDefer reports whether the next step needs a slot of the client. A large chunk is often followed by another one, so
 // this includes the next read.
 func (c *Conn) mustDefer() bool { return c.isLarge && c.defersLarge && !c.stream.mayLoad }
 

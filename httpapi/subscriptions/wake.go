@@ -144,7 +144,7 @@ func (a *API) acknowledge(c *request.Context, id subs.ID, kind subs.Kind) error 
 	return c.WriteJSON(http.StatusOK, ackBody{OK: true, NextWake: out.Pending})
 }
 
-// writeQueue responds to an acknowledgement with the streams that follow a turn.
+// writeQueue responds to an acknowledgement with the streams that follow a rank.
 func (a *API) writeQueue(c *request.Context, id subs.ID, number, after uint64, limit int) error {
 	sub, err := a.find(c.Ctx(), id)
 	if err != nil {

@@ -291,11 +291,11 @@ func (v view) LinksOf(name stream.Name, above uint64, limit int) (list []subs.St
 }
 func (v view) Queue(number, after, upTo uint64, limit int) (entries []subs.QueueEntry) {
 	for name, l := range v.links[number] {
-		if after < l.Turn && l.Turn <= upTo {
-			entries = append(entries, subs.QueueEntry{Turn: l.Turn, Name: name})
+		if after < l.Rank && l.Rank <= upTo {
+			entries = append(entries, subs.QueueEntry{Rank: l.Rank, Name: name})
 		}
 	}
-	slices.SortFunc(entries, func(a, b subs.QueueEntry) int { return int(a.Turn) - int(b.Turn) })
+	slices.SortFunc(entries, func(a, b subs.QueueEntry) int { return int(a.Rank) - int(b.Rank) })
 	return entries[:min(limit, len(entries))]
 }
 func (v view) LinkedStreams(number uint64, after stream.Name, limit int) (names []stream.Name) {

@@ -75,7 +75,7 @@ func (s *Subscription) markClose(l Link) Link {
 // recordClose stores the result of markClose for an existing link.
 func (d *decision) recordClose(name stream.Name, l StreamLink) {
 	if s := d.view.SubscriptionByNumber(l.Number); s != nil && s.markClose(l.Link) != l.Link {
-		link, _ := d.link(l.Number, name) // It can have a new turn.
+		link, _ := d.link(l.Number, name) // It can have a new rank.
 		d.change.Links = append(d.change.Links, LinkChange{Number: l.Number, Name: name, Link: s.markClose(link)})
 	}
 }

@@ -205,7 +205,7 @@ const (
 	linkExplicit     = 1 << iota
 	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
 	linkIgnoresAppends
-	linkHasTurn // Turn, Round and Goal are the last numbers
+	linkHasRank // Rank, Round and Goal are the last numbers
 )
 
 var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
@@ -216,8 +216,8 @@ func AppendLink(b []byte, l Link) []byte {
 	if l.Explicit {
 		flags |= linkExplicit
 	}
-	if l.Turn != 0 {
-		flags |= linkHasTurn
+	if l.Rank != 0 {
+		flags |= linkHasRank
 	}
 	b = append(b, linkVersion, flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
@@ -225,8 +225,8 @@ func AppendLink(b []byte, l Link) []byte {
 	if l.WakeOn != OnAppend {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, l.AckedClose), l.ClosedDuring)
 	}
-	if l.Turn != 0 {
-		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, l.Turn), l.Round), l.Goal)
+	if l.Rank != 0 {
+		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, l.Rank), l.Round), l.Goal)
 	}
 	return b
 }
@@ -236,7 +236,7 @@ func DecodeLink(b []byte) (Link, error) {
 	if len(b) < 2 || b[0] != linkVersion {
 		return Link{}, errMalformed
 	}
-	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasTurn))
+	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank))
 	if wakeOn < 0 {
 		return Link{}, errMalformed
 	}
@@ -245,8 +245,8 @@ func DecodeLink(b []byte) (Link, error) {
 	if l.WakeOn != OnAppend {
 		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
 	}
-	if b[1]&linkHasTurn != 0 {
-		fields = append(fields, &l.Turn, &l.Round, &l.Goal)
+	if b[1]&linkHasRank != 0 {
+		fields = append(fields, &l.Rank, &l.Round, &l.Goal)
 	}
 	rest := b[2:]
 	for _, field := range fields {

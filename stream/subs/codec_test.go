@@ -115,7 +115,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 	}
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
-		{Turn: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Turn: 2}} {
+		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)

@@ -32,7 +32,7 @@ type View interface {
 	// LinkedStreams returns up to limit streams that a subscription is linked to, in the order of
 	// their names, beginning after a name.
 	LinkedStreams(number uint64, after stream.Name, limit int) []stream.Name
-	// Queue returns up to limit entries of the queue of a subscription, in order. Their turns are greater
+	// Queue returns up to limit entries of the queue of a subscription, in order. Their ranks are greater
 	// than after, and at most upTo.
 	Queue(number, after, upTo uint64, limit int) []QueueEntry
 	// MatchingSubscriptions returns up to limit subscriptions whose pattern matches name and whose

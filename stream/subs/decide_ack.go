@@ -23,7 +23,7 @@ func (d *decision) ack(c Ack) (Outcome, *Rejection) {
 		d.advanceHead(s)
 	}
 	for _, m := range moves {
-		m.link.Turn = 0 // A link that is still pending goes to the end of the queue.
+		m.link.Rank = 0 // A link that is still pending goes to the end of the queue.
 		d.setLink(s, m.name, m.link)
 	}
 	out := Outcome{Number: s.Number, Generation: s.Generation}
@@ -84,7 +84,7 @@ func (d *decision) checkCursors(s *Subscription, acks []Cursor, lenient bool) ([
 			return nil, &Rejection{Code: InvalidOffset,
 				Detail: "the acknowledgement of stream " + quote(string(c.Stream)) +
 					" was rejected, and no cursor has moved: " + reason}
-		case l.Turn != 0 && d.view.Stream(c.Stream).Exists(d.now):
+		case l.Rank != 0 && d.view.Stream(c.Stream).Exists(d.now):
 			moves = append(moves, cursorMove{c.Stream, l}) // The worker needs the valid cursor.
 		}
 	}

@@ -89,10 +89,10 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		wasPending := l.Link.isPending(before.counted(l.Number, u.Before), u.Before)
 		isPending := !remove && l.Link.isPending(ends, u.After)
 		d.recount(u.Name, l, wasPending, isPending)
-		if ended && wasPending && isPending && l.Link.Turn != 0 { // A worker must learn of the new stream.
+		if ended && wasPending && isPending && l.Link.Rank != 0 { // A worker must learn of the new stream.
 			if s := d.edit(l.Number); s != nil {
 				link := d.joinRound(s, u.Name, s.leaveRound(l.Link))
-				link.Turn = 0
+				link.Rank = 0
 				d.putLink(s, u.Name, link, true)
 			}
 		}

@@ -9,7 +9,7 @@ type Link struct {
 	Acked    stream.Offset // the cursor: data up to this offset is processed
 
 	// These fields are 0 outside the Queue.
-	Turn  uint64 // the place in the Queue
+	Rank  uint64 // the place in the Queue
 	Round uint64 // see Rounds
 	Goal  uint64 // the end of the stream when the link joined its round
 

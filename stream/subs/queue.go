@@ -7,15 +7,15 @@ import (
 )
 
 // Queue orders the pending links of a subscription, so that a wake reads no other links. Each
-// pending link has a turn, which is its place in the queue. A turn is never used twice.
+// pending link has a rank, which is its place in the queue. A rank is never used twice.
 type Queue struct {
 	State      QueueState
 	WalkedUpTo stream.Name `json:",omitempty"` // the last link that Filling or Rewinding has visited
 
-	// No link has a turn up to Head. Reads begin after it, and so do not pass the removed entries.
+	// No link has a rank up to Head. Reads begin after it, and so do not pass the removed entries.
 	Head   uint64 `json:",omitempty"`
-	Listed uint64 `json:",omitempty"` // the last wake has listed the links up to this turn
-	Last   uint64 `json:",omitempty"` // the last turn that a link got
+	Listed uint64 `json:",omitempty"` // the last wake has listed the links up to this rank
+	Last   uint64 `json:",omitempty"` // the last rank that a link got
 }
 
 // QueueState is stored: only add states at the end.
@@ -30,7 +30,7 @@ const (
 
 // QueueEntry is a pending link in a Queue.
 type QueueEntry struct {
-	Turn uint64
+	Rank uint64
 	Name stream.Name
 }
 
@@ -40,14 +40,14 @@ func (q *Queue) IsWalking() bool { return q.State == Filling || q.State == Rewin
 // IsComplete reports whether the queue can replace a search of all links.
 func (q *Queue) IsComplete() bool { return q.State == Rewinding || q.State == Ready }
 
-// place returns a link with a turn if it is pending, and otherwise without one.
+// place returns a link with a rank if it is pending, and otherwise without one.
 func (q *Queue) place(l Link, isPending bool) Link {
 	switch {
 	case !isPending:
-		l.Turn = 0
-	case l.Turn == 0 && q.State != NoQueue:
+		l.Rank = 0
+	case l.Rank == 0 && q.State != NoQueue:
 		q.Last++
-		l.Turn = q.Last
+		l.Rank = q.Last
 	}
 	return l
 }
@@ -63,10 +63,10 @@ func (d *decision) beginQueue(s *Subscription) {
 	}
 }
 
-// requeue moves a link to the end of the queue if it has a turn.
+// requeue moves a link to the end of the queue if it has a rank.
 func (d *decision) requeue(s *Subscription, name stream.Name) {
-	if l, ok := d.link(s.Number, name); ok && l.Turn != 0 {
-		l.Turn = 0
+	if l, ok := d.link(s.Number, name); ok && l.Rank != 0 {
+		l.Rank = 0
 		d.putLink(s, name, l, true)
 	}
 }
@@ -90,7 +90,7 @@ func (d *decision) rotateQueue(s *Subscription) {
 	case s.Pending <= StreamsMax:
 		q.Listed = q.Last
 	case len(waiting) == StreamsMax:
-		q.Listed = waiting[StreamsMax-1].Turn
+		q.Listed = waiting[StreamsMax-1].Rank
 	default: // The moved links fill the list.
 		q.Listed = last + uint64(StreamsMax-len(waiting))
 	}
@@ -99,7 +99,7 @@ func (d *decision) rotateQueue(s *Subscription) {
 // advanceHead lets the head follow a worker that keeps its wake. Call it before links change.
 func (d *decision) advanceHead(s *Subscription) {
 	for _, first := range d.view.Queue(s.Number, s.Queue.Head, math.MaxUint64, 1) {
-		s.Queue.Head = first.Turn - 1
+		s.Queue.Head = first.Rank - 1
 	}
 }
 
@@ -114,7 +114,7 @@ func (d *decision) walkLinks(s *Subscription) Outcome {
 		if state := d.view.Stream(name); q.State == Rewinding && state != nil && !state.SoftDeleted {
 			l.Acked, l.AckedClose = state.EarliestOffset(), 0
 		}
-		if l != before || l.Turn == 0 && d.isPending(s.Number, name, l) {
+		if l != before || l.Rank == 0 && d.isPending(s.Number, name, l) {
 			d.setLink(s, name, l)
 		}
 	}

@@ -107,11 +107,11 @@ func (w *testView) LinkedStreams(number uint64, after stream.Name, limit int) (n
 
 func (w *testView) Queue(number, after, upTo uint64, limit int) (entries []QueueEntry) {
 	for name := range w.links {
-		if l, _ := w.Link(number, name); after < l.Turn && l.Turn <= upTo {
-			entries = append(entries, QueueEntry{l.Turn, name})
+		if l, _ := w.Link(number, name); after < l.Rank && l.Rank <= upTo {
+			entries = append(entries, QueueEntry{l.Rank, name})
 		}
 	}
-	slices.SortFunc(entries, func(a, b QueueEntry) int { return cmp.Compare(a.Turn, b.Turn) })
+	slices.SortFunc(entries, func(a, b QueueEntry) int { return cmp.Compare(a.Rank, b.Rank) })
 	return entries[:min(limit, len(entries))]
 }
 
@@ -204,7 +204,7 @@ func (w *testView) check() {
 			if isPending {
 				pending++
 			}
-			if isQueued := l.Turn > s.Queue.Head; isQueued != isPending {
+			if isQueued := l.Rank > s.Queue.Head; isQueued != isPending {
 				w.t.Fatalf("subscription %s has the queue %+v, and the link %+v to %s is pending: %t", s.ID, s.Queue, l, name, isPending)
 			}
 		}

@@ -1,7 +1,7 @@
 // The work on one wake. One loop sends all its requests, one at a time. Each request acknowledges the progress, renews
 // the lease, and returns the streams that have become pending. A stream that it acknowledges is returned again if it
-// is still pending, so each list is current for all streams whose turn had ended before the request.
-import { type Consumer, type Cursor, report, type Schedule, takeTurn } from "./consumer-turn.ts"
+// is still pending, so each list is current for all streams whose visit had ended before the request.
+import { type Consumer, type Cursor, report, type Schedule, visitStream } from "./consumer-visit.ts"
 import {
   AuthenticationError,
   ConflictError,
@@ -31,7 +31,7 @@ interface Pending {
 
 // With the longest names, a request stays below its limit of 1 MiB.
 const acksMax = 500
-// While so many streams wait for their turn, the consumer asks for no more.
+// While so many streams wait for a visit, the consumer asks for no more.
 const readyMax = 500
 // Beyond this number of failed streams, the oldest pause ends early.
 const failedMax = 100_000
@@ -43,7 +43,7 @@ export class WakeWork implements Schedule {
   readonly #stopAt: number
   readonly #signal: AbortSignal | undefined
   readonly #ready = new Map<string, Cursor>()
-  readonly #running = new Map<string, { cursor: Cursor; turn: Promise<void>; reads: AbortController }>()
+  readonly #running = new Map<string, { cursor: Cursor; visit: Promise<void>; reads: AbortController }>()
   readonly #acks = new Map<string, Cursor>()
   // The cursors of the request that has no response yet.
   #sent: Cursor[] = []
@@ -85,8 +85,8 @@ export class WakeWork implements Schedule {
     if (this.#refusal) throw this.#refusal
   }
 
-  mustYield(turnMs: number, now: number): boolean {
-    return this.#isStopping(now) || (turnMs > times.beatMs && this.#ready.size > 0)
+  mustYield(visitMs: number, now: number): boolean {
+    return this.#isStopping(now) || (visitMs > times.beatMs && this.#ready.size > 0)
   }
 
   async renewed(): Promise<boolean> {
@@ -109,7 +109,7 @@ export class WakeWork implements Schedule {
     this.validUntil = 0
     for (const { reads } of running) reads.abort()
     if (!this.#wasBlocked) failed.clear() // An operator or a restore can have moved the cursors.
-    await Promise.all(running.map(({ turn }) => turn))
+    await Promise.all(running.map(({ visit }) => visit))
     if (!this.#wasBlocked) return
     // Without this, a handler that always blocks the event loop for so long would get the same message for ever.
     for (const cursor of [...this.#sent, ...this.#acks.values(), ...running.map(({ cursor }) => cursor)]) {
@@ -124,7 +124,7 @@ export class WakeWork implements Schedule {
       const exchange = this.#exchange()
       this.#renewal = exchange.then(noop, noop)
       const hasNews = await exchange
-      this.#startTurns()
+      this.#startVisits()
       if (!this.#running.size && !this.#acks.size) {
         if (this.#isStopping(performance.now())) return
         if (!hasNews && ![...failed.values()].some(({ retryAt }) => retryAt)) return failed.clear()
@@ -171,18 +171,18 @@ export class WakeWork implements Schedule {
     this.#ready.set(path, { path, offset, acked: offset, closed: false, next: 0, failures: 0, retryAt: 0 })
   }
 
-  #startTurns(): void {
+  #startVisits(): void {
     for (const cursor of this.#ready.values()) {
       if (this.#running.size >= this.#consumer.concurrency || this.#isStopping(performance.now())) return
       const reads = new AbortController()
       this.#ready.delete(cursor.path)
-      this.#running.set(cursor.path, { cursor, reads, turn: this.#takeTurn(cursor, reads.signal) })
+      this.#running.set(cursor.path, { cursor, reads, visit: this.#runVisit(cursor, reads.signal) })
     }
   }
 
-  async #takeTurn(cursor: Cursor, signal: AbortSignal): Promise<void> {
+  async #runVisit(cursor: Cursor, signal: AbortSignal): Promise<void> {
     const { offset } = cursor
-    const isDone = await takeTurn(this.#consumer, this, cursor, signal).catch((error: unknown) => {
+    const isDone = await visitStream(this.#consumer, this, cursor, signal).catch((error: unknown) => {
       if (error instanceof AuthenticationError || error instanceof PermissionError) this.#refusal = error
       else if (!this.#isOver) report(this.#consumer, error)
       return false
@@ -192,7 +192,7 @@ export class WakeWork implements Schedule {
     this.#consumer.failed.delete(cursor.path)
     if (isDone) this.acknowledge(cursor)
     else this.#pause(cursor)
-    this.#startTurns()
+    this.#startVisits()
     // Without progress, an early request could begin a busy loop.
     if (isDone && (cursor.offset !== offset || cursor.closed) && !this.#ready.size) this.#hurry?.()
   }

@@ -1,5 +1,5 @@
 // Gets the wakes of a subscription: by a claim, or as a webhook. consumer-wake.ts works on one wake.
-import { type Consumer, type MessageHandler, type MessageInfo, report } from "./consumer-turn.ts"
+import { type Consumer, type MessageHandler, type MessageInfo, report } from "./consumer-visit.ts"
 import { type Lease, WakeWork } from "./consumer-wake.ts"
 import {
   ConflictError,

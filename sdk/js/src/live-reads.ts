@@ -90,7 +90,7 @@ export class LiveReads {
       return yield* read.alone(signal, keepsToken)
     }
     const poll = () => read.poll({ signal, keepsToken })
-    const { value, part } = await (isRefused ? unlessAborted(inTurn(poll), signal) : poll())
+    const { value, part } = await (isRefused ? unlessAborted(inSlot(poll), signal) : poll())
     yield value
     signal.throwIfAborted()
     if (!part) return
@@ -123,7 +123,7 @@ export class LiveReads {
     }
     await sleep(times.renewMs, signal)
     while (isShared()) {
-      await new Promise<void>((resolve) => renewInTurn(() => renew().then(resolve)))
+      await new Promise<void>((resolve) => queueRenewal(() => renew().then(resolve)))
       await sleep(times.renewMs, signal)
     }
   }
@@ -160,29 +160,29 @@ export async function whenCreated(
   lastWait = waited.catch(noop)
   try {
     while (!response && !(await within(times.pollMs, waited)))
-      response = await inTurn(probe).catch(ignore(NotFoundError))
+      response = await inSlot(probe).catch(ignore(NotFoundError))
     return response ?? (await waited)
   } finally {
     end.abort()
   }
 }
 
-/** Queues a renewal. A few take one turn of the polls together, on the connections that no live read has. */
-function renewInTurn(renew: () => Promise<void>): void {
+/** Queues a renewal. A few share one slot of the polls, on the connections that no live read has. */
+function queueRenewal(renew: () => Promise<void>): void {
   const next = async () => {
     const renewals = dueRenewals.slice(0, Math.max(1, sharedMax - connections.size))
     await Promise.all(renewals.map((renewal) => renewal()))
     dueRenewals.splice(0, renewals.length)
-    if (dueRenewals.length) void inTurn(next)
+    if (dueRenewals.length) void inSlot(next)
   }
-  if (dueRenewals.push(renew) === 1) void inTurn(next)
+  if (dueRenewals.push(renew) === 1) void inSlot(next)
 }
 
 /** Sends a poll after those that wait already. */
-function inTurn<T>(poll: () => Promise<T>): Promise<T> {
-  const turn = Promise.resolve(lastPoll)
-  const result = turn.then(poll)
+function inSlot<T>(poll: () => Promise<T>): Promise<T> {
+  const slot = Promise.resolve(lastPoll)
+  const result = slot.then(poll)
   // A poll that takes longer than a beat, because it is repeated, no longer holds up the others.
-  lastPoll = turn.then(() => Promise.all([within(times.beatMs, result), sleep(times.pollGapMs)]))
+  lastPoll = slot.then(() => Promise.all([within(times.beatMs, result), sleep(times.pollGapMs)]))
   return result
 }

@@ -1,7 +1,7 @@
 // The client for servers: it creates, appends to and deletes streams.
 import { Connection, type ConnectionOptions } from "./connection.ts"
 import { consume, type ConsumeOptions, consumerOf, webhook, type WebhookOptions } from "./consumer.ts"
-import type { Consumer, MessageHandler } from "./consumer-turn.ts"
+import type { Consumer, MessageHandler } from "./consumer-visit.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { lacks } from "./extensions.ts"
 import { checkedHeaders } from "./headers.ts"

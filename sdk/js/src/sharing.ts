@@ -173,8 +173,8 @@ export class Sharing {
       else if (waitMs > 0) this.#timer ??= setTimeout(() => this.#flush(), Math.ceil(waitMs))
       else if (!this.#isHurried) {
         this.#isHurried = true
-        const afterThisTurn = runtime.setImmediate ?? setTimeout
-        afterThisTurn(() => this.#isHurried && this.#flush())
+        const afterThisTask = runtime.setImmediate ?? setTimeout
+        afterThisTask(() => this.#isHurried && this.#flush())
       }
     })
   }

@@ -104,7 +104,7 @@ export const answerTimes = {
   precedenceMs: 2000,
   /** A server alone takes all waiting runs within about a quarter of this time, so that others can get a share. */
   spreadMs: 8000,
-  /** A server checks a run without a server at least this often. A suspect below its limit waits as long for a turn. */
+  /** A server checks a run without a server at least this often. A suspect below its limit waits as long for others. */
   backlogMs: 60_000,
   /** The tab that has asked gets this time to claim a call, because a tool can depend on its device. */
   claimMs: 2000,

@@ -31,13 +31,14 @@ PAUSES = """
 """.split()  # noqa: SIM905
 # These are short already, or no test waits for them.
 OTHERS = """
-    forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause turn part_turn turn_wait_max collect
+    forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause slot part_slot slot_wait_max collect
     sharing ticket defer conflict partial missing_run signal_age_max question burst last_send disconnect thread_exit
     preview ack consumer stream_pause_max wake_max crowded
 """.split()  # noqa: SIM905
 # The nodes or the options of the package depend on these, so `scale` skips them.
 FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
-FIXED += ["journal", "provider_item", "pause_max", "asked_pause_max", "turn_lease", "lease_max", "take_within_max"]
+FIXED += ["journal", "provider_item", "pause_max", "asked_pause_max", "suspect_lease", "lease_max"]
+FIXED += ["take_within_max"]
 
 # These times keep the names that they had in 0.3.0.
 _RENAMED = {"ANNOUNCE_SECONDS": "question", "FREE_ID_SECONDS": "release"}

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 from . import _reader, _times
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, lacks
 from ._consumer import subscription
-from ._consumer.turn import Consumer, Handler, OnError
+from ._consumer.visit import Consumer, Handler, OnError
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import array_of, checkpoint_headers, encode, listed

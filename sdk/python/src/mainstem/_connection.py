@@ -43,7 +43,7 @@ _HIDDEN_BYTES_MAX = 4 * 1024 * 1024
 _SLOW_BYTES_PER_SECOND = 50_000
 _SLOWEST_BYTES_PER_SECOND = 10_000
 _PART_BYTES = 32 * 1024
-_TURNS_AT_ONCE = 100
+_SLOTS_AT_ONCE = 100
 
 _CA_REMEDY = 'For a private CA, pass ssl=ssl.create_default_context(cafile="ca.pem").'
 
@@ -196,7 +196,7 @@ class Connection:
         # The node of each try and of each live read.
         self._tries: dict[asyncio.Task[Response], int] = {}
         self._live_reads: dict[aiohttp.ClientResponse, int] = {}
-        self._last_turn = 0.0
+        self._last_slot = 0.0
         _connections.add(self)
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -212,13 +212,13 @@ class Connection:
         finally:
             await self._lifetime.aclose()
 
-    def next_turn(self, is_part: bool = False) -> float:
-        """Reserves a turn for an append, and returns the seconds until then."""
+    def next_slot(self, is_part: bool = False) -> float:
+        """Reserves a slot for an append, and returns the seconds until then."""
         now = time.monotonic()
-        seconds = _times.PART_TURN_SECONDS if is_part else _times.TURN_SECONDS
-        turn = max(self._last_turn + seconds, now - _TURNS_AT_ONCE * _times.TURN_SECONDS)
-        self._last_turn = min(turn, now + _times.TURN_WAIT_SECONDS_MAX)
-        return max(self._last_turn - now, 0)
+        seconds = _times.PART_SLOT_SECONDS if is_part else _times.SLOT_SECONDS
+        slot = max(self._last_slot + seconds, now - _SLOTS_AT_ONCE * _times.SLOT_SECONDS)
+        self._last_slot = min(slot, now + _times.SLOT_WAIT_SECONDS_MAX)
+        return max(self._last_slot - now, 0)
 
     def path_of(self, name: str) -> str:
         return self.cluster.base_path + escape_name(name)

@@ -61,7 +61,7 @@ class Producer:
     """Has one append in flight at a time. The messages that arrive meanwhile form the next one.
 
     A task sends the appends, so the cancellation of one caller does not affect the others. In a busy client, an append
-    waits for its turn, unless it is the first one or a caller waits for it. Such an append can then be a part of a
+    waits for its slot, unless it is the first one or a caller waits for it. Such an append can then be a part of a
     shared request. With `collects`, it first waits for the next tick.
 
     A failed append fails all later ones, so the stream has no gap. A refused condition of a caller fails only its call.
@@ -107,8 +107,8 @@ class Producer:
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
         self._sending: asyncio.Task[None] | None = None
-        # Ends the wait of the first append for its tick or its turn.
-        self._turn: asyncio.Future[None] | None = None
+        # Ends the wait of the first append for its tick or its slot.
+        self._slot: asyncio.Future[None] | None = None
         self._error: Exception | None = None
         self._begin_epoch()
 
@@ -185,21 +185,21 @@ class Producer:
         return stored
 
     def hurry(self) -> None:
-        """Sends the queued messages without a wait for a tick or a turn."""
+        """Sends the queued messages without a wait for a tick or a slot."""
         if self._appends:
             self._appends[-1].is_awaited = True
         self._end_wait()
 
     def _end_wait(self) -> None:
-        if self._turn and not self._turn.done():
-            self._turn.set_result(None)
+        if self._slot and not self._slot.done():
+            self._slot.set_result(None)
 
     async def _send(self) -> None:
         while self._appends:
             append = self._appends[0]
             if self.collects and self._lane and len(self._appends) == 1 and not append.is_awaited:
                 await self._wait(self._lane.sharing.next_tick(is_first=self.seq == self.collects_from))
-            seconds = self._connection.next_turn(self._is_part(append)) if self._can_wait(append) else 0
+            seconds = self._connection.next_slot(self._is_part(append)) if self._can_wait(append) else 0
             if seconds:
                 await self._wait(seconds)
             append.is_complete = True
@@ -222,10 +222,10 @@ class Producer:
         self._on_idle(self._error)
 
     async def _wait(self, seconds: float) -> None:
-        self._turn = self._connection.loop.create_future()
+        self._slot = self._connection.loop.create_future()
         timer = self._connection.loop.call_later(seconds, self._end_wait)
         try:
-            await self._turn
+            await self._slot
         finally:
             timer.cancel()
 

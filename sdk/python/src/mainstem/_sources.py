@@ -19,7 +19,7 @@ async def pull(
 
     It raises the exception of the source or of `take`, unless `ended` is set.
     `is_ending` says that `take` has scheduled the end with `call_soon`. The source then gets no further than its next
-    wait. Otherwise it runs for a few more turns of the event loop, in which it can send a request.
+    wait. Otherwise it runs for a few more passes of the event loop, in which it can send a request.
     While `goes_on` holds after `ended`, it takes further values, but only for the time of a late result.
     """
     is_closing = False

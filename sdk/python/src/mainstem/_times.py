@@ -44,7 +44,7 @@ KEYS_AGE_SECONDS_MIN = 1
 
 # A consumer that works acknowledges its progress at this interval, and learns of further streams.
 ACK_SECONDS = 0.25
-# The first pause after a failure, the length of a turn while other streams wait, and the longest work without an
+# The first pause after a failure, the length of a visit while other streams wait, and the longest work without an
 # acknowledgement.
 CONSUMER_SECONDS = 1.0
 # The pause of a stream whose handler fails doubles up to this time.
@@ -65,12 +65,12 @@ WILL_SECONDS = 5.0
 # After the end of its answer, a source that is already being closed has this time until it is cancelled.
 CLEANUP_SECONDS = 5.0
 # With one request for each token, 200 answers would use a whole core. The appends for which no caller waits therefore
-# take turns, and each carries the tokens that have arrived meanwhile.
-TURN_SECONDS = 0.001
+# get slots in time, and each carries the tokens that have arrived meanwhile.
+SLOT_SECONDS = 0.001
 # A part of a shared request needs much less CPU time than a request.
-PART_TURN_SECONDS = 0.0005
-# Readers would notice a longer wait for a turn.
-TURN_WAIT_SECONDS_MAX = 0.5
+PART_SLOT_SECONDS = 0.0005
+# Readers would notice a longer wait for a slot.
+SLOT_WAIT_SECONDS_MAX = 0.5
 # Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and a
 # crash can lose all of it.
 TICK_SECONDS = 0.2
@@ -157,7 +157,7 @@ ENTRY_SECONDS = 25.0
 START_SECONDS = 3.0
 # All servers learn of a run together. After a random part of this time, most of them find it taken.
 SPREAD_SECONDS = 0.2
-# A server checks a run without a server at least this often. A suspect below its limit waits as long for a turn.
+# A server checks a run without a server at least this often. A suspect below its limit waits as long for others.
 BACKLOG_SECONDS = 60.0
 # The pause after a failure to take a run doubles from the first of these times to the second.
 TAKE_RETRY_SECONDS = 0.5
@@ -197,8 +197,8 @@ PROVIDER_ITEM_SECONDS = 29 * 86_400
 PAUSE_SECONDS_MAX = 30
 # A run fails if its provider asks for a longer pause.
 ASKED_PAUSE_SECONDS_MAX = 3600
-# A run that waits for the turn of a further attempt gets at least this lease, which outlasts the pause until next try.
-TURN_LEASE_SECONDS = 120
+# A further attempt that waits for another suspect gets at least this lease, which outlasts the pause until next try.
+SUSPECT_LEASE_SECONDS = 120
 # The nodes accept no longer lease.
 LEASE_SECONDS_MAX = 86_400
 

@@ -483,7 +483,7 @@ class InnerWriter(Writer):
         self._producer.put(message)
 
     def hurry(self) -> None:
-        """Sends the queued messages without a wait for a tick or a turn."""
+        """Sends the queued messages without a wait for a tick or a slot."""
         self._producer.hurry()
 
     def begin_to_fail(self, last: bytes, labels: Labels) -> None:

@@ -31,7 +31,7 @@ from ._chats.run.declared import DeclaredFormat
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
-from ._consumer.turn import Handler, OnError
+from ._consumer.visit import Handler, OnError
 from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
@@ -352,7 +352,7 @@ class Writer:
 
 
 class _Stored(Future[int | None]):
-    """A message for which a caller waits does not wait for its turn."""
+    """A message for which a caller waits does not wait for its slot."""
 
     def __init__(self, hurry: Callable[[], None]) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""The turns, uploads and failovers of a connection."""
+"""The slots, uploads and failovers of a connection."""
 
 import asyncio
 import math
@@ -18,10 +18,10 @@ from cluster import Cluster
 from support import LEASE, Connect, Proxy, collect, until
 
 
-async def test_only_an_append_that_nobody_awaits_waits_for_its_turn(
+async def test_only_an_append_that_nobody_awaits_waits_for_its_slot(
     connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 1000)
+    monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 1000)
     async with connect(proxy.url).writer(name, lease_seconds=0) as writer:
         await until(writer.write(0).done)
         for i in range(1, 5):
@@ -34,11 +34,11 @@ async def test_only_an_append_that_nobody_awaits_waits_for_its_turn(
     assert len(proxy.appends()) == 4
 
 
-async def test_turns_limit_the_rate_and_the_wait(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slots_limit_the_rate_and_the_wait(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = connect()._connection
     with monkeypatch.context() as patch:
         patch.setattr(_connection.time, "monotonic", lambda: 1000.0)
-        waits = [connection.next_turn() for _ in range(2000)]
+        waits = [connection.next_slot() for _ in range(2000)]
     assert [waits[i] for i in (0, 99, 300, 1999)] == pytest.approx([0, 0, 0.2, 0.5])
 
 

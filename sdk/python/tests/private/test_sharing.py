@@ -16,7 +16,7 @@ WRITERS = 5
 
 @pytest.fixture(autouse=True)
 def busy(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0.001)
+    monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 0.001)
     times.change(collect=0.05)
 
 
@@ -139,7 +139,7 @@ async def test_sends_no_shared_request(
     if cause == "no ticket":
         proxy.handle = hide_tickets
     if cause == "idle":
-        monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0)
+        monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 0)
     client = connect(proxy.url, headers={"stream-rules": "none"} if cause == "header" else {})
     answers = await Answers(client, name, "x" * (20_000 if cause == "large" else 1)).start()
     await answers.write_until(lambda: answers.count == 5)
@@ -186,10 +186,10 @@ async def test_a_cancelled_request_takes_no_further_parts(connect: Connect, has_
     assert await asyncio.wait_for(asyncio.gather(first, sharing.store({}, 1)), 30) == [None, None]
 
 
-async def test_frequent_appends_are_shared_without_a_wait_for_turns(
+async def test_frequent_appends_are_shared_without_a_wait_for_slots(
     connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0)
+    monkeypatch.setattr(_connection.Connection, "next_slot", lambda *_: 0)
     monkeypatch.setattr(_sharing, "_SINGLES_PER_SECOND", 0.001)
     monkeypatch.setattr(_sharing, "_SINGLES_AT_ONCE", 3 * WRITERS)
     answers = await Answers(connect(proxy.url), name).start()

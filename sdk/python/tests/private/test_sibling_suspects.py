@@ -45,6 +45,6 @@ print(first("begin"))
 """
 
 
-def test_one_child_has_the_turn_until_it_ends_or_dies() -> None:
+def test_one_child_runs_a_suspect_until_it_ends_or_dies() -> None:
     output = subprocess.check_output([sys.executable, "-c", SCRIPT], text=True)
     assert output.splitlines() == ["shared waits", "shared waits", "shared"]

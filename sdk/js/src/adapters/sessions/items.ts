@@ -193,7 +193,7 @@ export class Sessions<T> {
   }
 }
 
-/** Returns objects as JSON values that the caller cannot change while they wait for their turn. Bytes become Base64. */
+/** Returns objects as JSON values that the caller cannot change while they wait in the queue. Bytes become Base64. */
 export function copyOf<T>(items: T[]): T[] {
   if (!Array.isArray(items) || !items.every((item) => typeof item === "object" && item !== null)) {
     throw new InvalidRequestError("The items of a session must be objects. Pass an array of them.")

@@ -34,7 +34,7 @@ export class Backlog {
   readonly #entries = new Map<string, Entry>()
   // The first three get the seats, in this order. An entry keeps its place there during a check.
   readonly #queues = {
-    turn: new Set<Entry>(),
+    suspects: new Set<Entry>(),
     started: new Set<Entry>(),
     reserved: new Set<Entry>(),
     check: new Set<Entry>(),
@@ -110,7 +110,7 @@ export class Backlog {
 
   #enqueue(entry: Entry, needsCheck: boolean): void {
     if (!this.#has(entry)) return
-    this.#queues.turn.delete(entry)
+    this.#queues.suspects.delete(entry)
     if (entry.isClosed) this.#queues[entry.id.number ? "started" : "reserved"].add(entry)
     if (needsCheck) this.#queues.check.add(entry)
     this.#enqueueAfter(entry, this.#checkMs)
@@ -142,14 +142,14 @@ export class Backlog {
 
   #next(): Entry | undefined {
     if (!this.#seats.hasRoom(false)) return undefined
-    const { turn, started, reserved } = this.#queues
-    const [first] = turn.size && this.#seats.hasRoom(true) ? turn : started.size ? started : reserved
+    const { suspects, started, reserved } = this.#queues
+    const [first] = suspects.size && this.#seats.hasRoom(true) ? suspects : started.size ? started : reserved
     return first
   }
 
   async #try(entry: Entry): Promise<void> {
-    const { turn, started, reserved } = this.#queues
-    const delayMs = Math.random() * delayMsMax(this.#seats.count, turn.size + started.size + reserved.size)
+    const { suspects, started, reserved } = this.#queues
+    const delayMs = Math.random() * delayMsMax(this.#seats.count, suspects.size + started.size + reserved.size)
     const seat = this.#seats.take(performance.now() - entry.seenAt < this.#checkMs)!
     this.#dequeue(entry)
     this.#takers++
@@ -157,7 +157,7 @@ export class Backlog {
     const result = this.#has(entry) ? await this.#take(entry.id, seat) : seat.leave()
     this.#takers--
     if (this.#has(entry)) {
-      if (result === "turn") turn.add(entry)
+      if (result === "suspect") suspects.add(entry)
       // It also remains after "done", if the deletion has failed.
       this.#enqueueAfter(entry, result === "failed" ? pauseMs(entry.failures++) : this.#checkMs)
     }

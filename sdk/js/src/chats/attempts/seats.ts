@@ -1,4 +1,4 @@
-// The attempts that one server runs at a time. It limits their number, lets the suspects of crashes take turns, and
+// The attempts that one server runs at a time. It limits their number, runs the suspects of crashes one by one, and
 // marks the attempts whose crash another run can have caused.
 //
 // A crash takes all attempts of a process, although only one of them may be its cause. Four rules separate them:
@@ -22,13 +22,13 @@ import type { Lease } from "./leases.ts"
 const crashesOfSuspect = 3
 
 export class Seats {
-  /** Is called when a seat, or the turn of the suspects, has become free. */
+  /** Is called when a seat has become free. */
   onRoom: () => void = () => {}
   readonly #max: number
   readonly #taken = new Set<Seat>()
   // The attempts that have given up their seat to wait for another run, and want it back. They go first.
   readonly #returning = new Map<Seat, () => void>()
-  // The attempts that take turns. Only one of them has a seat.
+  // The attempts that run one by one. Only one of them has a seat.
   readonly #suspects = new Set<Seat>()
   // The attempts whose model can have started.
   readonly #working = new Set<Seat>()
@@ -43,21 +43,21 @@ export class Seats {
     return this.#taken.size
   }
 
-  hasRoom(needsTurn: boolean): boolean {
-    return this.#taken.size < this.#max && (!needsTurn || this.#isTurnFree())
+  hasRoom(isSuspect: boolean): boolean {
+    return this.#taken.size < this.#max && (!isSuspect || !this.#hasSuspect())
   }
 
   /**
-   * Below its limit, a suspect waits for the turn only with `isPatient`. Three stalls of the store make all runs
+   * Below its limit, a suspect waits for another one only with `isPatient`. Three stalls of the store make all runs
    * suspects, and these must not run one by one for hours.
    */
   take(isPatient = false): Seat | undefined {
     if (!this.hasRoom(false)) return undefined
     const seat: Seat = {
       admit: ({ right, lostInRow }) => {
-        const needsTurn = right === "further" || (right === "usual" && isPatient && lostInRow >= crashesOfSuspect)
-        if (needsTurn && !this.#isTurnFree()) return false
-        if (needsTurn) this.#suspects.add(seat)
+        const isSuspect = right === "further" || (right === "usual" && isPatient && lostInRow >= crashesOfSuspect)
+        if (isSuspect && this.#hasSuspect()) return false
+        if (isSuspect) this.#suspects.add(seat)
         return true
       },
       hold: (lease, { isLast }) => {
@@ -77,8 +77,8 @@ export class Seats {
     return seat
   }
 
-  #isTurnFree(): boolean {
-    return ![...this.#suspects].some((seat) => this.#taken.has(seat))
+  #hasSuspect(): boolean {
+    return [...this.#suspects].some((seat) => this.#taken.has(seat))
   }
 
   #vacate(seat: Seat): void {
@@ -115,7 +115,7 @@ export class Seats {
 
 /** The right of one attempt to run on this server. */
 export interface Seat {
-  /** Takes the turn if the attempt needs it, and reports whether the attempt may begin. */
+  /** Reports whether the attempt may begin. A suspect may not while another one has a seat. */
   admit: (next: NextAttempt) => boolean
   /** Takes note of the attempt that a takeover has begun. */
   hold: (lease: Lease, next: NextAttempt) => void

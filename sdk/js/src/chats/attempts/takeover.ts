@@ -42,8 +42,8 @@ export interface Takeover extends Held {
   next: NextAttempt
 }
 
-/** What a run lacks on this server: a seat, or the turn of the suspects. */
-export type Wait = "room" | "turn"
+/** What a run waits for on this server: a seat, or the end of another suspect. */
+export type Wait = "room" | "suspect"
 
 interface Candidate {
   chat: Chat
@@ -92,7 +92,7 @@ async function take(candidate: Candidate, settings: Settings, seat: Seat) {
   const isSuspect = id.number >= maxAttempts || (id.number > 2 && last.cause === "lost" && !last.isPaused)
   const stored = isSuspect ? await readStored(chat, runId).catch(ignore(NotFoundError)) : undefined
   const next = stored?.progress.tally.next(last, maxAttempts)
-  if (next && !seat.admit(next)) return renew(candidate, stored!.job).then(() => "turn" as const)
+  if (next && !seat.admit(next)) return renew(candidate, stored!.job).then(() => "suspect" as const)
 
   // The label comes first, and goes when the attempt is alone. A crash between two requests then blames nobody.
   const election = leases.elect(id, last.run as RunName, leaseSecondsOf(next, settings), !!next?.isLast)

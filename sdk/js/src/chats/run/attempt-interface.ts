@@ -34,7 +34,7 @@ export interface Attempt {
 
   /** Returns the writer of the run. The first attempt creates it with `create`, and stores what a later one needs. */
   open: (run: RunParts, create: CreateWriter) => Promise<Writer>
-  /** Takes note that the log has the request. A waiting one calls it again when its turn comes. */
+  /** Takes note that the log has the request. A waiting one calls it again when its run begins. */
   onEntered: (place: "waiting" | "running") => void
   /** Calls the model if the run still needs it, and returns the events that this attempt adds. */
   answer: (call: ModelCall) => Promise<Puller<UIMessageChunk>>

@@ -97,8 +97,8 @@ export class Polls {
   async share<T>(key: string, signal: AbortSignal, work: () => Promise<T>): Promise<T | undefined> {
     let shared = this.#shared.get(key)
     if (shared && isHeld(shared)) {
-      const turn = await turnOf(shared, signal)
-      if (turn !== "own") return turn?.result as Promise<T> | undefined
+      const next = await waitFor(shared, signal)
+      if (next !== "own") return next?.result as Promise<T> | undefined
     } else {
       shared = { until: 0, others: shared?.others ?? new Set() }
       this.#shared.set(key, shared)
@@ -174,14 +174,14 @@ export async function* messagesOf<T>(reader: RunReader, name: string, options: R
   }
 }
 
-// Waits for the result of another request, for the turn to take over, or for the abort.
-function turnOf({ others }: Shared, signal: AbortSignal): Promise<{ result: Promise<unknown> } | "own" | undefined> {
+// Waits for the result of another request, for the right to take over, or for the abort.
+function waitFor({ others }: Shared, signal: AbortSignal): Promise<{ result: Promise<unknown> } | "own" | undefined> {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve(undefined)
-    const end = (turn?: { result: Promise<unknown> } | "own") => {
+    const end = (next?: { result: Promise<unknown> } | "own") => {
       others.delete(wake)
       signal.removeEventListener("abort", leave)
-      resolve(turn)
+      resolve(next)
     }
     const wake = (result?: Promise<unknown>) => end(result ? { result } : "own")
     const leave = () => end()

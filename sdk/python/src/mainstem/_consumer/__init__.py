@@ -1,1 +1,1 @@
-"""Consumes a subscription. The files import each other in this order: subscription, wake, turn."""
+"""Consumes a subscription. The files import each other in this order: subscription, wake, visit."""

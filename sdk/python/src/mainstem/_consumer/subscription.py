@@ -24,7 +24,7 @@ from ..errors import (
     WrongUrlError,
 )
 from ..errors import PermissionError as DeniedError
-from .turn import Consumer
+from .visit import Consumer
 from .wake import Lease, WakeWork, subscription_path
 
 # A consumer needs only the newest event of its wake stream.

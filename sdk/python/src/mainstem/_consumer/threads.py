@@ -13,7 +13,7 @@ from typing import Any
 from .. import _times
 from .._threads import LoopThread, result_of
 from ..errors import InvalidRequestError
-from .turn import Handler, MessageInfo, OnError
+from .visit import Handler, MessageInfo, OnError
 
 # The arguments of the handler, and the future for its error.
 _Call = tuple[object, MessageInfo, asyncio.Future[Exception | None]]

@@ -2,7 +2,7 @@
 
 One loop sends all its requests, one at a time. Each request acknowledges the progress, renews the lease, and returns
 the streams that have become pending. A stream that it acknowledges is returned again if it is still pending, so each
-list is current for all streams whose turn had ended before the request.
+list is current for all streams whose visit had ended before the request.
 """
 
 import asyncio
@@ -20,11 +20,11 @@ from .._connection import JSON, Connection, Request
 from .._tasks import is_set_within
 from ..errors import AuthenticationError, ConflictError, GoneError, InvalidRequestError, UnavailableError
 from ..errors import PermissionError as DeniedError
-from .turn import Consumer, Cursor, Turn
+from .visit import Consumer, Cursor, Visit
 
 # With the longest names, a request stays below its limit of 1 MiB.
 _ACKS_MAX = 500
-# While so many streams wait for their turn, the consumer asks for no more.
+# While so many streams wait for a visit, the consumer asks for no more.
 _READY_MAX = 500
 # Beyond this number of failed streams, the oldest pause ends early.
 _FAILED_MAX = 100_000
@@ -48,7 +48,7 @@ class WakeWork:
         self.is_over = False
         self._stop_at = time.monotonic() + seconds
         self._ready: dict[str, Cursor] = {}
-        self._running: dict[str, tuple[Turn, asyncio.Task[None]]] = {}
+        self._running: dict[str, tuple[Visit, asyncio.Task[None]]] = {}
         self._acks: dict[str, Cursor] = {}
         # The cursors of the request that has no response yet.
         self._sent: list[Cursor] = []
@@ -77,11 +77,11 @@ class WakeWork:
             raise self._refusal
 
     def stop(self) -> None:
-        """Lets each turn end before its next append."""
+        """Lets each visit end before its next append."""
         self._stop_at = 0
 
-    def must_yield(self, turn_seconds: float, now: float) -> bool:
-        return now >= self._stop_at or (turn_seconds > _times.CONSUMER_SECONDS and bool(self._ready))
+    def must_yield(self, visit_seconds: float, now: float) -> bool:
+        return now >= self._stop_at or (visit_seconds > _times.CONSUMER_SECONDS and bool(self._ready))
 
     async def renewed(self) -> bool:
         while not self.is_over and time.monotonic() >= self.valid_until:
@@ -99,7 +99,7 @@ class WakeWork:
             has_news = await self._exchange(lease)
             self._renewal.set()
             self._renewal.clear()
-            self._start_turns()
+            self._start_visits()
             if not self._running and not self._acks:
                 if time.monotonic() >= self._stop_at:
                     return None
@@ -147,16 +147,16 @@ class WakeWork:
             self.consumer.report(GoneError(f"Messages of {path} were removed before the handler got them."))
         self._ready[path] = Cursor(path, offset, acked=offset)
 
-    def _start_turns(self) -> None:
+    def _start_visits(self) -> None:
         while self._ready and len(self._running) < self.consumer.concurrency and time.monotonic() < self._stop_at:
             cursor = self._ready.pop(next(iter(self._ready)))
-            turn = Turn(self, cursor)
-            self._running[cursor.path] = turn, asyncio.create_task(self._take_turn(turn, cursor))
+            visit = Visit(self, cursor)
+            self._running[cursor.path] = visit, asyncio.create_task(self._run_visit(visit, cursor))
 
-    async def _take_turn(self, turn: Turn, cursor: Cursor) -> None:
+    async def _run_visit(self, visit: Visit, cursor: Cursor) -> None:
         offset, is_done = cursor.offset, False
         try:
-            is_done = await turn.take()
+            is_done = await visit.run()
         except (AuthenticationError, DeniedError) as error:
             self._refusal = error
             self.stop()
@@ -171,7 +171,7 @@ class WakeWork:
             self.acknowledge(cursor)
         else:
             self._pause(cursor)
-        self._start_turns()
+        self._start_visits()
         # Without progress, an early request could begin a busy loop.
         if is_done and (cursor.offset != offset or cursor.closed) and not self._ready:
             self._hurry.set()
@@ -188,15 +188,15 @@ class WakeWork:
     async def _abandon(self, *, cancels_handlers: bool) -> None:
         self.is_over, self.valid_until = True, 0
         running = list(self._running.values())
-        for turn, task in running:
-            if cancels_handlers or not turn.is_in_handler:
+        for visit, task in running:
+            if cancels_handlers or not visit.is_in_handler:
                 task.cancel()
         if not self._was_blocked:
             self.consumer.failed.clear()  # An operator or a restore can have moved the cursors.
         await asyncio.gather(*(task for _, task in running), return_exceptions=True)
         # Without this, a handler that always blocks the event loop for so long would get the same message for ever.
         if self._was_blocked:
-            for cursor in (*self._sent, *self._acks.values(), *(turn.cursor for turn, _ in running)):
+            for cursor in (*self._sent, *self._acks.values(), *(visit.cursor for visit, _ in running)):
                 self.consumer.failed[cursor.path] = replace(cursor, offset=cursor.acked, closed=False)
 
     async def _send(self, lease: Lease, **fields: object) -> Any:

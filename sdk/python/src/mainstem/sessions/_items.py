@@ -128,7 +128,7 @@ def check_options(mainstem: object, ttl_seconds: int | None) -> int | None:
 
 
 def copy_of(items: Iterable[object]) -> list[Any]:
-    """Returns items as JSON values that the caller cannot change while they wait for their turn."""
+    """Returns items as JSON values that the caller cannot change while they wait in the queue."""
     return [decode(encode(item)) for item in listed(items)]
 
 

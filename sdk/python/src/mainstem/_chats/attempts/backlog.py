@@ -58,7 +58,7 @@ class Backlog:
         self._taker = taker
         self._entries: dict[str, _Entry] = {}
         # These get the seats, in this order. An entry keeps its place there during a check.
-        self._turn, self._started, self._reserved = _Queue(), _Queue(), _Queue()
+        self._suspects, self._started, self._reserved = _Queue(), _Queue(), _Queue()
         self._checks = _Queue()
         self._takers = self._checkers = 0
         seats.on_room = self._serve
@@ -119,7 +119,7 @@ class Backlog:
         return self._entries.get(entry.path) is entry
 
     def _enqueue(self, entry: _Entry, *, needs_check: bool) -> None:
-        self._turn.pop(entry, None)
+        self._suspects.pop(entry, None)
         if entry.is_closed:
             (self._reserved if is_reservation(entry.path) else self._started)[entry] = None
         if needs_check:
@@ -136,7 +136,7 @@ class Backlog:
     def _dequeue(self, entry: _Entry) -> None:
         if entry.timer:
             entry.timer.cancel()
-        for queue in self._turn, self._started, self._reserved, self._checks:
+        for queue in self._suspects, self._started, self._reserved, self._checks:
             queue.pop(entry, None)
 
     def _serve(self) -> None:
@@ -154,15 +154,15 @@ class Backlog:
             self._taker.start(self._check(self._checks.popitem(last=False)[0]))
 
     def _next(self) -> _Entry | None:
-        if self._turn and self._seats.has_room(needs_turn=True):
-            return next(iter(self._turn))
+        if self._suspects and self._seats.has_room(is_suspect=True):
+            return next(iter(self._suspects))
         return next(iter(self._started or self._reserved), None) if self._seats.has_room() else None
 
     # A server slows down with its share of the runs, so that one which starts a moment later gets some too. The delays
     # of a backlog add up to about the same time, whatever its size.
     def _delay_seconds_max(self) -> float:
         own = len(self._seats.taken)
-        total = own + len(self._turn) + len(self._started) + len(self._reserved)
+        total = own + len(self._suspects) + len(self._started) + len(self._reserved)
         return _times.SPREAD_SECONDS * min((1 + _SLOWING * own / total) / math.ceil(total / _TRIES_MAX), 2)
 
     async def _try(self, entry: _Entry, seat: Seat, delay: float) -> None:
@@ -174,8 +174,8 @@ class Backlog:
             self._seats.leave(seat)
         self._takers -= 1
         if self._has(entry):
-            if result == "turn":
-                self._turn[entry] = None
+            if result == "suspect":
+                self._suspects[entry] = None
             self._enqueue_after(entry, self._pause_after(entry, result))
         self._serve()
 

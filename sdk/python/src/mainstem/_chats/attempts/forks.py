@@ -1,4 +1,4 @@
-"""What the forked children of one worker share: the hand-over of their parent, and the turn of seats.py.
+"""What the forked children of one worker share: the hand-over of their parent, and the lock for suspects.
 
 Often only the main process of a Celery worker gets SIGTERM. A child that exhausts the memory of a container can end all
 its processes.
@@ -25,8 +25,8 @@ class Forks:
         self._creator = os.getpid()
         self._has_warned = False
         # The system releases the lock on this file when its process dies.
-        self._turn = _nameless_file()
-        weakref.finalize(self, os.close, self._turn)
+        self._lock = _nameless_file()
+        weakref.finalize(self, os.close, self._lock)
 
     @property
     def is_child(self) -> bool:
@@ -42,18 +42,18 @@ class Forks:
                 "Send SIGTERM to all processes of the worker, or use --pool threads."
             )
 
-    def take_turn(self) -> bool:
-        """Returns False if a sibling has the turn."""
+    def lock_suspects(self) -> bool:
+        """Returns False if a sibling runs a suspect."""
         try:
             if self.is_child:
-                os.lockf(self._turn, os.F_TLOCK, 0)
+                os.lockf(self._lock, os.F_TLOCK, 0)
         except (BlockingIOError, PermissionError):
             return False
         return True
 
-    def end_turn(self) -> None:
+    def unlock_suspects(self) -> None:
         if self.is_child:
-            os.lockf(self._turn, os.F_ULOCK, 0)
+            os.lockf(self._lock, os.F_ULOCK, 0)
 
     def hand_over(self, grace_seconds: float) -> None:
         # The siblings may not have seen the ID of the parent yet.

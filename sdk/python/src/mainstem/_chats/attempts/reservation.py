@@ -17,7 +17,7 @@ from .start import Plan
 
 
 class Reservation:
-    """A user message that has to wait stays in the log, and its first attempt waits for its turn."""
+    """A user message that has to wait stays in the log, and its first attempt waits for the earlier runs."""
 
     def __init__(self, chat: Chat, request: ChatRequest, plan: Plan) -> None:
         # No model runs here, so a slow store is no silence.

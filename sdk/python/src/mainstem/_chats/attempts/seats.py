@@ -1,6 +1,6 @@
 """The attempts that this process makes at a time.
 
-It limits their number, lets the suspects of crashes take turns, and marks the attempts whose crash another run can
+It limits their number, runs the suspects of crashes one by one, and marks the attempts whose crash another run can
 have caused.
 """
 
@@ -24,8 +24,8 @@ class Seat:
     """The right of one attempt to run in this process."""
 
     is_patient: bool
-    """Below its limit, a suspect waits for the turn only with this. Three stalls of the store make all runs suspects,
-    and these must not run one by one for hours."""
+    """Below its limit, a suspect waits for another one only with this. Three stalls of the store make all runs
+    suspects, and these must not run one by one for hours."""
     is_shared: bool | None = True
     """The lease stream of a last attempt has the label `shared`. After a failed change, this is unknown."""
 
@@ -35,12 +35,12 @@ class Seats:
         self.limit = limit
         self.taken: set[Seat] = set()
         self.on_room: Callable[[], object] = lambda: None
-        """Is called when a seat, or the turn of the suspects, has become free."""
+        """Is called when a seat has become free."""
         self._mainstem = mainstem
         self._forks = forks
         # The attempts that have given up their seat to wait for another run, and want it back. They go first.
         self._returning: dict[Seat, Callable[[], object]] = {}
-        # The attempts that take turns. Only one of them has a seat.
+        # The attempts that run one by one. Only one of them has a seat.
         self._suspects: set[Seat] = set()
         # The attempts whose model can have started.
         self._working: set[Seat] = set()
@@ -48,9 +48,9 @@ class Seats:
         self._last: dict[Seat, str] = {}
         self._marking = asyncio.Lock()
 
-    def has_room(self, *, needs_turn: bool = False) -> bool:
+    def has_room(self, *, is_suspect: bool = False) -> bool:
         has_seat = self.limit is None or len(self.taken) < self.limit
-        return has_seat and not (needs_turn and self._suspects & self.taken)
+        return has_seat and not (is_suspect and self._suspects & self.taken)
 
     def take(self, *, is_patient: bool = False) -> Seat | None:
         if not self.has_room():
@@ -60,10 +60,10 @@ class Seats:
         return seat
 
     def admit(self, seat: Seat, next: NextAttempt) -> bool:
-        """Takes the turn if the attempt needs it, and reports whether the attempt may begin."""
+        """Reports whether the attempt may begin. A suspect may not while another one has a seat."""
         is_early = next.right == "usual" and seat.is_patient and next.lost_in_row >= _CRASHES_OF_SUSPECT
         if next.right == "further" or is_early:
-            if self._suspects & self.taken or (self._forks and not self._forks.take_turn()):
+            if self._suspects & self.taken or (self._forks and not self._forks.lock_suspects()):
                 return False
             self._suspects.add(seat)
         return True
@@ -100,14 +100,14 @@ class Seats:
         self._working.discard(seat)
         self._suspects.discard(seat)
         if self._forks and not self._suspects:
-            self._forks.end_turn()
+            self._forks.unlock_suspects()
         if self._changes() and not self._mainstem._connection.is_closed:
             self._mainstem._connection.start(self._mark())
         self.vacate(seat)
 
     def _seat_returning(self) -> None:
         while self.has_room():
-            fitting = (seat for seat in self._returning if self.has_room(needs_turn=seat in self._suspects))
+            fitting = (seat for seat in self._returning if self.has_room(is_suspect=seat in self._suspects))
             if not (seat := next(fitting, None)):
                 return
             self.taken.add(seat)

@@ -60,7 +60,7 @@ class StepwiseCall(ModelCall):
         self._generator: Any = None
         # The next attempt would discard the last text.
         self._has_open_step = False
-        # It is None until the run has its turn.
+        # It is None until the run begins.
         self._calls: Calls | None = None
         self._is_ordered = False
         # The interrupted calls that have neither their error nor a result in the stream.

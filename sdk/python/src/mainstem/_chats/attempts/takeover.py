@@ -31,8 +31,8 @@ from .tally import LeaseEnd, NextAttempt
 
 _TAKINGS_MAX = 8
 
-# The last two say what a run lacks in this process: a seat, or the turn of the suspects.
-Result = Literal["done", "room", "turn"]
+# The last two say what a run waits for in this process: a seat, or the end of another suspect.
+Result = Literal["done", "room", "suspect"]
 
 
 @dataclass(frozen=True)
@@ -85,8 +85,8 @@ class Takeover:
                     return "done"
                 next = stored.tally.next(end, self._max_attempts)
                 if not self._seats.admit(seat, next):
-                    await impatiently(stored.renew(max(stored.job["deadline"], _times.TURN_LEASE_SECONDS)))
-                    return "turn"
+                    await impatiently(stored.renew(max(stored.job["deadline"], _times.SUSPECT_LEASE_SECONDS)))
+                    return "suspect"
                 if won := await self._win(stored, ticket.next, end, next, seat):
                     start(won)
             await impatiently(leases.delete(ticket))

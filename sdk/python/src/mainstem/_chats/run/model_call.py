@@ -428,7 +428,7 @@ class ModelCall:
         pass
 
     async def _open(self) -> None:
-        """Begins the answer when the run has its turn."""
+        """Begins the answer when no earlier run goes first."""
         self._add_all(self._encoder.begin())
         self._add_records(self.run.tools.start(self._approved_ids()))
 

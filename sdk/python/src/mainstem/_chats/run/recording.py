@@ -63,7 +63,7 @@ class Recording:
     # If a stop or a crash lost this event, the store would hide what a tool has done. So it waits for no tick.
     def _hurry(self) -> None:
         if self.writer:
-            # The other parts of a long event follow in this turn of the loop.
+            # The other parts of a long event follow in this pass of the loop.
             asyncio.get_running_loop().call_soon(self.writer.hurry)
         else:
             self._queue_has_effect = True

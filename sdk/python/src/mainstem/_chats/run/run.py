@@ -165,7 +165,7 @@ class Run:
     async def settle(self, seconds: float) -> None:
         """Waits at most this time until the log has a request that is on its way there."""
         if (entering := self._entering) and self.state is not State.WAITING and not self.cause:
-            # The task of a run that has to wait lasts until its turn, but the log has its message long before.
+            # The task of a run that has to wait lasts until its start, but the log has its message long before.
             entering.add_done_callback(lambda _: self.notify())
             await self.until(lambda: entering.done() or self.state is State.WAITING, seconds)
 
@@ -400,7 +400,7 @@ class Run:
         if self.attempt and not await self.attempt.may_wait():
             return False
         await turn.chat.wait_for_change(turn.offset, _times.WATCH_SECONDS)
-        # A stopped user message that waits in the log keeps its turn, and gets an empty answer.
+        # A stopped user message that waits in the log keeps its place, and gets an empty answer.
         keeps_turn = turn.is_queued and self.outcome == "stopped" and not (self.refusal or self.attempt)
         return self.is_active or keeps_turn
 

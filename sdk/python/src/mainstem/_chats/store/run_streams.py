@@ -141,7 +141,7 @@ class RunStreams:
         await self._end_waiting(log)
         return True
 
-    # The run of a waiting user message can end before its turn, with no process that would tell the log.
+    # The run of a waiting user message can end before its start, with no process that would tell the log.
     async def _end_waiting(self, log: Log) -> None:
         while (first := next((one for one in log.waiting if "asks" in one), None)) and "run" in first:
             info = await self._mainstem.info(self.name_of(first["run"]))

@@ -1,7 +1,7 @@
-"""One turn of a stream: reads its messages, and calls the handler for each.
+"""One visit of a stream: reads its messages, and calls the handler for each.
 
 A cursor can stand only between two appends, and a read returns only the offset at its end. For a fast handler, this is
-enough. The turn asks for the offsets within a batch only if the handler is slow or fails, or if the turn must end.
+enough. The visit asks for the offsets within a batch only if the handler is slow or fails, or if the visit must end.
 """
 
 import asyncio
@@ -71,7 +71,7 @@ class Consumer:
     handler: Handler
     concurrency: int
     on_error: OnError | None
-    # The streams whose last turn has failed, oldest first. They outlast a wake that ends at its time limit.
+    # The streams whose last visit has failed, oldest first. They outlast a wake that ends at its time limit.
     failed: dict[str, Cursor] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -98,7 +98,7 @@ class Consumer:
 
 
 class Schedule(Protocol):
-    """What a turn needs from its wake. All times are those of `time.monotonic`."""
+    """What a visit needs from its wake. All times are those of `time.monotonic`."""
 
     consumer: Consumer
     connection: Connection
@@ -109,8 +109,8 @@ class Schedule(Protocol):
     async def renewed(self) -> bool:
         """Waits until a handler may be called again. The result is false if the lease is lost."""
 
-    def must_yield(self, turn_seconds: float, now: float) -> bool:
-        """Reports whether a turn of this age must end before its next append."""
+    def must_yield(self, visit_seconds: float, now: float) -> bool:
+        """Reports whether a visit of this age must end before its next append."""
 
     def acknowledge(self, cursor: Cursor) -> None:
         """Adds the cursor to the next request."""
@@ -123,16 +123,16 @@ class _Boundary(NamedTuple):
     offset: str
 
 
-class Turn:
+class Visit:
     def __init__(self, wake: Schedule, cursor: Cursor) -> None:
         self.is_in_handler = False
         self.cursor = cursor
         self._wake = wake
         self._has_failed = False
-        # The start of the first call of the handler. A slow read must not use up the turn.
+        # The start of the first call of the handler. A slow read must not use up the visit.
         self._began_at = math.inf
 
-    async def take(self) -> bool:
+    async def run(self) -> bool:
         """Works on the stream up to its end, or until it must yield. The result is false if the handler has failed."""
         source = _reader.batches(self._wake.connection, self.cursor.path, {"offset": self.cursor.offset}, False)
         # The stream was deleted, replaced or trimmed. The wake lists it again if it still has data.
@@ -144,7 +144,7 @@ class Turn:
         return not self._has_failed
 
     async def _handle(self, batch: _reader.Batch) -> bool:
-        """Calls the handler for the messages of a batch, and reports whether the turn goes on."""
+        """Calls the handler for the messages of a batch, and reports whether the visit goes on."""
         cursor, wake, first = self.cursor, self._wake, batch.index
         if first is None:
             raise InvalidRequestError(f"{cursor.path} is compacted, so it has no indexes. Exclude it from the pattern.")

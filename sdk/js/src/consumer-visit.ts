@@ -1,7 +1,7 @@
-// One turn of a stream: reads its messages, and calls the handler for each.
+// One visit of a stream: reads its messages, and calls the handler for each.
 //
 // A cursor can stand only between two appends, and a read returns only the offset at its end. For a fast handler, this
-// is enough. The turn asks for the offsets within a batch only if the handler is slow or fails, or if the turn must end.
+// is enough. The visit asks for the offsets within a batch only if the handler is slow or fails, or if it must yield.
 import type { Connection } from "./connection.ts"
 import { GoneError, InvalidRequestError, NotFoundError } from "./errors.ts"
 import { escapeName } from "./names.ts"
@@ -37,7 +37,7 @@ export interface Consumer {
   handler: MessageHandler
   concurrency: number
   onError: ((error: unknown, info: MessageInfo | undefined) => unknown) | undefined
-  /** The streams whose last turn has failed, oldest first. They outlast a wake that ends at its time limit. */
+  /** The streams whose last visit has failed, oldest first. They outlast a wake that ends at its time limit. */
   failed: Map<string, Cursor>
 }
 
@@ -58,14 +58,14 @@ export interface Cursor {
   retryAt: number
 }
 
-/** What a turn needs from its wake. All times are those of `performance.now`. */
+/** What a visit needs from its wake. All times are those of `performance.now`. */
 export interface Schedule {
   /** A handler may be called until this time. */
   validUntil: number
   /** Waits until a handler may be called again. The result is `false` if the lease is lost. */
   renewed(): Promise<boolean>
-  /** Reports whether a turn of this age must end before its next append. */
-  mustYield(turnMs: number, now: number): boolean
+  /** Reports whether a visit of this age must end before its next append. */
+  mustYield(visitMs: number, now: number): boolean
   acknowledge(cursor: Cursor): void
 }
 
@@ -79,18 +79,18 @@ interface Boundary {
 const describedMax = 1000
 
 /** Works on a stream up to its end, or until it must yield. The result is `false` after an error of the handler. */
-export async function takeTurn(consumer: Consumer, wake: Schedule, cursor: Cursor, signal: AbortSignal) {
-  const turn = new Turn(consumer, wake, cursor, signal)
+export async function visitStream(consumer: Consumer, wake: Schedule, cursor: Cursor, signal: AbortSignal) {
+  const visit = new Visit(consumer, wake, cursor, signal)
   try {
     const from = { offset: cursor.offset }
     for await (const batch of consumer.reader.read(cursor.path, { from, live: false, signal })) {
-      if (!(await turn.handle(batch))) break
+      if (!(await visit.handle(batch))) break
     }
   } catch (error) {
     // The stream was deleted, replaced or trimmed. The wake lists it again if it still has data.
     if (!(error instanceof NotFoundError || error instanceof GoneError)) throw error
   }
-  return !turn.hasFailed
+  return !visit.hasFailed
 }
 
 /** Passes an error to `onError`, whose own failure must not end the consumer. */
@@ -101,13 +101,13 @@ export function report({ name, onError }: Consumer, error: unknown, info?: Messa
   else log(error)
 }
 
-class Turn {
+class Visit {
   hasFailed = false
   readonly #consumer: Consumer
   readonly #wake: Schedule
   readonly #cursor: Cursor
   readonly #signal: AbortSignal
-  // The start of the first call of the handler. A slow read must not use up the turn.
+  // The start of the first call of the handler. A slow read must not use up the visit.
   #beganAt = Infinity
 
   constructor(consumer: Consumer, wake: Schedule, cursor: Cursor, signal: AbortSignal) {
@@ -117,7 +117,7 @@ class Turn {
     this.#signal = signal
   }
 
-  /** Calls the handler for the messages of a batch, and reports whether the turn goes on. */
+  /** Calls the handler for the messages of a batch, and reports whether the visit goes on. */
   async handle({ messages, index: first, offset, upToDate, closed }: Batch<unknown>): Promise<boolean> {
     const cursor = this.#cursor
     const wake = this.#wake

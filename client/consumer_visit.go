@@ -13,7 +13,7 @@ import (
 // describedMax is the largest limit of a request with view=appends.
 const describedMax = 1000
 
-// cursor is the progress in one stream. During a turn, only this turn uses it.
+// cursor is the progress in one stream. During a visit, only this visit uses it.
 type cursor struct {
 	path   string
 	offset string // All appends before it are done.
@@ -30,25 +30,25 @@ type boundary struct {
 	offset string
 }
 
-// turn reads the messages of one stream, and calls the handler for each.
+// visit reads the messages of one stream, and calls the handler for each.
 //
 // A cursor can stand only between two appends, and a read returns only the offset at its end. For a fast handler, this
-// is enough. The turn asks for the offsets within a chunk only if the handler is slow or fails, or if the turn must end.
-type turn struct {
+// is enough. The visit asks for the offsets within a chunk only if the handler is slow or fails, or if the visit must end.
+type visit struct {
 	wake      *wakeWork
 	cursor    *cursor
 	hasFailed bool      // The handler has failed.
-	beganAt   time.Time // of the first call of the handler; a slow read must not use up the turn
+	beganAt   time.Time // of the first call of the handler; a slow read must not use up the visit
 }
 
 func (c *cursor) ack() ack { return ack{c.path, c.offset, c.closed} }
 
 // take works on the stream up to its end, or until it must yield.
-func (t *turn) take(ctx context.Context) error {
-	for chunk, err := range t.wake.client.Read(ctx, t.cursor.path, t.cursor.offset) {
+func (v *visit) run(ctx context.Context) error {
+	for chunk, err := range v.wake.client.Read(ctx, v.cursor.path, v.cursor.offset) {
 		goesOn := false
 		if err == nil {
-			goesOn, err = t.handle(ctx, chunk)
+			goesOn, err = v.handle(ctx, chunk)
 		}
 		// The stream was deleted, replaced or trimmed. The wake lists it again if it still has data.
 		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone) {
@@ -61,9 +61,9 @@ func (t *turn) take(ctx context.Context) error {
 	return nil
 }
 
-// handle calls the handler for the messages of a chunk, and reports whether the turn goes on.
-func (t *turn) handle(ctx context.Context, chunk Chunk) (bool, error) {
-	c, w := t.cursor, t.wake
+// handle calls the handler for the messages of a chunk, and reports whether the visit goes on.
+func (v *visit) handle(ctx context.Context, chunk Chunk) (bool, error) {
+	c, w := v.cursor, v.wake
 	messages, first, err := indexedMessages(chunk)
 	if err != nil {
 		return false, err
@@ -76,51 +76,51 @@ func (t *turn) handle(ctx context.Context, chunk Chunk) (bool, error) {
 	reached, movedAt := first, time.Now()
 	for index := max(first, c.next); index < end.index; {
 		now := time.Now()
-		mustYield := w.mustYield(t.beganAt, now)
-		isDue := index > reached && (mustYield || t.hasFailed || now.Sub(movedAt) > ackInterval)
+		mustYield := w.mustYield(v.beganAt, now)
+		isDue := index > reached && (mustYield || v.hasFailed || now.Sub(movedAt) > ackInterval)
 		if (isMixed || isDue) && !passes(ahead, index) {
-			if ahead, err = t.boundaries(ctx, index, end); err != nil {
+			if ahead, err = v.boundaries(ctx, index, end); err != nil {
 				return false, err
 			}
 		}
 		for ; len(ahead) > 0 && ahead[0].index <= index; ahead = ahead[1:] {
 			reached, movedAt = ahead[0].index, now
-			t.move(ahead[0].offset, false)
+			v.move(ahead[0].offset, false)
 		}
-		if t.hasFailed || mustYield && reached == index || !w.renewed(ctx) {
+		if v.hasFailed || mustYield && reached == index || !w.renewed(ctx) {
 			return false, nil
 		}
 		if isMixed {
 			prefix = c.path + ":" + incarnationOf(ahead[0].offset) + ":"
 		}
 		info := MessageInfo{c.path, index, prefix + strconv.FormatUint(index, 10), chunk.UpToDate && index == end.index-1}
-		if t.call(ctx, messages[index-first], info) {
+		if v.call(ctx, messages[index-first], info) {
 			index++
 			c.next, c.failures = index, 0
 		}
 	}
-	t.move(end.offset, chunk.Closed)
+	v.move(end.offset, chunk.Closed)
 	return true, nil
 }
 
-func (t *turn) call(ctx context.Context, message []byte, info MessageInfo) bool {
-	if t.beganAt.IsZero() {
-		t.beganAt = time.Now()
+func (v *visit) call(ctx context.Context, message []byte, info MessageInfo) bool {
+	if v.beganAt.IsZero() {
+		v.beganAt = time.Now()
 	}
-	if err := t.wake.handle(ctx, message, info); err != nil {
-		t.hasFailed = true
-		t.wake.report(err, new(info))
+	if err := v.wake.handle(ctx, message, info); err != nil {
+		v.hasFailed = true
+		v.wake.report(err, new(info))
 	}
-	return !t.hasFailed
+	return !v.hasFailed
 }
 
-func (t *turn) move(offset string, closed bool) {
-	t.cursor.offset, t.cursor.closed = offset, closed
-	t.wake.acknowledge(t.cursor)
+func (v *visit) move(offset string, closed bool) {
+	v.cursor.offset, v.cursor.closed = offset, closed
+	v.wake.acknowledge(v.cursor)
 }
 
 // boundaries returns the boundaries from the start of the append with this message to at least its end.
-func (t *turn) boundaries(ctx context.Context, index uint64, end boundary) ([]boundary, error) {
+func (v *visit) boundaries(ctx context.Context, index uint64, end boundary) ([]boundary, error) {
 	var found []boundary
 	for from := index; from < end.index && !passes(found, index); from += describedMax {
 		limit, before := min(end.index-from, describedMax), end.offset
@@ -131,8 +131,8 @@ func (t *turn) boundaries(ctx context.Context, index uint64, end boundary) ([]bo
 			Index, Messages    uint64
 			Offset, NextOffset string
 		}
-		c := t.wake.client
-		target := c.base + t.cursor.path + "?view=appends&before=" + before + "&limit=" + strconv.FormatUint(limit, 10)
+		c := v.wake.client
+		target := c.base + v.cursor.path + "?view=appends&before=" + before + "&limit=" + strconv.FormatUint(limit, 10)
 		if err := c.call(ctx, request{method: http.MethodGet, url: target}, nil, &appends); err != nil {
 			return nil, err
 		}
@@ -141,7 +141,7 @@ func (t *turn) boundaries(ctx context.Context, index uint64, end boundary) ([]bo
 		}
 	}
 	// An index can select a new stream with this name. Offsets sort as text, also across incarnations.
-	found = slices.DeleteFunc(found, func(b boundary) bool { return b.offset < t.cursor.offset || b.offset > end.offset })
+	found = slices.DeleteFunc(found, func(b boundary) bool { return b.offset < v.cursor.offset || b.offset > end.offset })
 	if !passes(found, index) {
 		return nil, ErrGone
 	}
