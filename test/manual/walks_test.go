@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,6 +49,30 @@ func TestCodeInTheWalksOfChatsExists(t *testing.T) {
 						t.Errorf("docs/ARCHITECTURE.md: %s does not define %s", spans[0][1], name)
 					}
 				}
+			}
+		}
+	}
+}
+
+// TestArchitectureNamesTheFilesOfAttempts checks the table that compares this folder in both languages.
+func TestArchitectureNamesTheFilesOfAttempts(t *testing.T) {
+	_, chats := splitArchitecture(t)
+	_, table, _ := strings.Cut(chats, "\n### The files of attempts\n")
+	table, _, _ = strings.Cut(table, "\n### ")
+	for extension, folder := range map[string]string{".ts": "sdk/js/src/chats", ".py": "sdk/python/src/mainstem/_chats"} {
+		root := os.DirFS(filepath.Join(harness.Root(t), folder))
+		files, err := fs.Glob(root, "attempts/[^_]*"+extension)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("found no files in %s/attempts: %v", folder, err)
+		}
+		for _, file := range files {
+			if !strings.Contains(table, "`"+file+"`") {
+				t.Errorf("add %s to the files of attempts in docs/ARCHITECTURE.md", file)
+			}
+		}
+		for _, span := range codeSpanForm.FindAllStringSubmatch(table, -1) {
+			if _, err := fs.Stat(root, span[1]); err != nil && strings.HasSuffix(span[1], extension) {
+				t.Errorf("docs/ARCHITECTURE.md: %v", err)
 			}
 		}
 	}
