@@ -10,11 +10,11 @@
 //   attempt starts.
 // - A run at its limit gets a further attempt if its lost lease stream has this label, or if its last attempt was a
 //   further one and was not lost. This ends when one of the counts is three above the limit.
-// - Further attempts take turns: a server runs only one at a time, and checks this before the election. It renews the
+// - Further attempts are suspects: a server runs only one at a time, and checks this before the election. It renews the
 //   deadline of the runs that wait. On a server that follows the folder, a run that has lost its last three attempts
-//   also needs this turn, but only until its first periodic check.
+//   is a suspect too, but only until its first periodic check.
 //
-// Below its limit, a run thus waits about a minute for its turn. With a webhook or a queue, it does not wait.
+// Below its limit, a run thus waits about a minute for other suspects. With a webhook or a queue, it does not wait.
 import type { NextAttempt } from "../format/tally.ts"
 import type { Lease } from "./leases.ts"
 

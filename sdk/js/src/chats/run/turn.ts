@@ -378,7 +378,7 @@ export class Turn {
   // An approval also waits for the end of the run, but gets no entry meanwhile. It is refused if the answer has gained
   // parts by then.
   //
-  // A waiting run can end before its turn, for example if its job finds no worker. Suppose that no run is in progress,
+  // A waiting run can end before its start, for example if its job finds no worker. Suppose that no run is in progress,
   // and that the first item of `waiting` with `asks` has a `run` whose stream is closed or missing. Any client can then
   // move this message and those before it to the branch, and add this run with its end.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
