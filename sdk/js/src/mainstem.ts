@@ -109,11 +109,6 @@ export class Mainstem extends Reader {
     this.#consumers = { reader: this, connection: this.connection, acknowledger }
   }
 
-  /** @internal When a node has last had no room for a live read. */
-  get fullAt(): number {
-    return this.connection.fullAt
-  }
-
   /**
    * Creates a JSON stream, and returns its `offset`, `nextIndex` and `closed`. The call also succeeds if an
    * open stream with the same configuration exists. If the existing stream is closed or has another

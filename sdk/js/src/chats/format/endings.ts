@@ -23,11 +23,12 @@ export const requestToGoOn: UIMessage = {
 export function endingOf(steps: Step[]): Ending | undefined {
   const end = steps.findLast((step) => step.type === "end")
   if (!end) return undefined
-  const error = end.events.filter(isFields).find(({ type }) => type === "error" || type === "RUN_ERROR")
+  const events = end.events.filter(isFields)
+  const error = events.find(({ type }) => type === "error" || type === "RUN_ERROR")
   const text = error?.errorText ?? error?.message
   if (end.outcome === "failed" || end.outcome === "lost")
     return { errorText: typeof text === "string" && text ? text : incompleteText }
-  const finishReason = end.events.filter(isFields).findLast(({ type }) => type === "finish")?.finishReason
+  const finishReason = events.findLast(({ type }) => type === "finish")?.finishReason
   const isUnusual = typeof finishReason === "string" && finishReason !== "stop" && finishReason !== "tool-calls"
   return isUnusual && end.outcome === "finished" ? { finishReason } : undefined
 }

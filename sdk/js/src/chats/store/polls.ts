@@ -160,7 +160,7 @@ export class Polls {
 
   // If all users share one prefix, a limit would protect none of them.
   #isCrowded(): boolean {
-    return this.#hasSeveralPrefixes && performance.now() - this.#mainstem.fullAt < times.outageMs
+    return this.#hasSeveralPrefixes && performance.now() - this.#mainstem["connection"].fullAt < times.outageMs
   }
 }
 

@@ -101,8 +101,7 @@ class Values:
         # The error of a task.
         if isinstance(value, BaseException):
             return repr(value)
-        # NaN does not equal itself.
-        return self._packed(value, is_exact=kind is not float)
+        return self._packed(value)
 
     def decode(self, value: Any) -> Any:
         match value:
