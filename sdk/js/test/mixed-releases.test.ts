@@ -7,11 +7,11 @@ import { join } from "node:path"
 import { after, before, describe, it } from "node:test"
 import { type Package, today, withSite, Worker } from "./public/attempts.ts"
 import { Device } from "./public/devices.ts"
+import { Clerk } from "./public/hidden-notes.ts"
 import { message, summary } from "./public/pages.ts"
 import { type Script, ScriptedAgent } from "./public/scripts.ts"
 import { timeout, until } from "./public/support.ts"
 
-const release = "82e47314"
 const root = join(import.meta.dirname, "../../..")
 // The release restores neither the number of a step nor a call that has not started.
 const script: Script = { steps: [["reasoning", "look"], ["text", "pay"], ["refund"], ["text"]] }
@@ -22,20 +22,43 @@ const cases = [
   ["crash", "tool call_1_2_0"],
 ] as const
 
-describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
-  let directory: string
+const directory = mkdtempSync(join(tmpdir(), "mainstem-release-"))
+after(() => rmSync(directory, { recursive: true, force: true }))
+
+async function packageOf(commit: string, version: string): Promise<Package> {
+  const folder = mkdtempSync(join(directory, version))
+  const archive = join(folder, "source.tar")
+  execFileSync("git", ["archive", "-o", archive, `${commit}:sdk/js`, "src", "package.json"], { cwd: root })
+  execFileSync("tar", ["-xf", archive], { cwd: folder })
+  symlinkSync(join(root, "sdk/js/node_modules"), join(folder, "node_modules"))
+  assert.ok(readFileSync(join(folder, "package.json"), "utf8").includes(`"version": "${version}"`))
+  return (await import(join(folder, "src/adapters/ai-sdk.ts"))) as Package
+}
+
+describe("servers of 0.4.0 and of today", { concurrency: 4, timeout }, () => {
   let old: Package
 
-  before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "mainstem-release-"))
-    const archive = join(directory, "source.tar")
-    execFileSync("git", ["archive", "-o", archive, `${release}:sdk/js`, "src", "package.json"], { cwd: root })
-    execFileSync("tar", ["-xf", archive], { cwd: directory })
-    symlinkSync(join(root, "sdk/js/node_modules"), join(directory, "node_modules"))
-    assert.match(readFileSync(join(directory, "package.json"), "utf8"), /"version": "0.3.0"/)
-    old = (await import(join(directory, "src/adapters/ai-sdk.ts"))) as Package
-  })
-  after(() => rmSync(directory, { recursive: true, force: true }))
+  before(async () => (old = await packageOf("224a57c2", "0.4.0")))
+
+  // Version 0.4.0 cannot find the hidden instructions of step 1, so it asks for them again.
+  for (const [first, asked] of Object.entries({ "0.4.0": [0, 1, 2, 0, 3], today: [0, 1, 2, 0, 1, 3] })) {
+    it(
+      `continue a run of ${first} with the instructions of prepareStep`,
+      withSite(async (site) => {
+        const clerk = new Clerk()
+        await clerk.crashOn(site, site.add(clerk.generate, {}, {}, first === "today" ? today : old))
+        const second = await site.start(clerk.generate, {}, {}, first === "today" ? old : today)
+        assert.equal((await site.ended()).outcomes, undefined)
+        assert.deepEqual([clerk.hasSecret, clerk.asked, second.errors], [true, asked, []])
+      }),
+    )
+  }
+})
+
+describe("servers of 0.3.0 and of today", { concurrency: 4, timeout }, () => {
+  let old: Package
+
+  before(async () => (old = await packageOf("82e47314", "0.3.0")))
 
   it(
     "report an answer whose runs and chats are of different releases",

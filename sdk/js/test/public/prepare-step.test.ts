@@ -8,6 +8,7 @@ import { MockLanguageModelV3 } from "ai/test"
 import { z } from "zod"
 import type { GenerateRun } from "../../src/adapters/ai-sdk.ts"
 import { type Site, withSite } from "./attempts.ts"
+import { textsOf } from "./hidden-notes.ts"
 import { readableOf } from "./streams.ts"
 import { aborted, deferred, streamOf, timeout, until } from "./support.ts"
 
@@ -39,6 +40,8 @@ async function answer(
 ) {
   const [ledger, prompts] = [[] as string[], [] as unknown[]]
   const left: Promise<void>[] = []
+  // What the folder has before the last step ends.
+  let stored = ""
   const model = new MockLanguageModelV3({
     doStream: ({ prompt, toolChoice, providerOptions, tools }) => {
       const n = prompts.push(JSON.parse(JSON.stringify({ prompt, providerOptions, tools })))
@@ -57,7 +60,8 @@ async function answer(
       ]
       return Promise.resolve({
         stream: readableOf(async function* () {
-          yield* await Promise.resolve(parts as never[])
+          if (site && n === 5) stored = (await textsOf(site.mainstem, site.prefix)).join()
+          yield* parts as never[]
         }),
       })
     },
@@ -84,13 +88,13 @@ async function answer(
     await site.start(generate, { direct })
   }
   const { outcomes } = await site.ended()
-  return { ledger, prompts, id, outcomes, errors: site.servers.flatMap(({ errors }) => errors.map(String)) }
+  return { ledger, prompts, id, stored, outcomes, errors: site.servers.flatMap(({ errors }) => errors.map(String)) }
 }
 
 async function compare(site: Site, make: () => Prepare, setup: Setup = {}) {
-  const { id, outcomes, errors, ...got } = await answer(site, make, setup)
+  const { id, stored, outcomes, errors, ...got } = await answer(site, make, setup)
   assert.deepEqual([got, outcomes, errors], [await answer(undefined, make, setup), undefined, []])
-  return id!
+  return { id: id!, stored: stored! }
 }
 
 const user = (content: string): ModelMessage => ({ role: "user", content })
@@ -140,9 +144,8 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
           return { instructions: `secret ${count}`, messages: [user(`secret ${stepNumber} ${count}`), ...messages] }
         }
       const numbers: number[] = []
-      const id = await compare(site, () => (step) => (numbers.push(step.stepNumber), make()(step)))
+      const { id, stored } = await compare(site, () => (step) => (numbers.push(step.stepNumber), make()(step)))
       assert.deepEqual(numbers.slice(0, -5), [0, 1, 0, 2, 0, 3, 4])
-      const stored = JSON.stringify(await site.records(id))
       assert.equal(stored.split("secret 1 0").length, 2)
       const shown = await (
         await site.fetch(`/api/chat/${site.id}/stream?answer=${id}&from=0`, { signal: AbortSignal.timeout(timeout) })
@@ -159,8 +162,8 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
         if (stepNumber === 2) return { messages: [user("secret".repeat(50_000)), ...messages] }
         return { providerOptions: { x: { context: JSON.stringify(runtimeContext) } } }
       }
-      const id = await compare(site, () => prepareStep)
-      assert.ok(!JSON.stringify(await site.records(id)).includes("secret"))
+      const { stored } = await compare(site, () => prepareStep)
+      assert.deepEqual([stored.includes('"c4"'), stored.includes("secret")], [true, false])
     }),
   )
 
@@ -168,8 +171,8 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
     "stores no instructions in a stream that the tabs read directly",
     withSite(async (site) => {
       const prepareStep: Prepare = ({ stepNumber }) => (stepNumber === 1 ? { instructions: "secret" } : {})
-      const id = await compare(site, () => prepareStep, { direct: true })
-      assert.ok(!JSON.stringify(await site.records(id)).includes("secret"))
+      const { stored } = await compare(site, () => prepareStep, { direct: true })
+      assert.deepEqual([stored.includes('"c4"'), stored.includes("secret")], [true, false])
     }),
   )
 
@@ -179,8 +182,8 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
       withSite(async (site) => {
         const prepareStep: Prepare = ({ stepNumber }) =>
           stepNumber < 3 ? { instructions: `rules${" ".repeat(3000)}${suffixOf(stepNumber)}` } : {}
-        const id = await compare(site, () => prepareStep)
-        assert.equal(JSON.stringify(await site.records(id)).split("rules").length - 1, name === "equal" ? 1 : 2)
+        const { stored } = await compare(site, () => prepareStep)
+        assert.equal(stored.split("rules").length - 1, name === "equal" ? 1 : 2)
       }),
     )
   }
@@ -192,8 +195,7 @@ describe("prepareStep after a hand-over", { concurrency: 4, timeout }, () => {
         if (stepNumber === 3) return { messages: [user("summary".padEnd(20_000))] }
         return stepNumber < 3 ? { messages: [user(`document ${stepNumber}`.padEnd(20_000)), ...messages] } : {}
       }
-      const id = await compare(site, () => prepareStep)
-      const stored = JSON.stringify(await site.records(id))
+      const { stored } = await compare(site, () => prepareStep)
       assert.deepEqual(stored.match(/document \d|summary/g), ["summary"])
     }),
   )

@@ -99,13 +99,14 @@ async def answer(site: Site, model: Any, chats: Chats | None = None) -> None:
 async def test_large_messages_are_files_that_last_as_long_as_the_chat(site: Site) -> None:
     agent = Adapter(result="x" * 100_000)
     await answer(site, agent)
-    [file] = [one async for one in site.client.list(f"{site.name}/files/")]
+    [file] = [one async for one in site.client.list(f"{site.name}/files/") if not one.name.endswith(".notes")]
     assert file.closed
     assert len(json.dumps((await site.client.page(f"{site.name}/log")).messages)) < 10_000
     await answer(site, agent)
     await answer(site, agent, Chats(site.client, max_context_file_bytes=150_000))
     whole = (FIRST[0], {"a": [agent.result]})
-    assert agent.histories[2] == ["user", (FIRST[0], {"a": [agent.result]}), LAST, "user", whole, LAST, "user"]
+    assert agent.histories[1] == ["user", whole, LAST, "user"]
+    assert agent.histories[2] == ["user", (FIRST[0], {}), LAST, "user", whole, LAST, "user"]
     await site.client.delete(file.name)
     await answer(site, agent)
     assert agent.histories[3][1] == (FIRST[0], {})

@@ -1,4 +1,4 @@
-"""Servers of version 0.3.0 and of today continue each other's runs, because each deploy has both."""
+"""Servers of a release and of today continue each other's runs, because each deploy has both."""
 
 import asyncio
 import os
@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from differential import EXPIRED, SOAK_SEEDS, UNKNOWN, Stage, stage
 from providers import Step, question
-from pydantic_ai import Agent
+from pydantic_ai import Agent, ToolReturn
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from test_queue import closed_leases
@@ -33,19 +33,19 @@ RELEASE = "82e47314"
 # It continues the run for one step, and then prints the roles of the history that it reads.
 OLD_SERVER = """
 import asyncio, sys
-from pydantic_ai import Agent
+from pydantic_ai import Agent, ToolReturn
 from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from mainstem import Chats, Mainstem, Runs
 from mainstem.frameworks import pydantic_ai
 
 async def main(url, key, provider, name):
-    assert not hasattr(pydantic_ai, "Loop"), "this is today's package"
+    assert not hasattr(pydantic_ai, "has_secret"), "this is today's package"
     leaving = asyncio.get_running_loop().create_future()
-    async def search(key: str) -> str:
+    async def search(key: str) -> ToolReturn:
         leaving.set_result(asyncio.create_task(runs.hand_over(grace_seconds=3600)))
         await asyncio.sleep(0)
-        return f"old {key}"
+        return ToolReturn(f"old {key}", content=f"hidden {key}")
     model = OpenAIChatModel("mock", provider=OpenAIProvider(base_url=provider, api_key="dummy"))
     async with Mainstem(url, token=key) as client:
         chats, agent = Chats(client, lease_seconds=3600), Agent(model, tools=[search])
@@ -60,24 +60,33 @@ asyncio.run(main(*sys.argv[1:]))
 
 @pytest.fixture
 def old_source(tmp_path: Path) -> Path:
-    archive = subprocess.run(["git", "archive", RELEASE, "sdk/python/src"], cwd=ROOT, capture_output=True, check=False)
+    return source_of(RELEASE, tmp_path)
+
+
+def source_of(commit: str, tmp_path: Path) -> Path:
+    archive = subprocess.run(["git", "archive", commit, "sdk/python/src"], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"Git lacks the commit {RELEASE}")
+        pytest.skip(f"Git lacks the commit {commit}")
     subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
     return tmp_path / "sdk/python/src"
 
 
-async def test_run_goes_to_the_previous_release_and_back(stage: Stage, old_source: Path) -> None:
+# Version 0.3.0 stores no own messages.
+@pytest.mark.parametrize(
+    ("commit", "kept"), [(RELEASE, ["0_0_0", "1_0_0", "1_2_0"]), ("224a57c2", ["0_0_0", "1_0_0", "1_1_0", "1_2_0"])]
+)
+async def test_run_goes_to_a_release_and_back(stage: Stage, tmp_path: Path, commit: str, kept: list[str]) -> None:
+    old_source = source_of(commit, tmp_path)
     step = Step(calls=("search",))
     stage.provider.script = [[step, Step(says="Done.")], [step, step, step, Step(says="Done.")], []]
     name, url, chats = f"tests/{uuid.uuid4().hex}", f"{stage.provider.url}/v1", Chats(stage.client, lease_seconds=3600)
     leaving = []
 
-    async def search(key: str) -> str:
+    async def search(key: str) -> ToolReturn:
         if key == "1_0_0":
             leaving.append(asyncio.create_task(first.hand_over(grace_seconds=3600)))
             await asyncio.sleep(0)
-        return f"new {key}"
+        return ToolReturn(f"new {key}", content=f"hidden {key}".ljust(50_000 if key == "0_0_0" else 0))
 
     def server() -> Runs:
         agent = Agent(OpenAIChatModel("mock", provider=OpenAIProvider(base_url=url, api_key="dummy")), tools=[search])
@@ -106,7 +115,9 @@ async def test_run_goes_to_the_previous_release_and_back(stage: Stage, old_sourc
     prompts = [prompt["messages"] for prompt in stage.provider.prompts]
     results = [message["content"] for message in prompts[-1] if message["role"] == "tool"]
     assert (results, stage.provider.refusals) == (["new 0_0_0", "new 1_0_0", "old 1_1_0", "new 1_2_0"], [])
-    assert [len(prompt) for prompt in prompts] == [1, 3, 5, 7, 9, 11, 13]
+    shown = [[one for one in prompt if "hidden" not in str(one["content"])] for prompt in prompts]
+    assert [*map(len, shown)] == [1, 3, 5, 7, 9, 11, 13]
+    assert re.findall(r"hidden (\w+)", str(prompts[-1])) == kept
 
 
 # It answers with the results that its model gets, until the folder has only a reservation.

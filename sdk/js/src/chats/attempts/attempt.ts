@@ -22,6 +22,7 @@ import type { Attempt, AttemptState, CreateWriter, ModelCall, RunParts } from ".
 import type { Prepared, PrepareOptions } from "../run/prepare.ts"
 import { sourceOf } from "../run/sources.ts"
 import type { Taken } from "../run/turn.ts"
+import { HiddenNotes } from "./hidden-notes.ts"
 import { type Lease, leaseSecondsMax } from "./leases.ts"
 import { ModelRetry } from "./model-retry.ts"
 import { prepare } from "./prepare.ts"
@@ -58,6 +59,7 @@ export class LeasedAttempt implements Attempt {
   // These exist from `open` on.
   #run!: RunParts
   #steps!: Steps
+  #hidden: HiddenNotes | undefined
   #retry: ModelRetry | undefined
   #writer: Writer | undefined
   #lease: Promise<Lease | undefined> | undefined
@@ -86,8 +88,11 @@ export class LeasedAttempt implements Attempt {
   async open(run: RunParts, create: CreateWriter): Promise<Writer> {
     const { leases, deadline, modelRetrySeconds } = this.#settings
     this.#run = run
+    const hidden = new HiddenNotes(run.chat, run.turn.id, this.taken?.kept.notes.values())
+    this.#hidden = hidden
     this.#steps = new Steps(run.delivery, this.taken?.kept ?? nothingKept, {
       isDirect: !!run.chat.options.direct,
+      hide: (job) => hidden.hide(job),
       isLeaving: () => !!this.#handOver,
       leave: () => this.#leave(),
       confirmLease: async () => (await this.#lease)?.confirm(),
@@ -153,7 +158,7 @@ export class LeasedAttempt implements Attempt {
     const lease = await this.#lease
     try {
       if (this.state === "left" && !(await this.#isDeleted())) await this.#release(lease)
-      else await (lacksEnd ? lease?.close("lost") : lease?.delete())
+      else await Promise.all([lacksEnd ? lease?.close("lost") : lease?.delete(), this.#hidden?.remove()])
     } catch (error) {
       this.#report(error)
     } finally {

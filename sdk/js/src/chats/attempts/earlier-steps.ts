@@ -5,10 +5,10 @@
 //
 // An answer that the user continues also has the finished steps of its earlier runs, but without their `usage`.
 import type { ModelMessage, StepResult, ToolSet, UIMessage } from "ai"
-import type { StepNote } from "../format/progress.ts"
+import type { NoteField, StepNote } from "../format/progress.ts"
 import { nameOf } from "../format/results.ts"
 import { modelMessagesOf } from "../run/prepare.ts"
-import { needsPacking, packForRecord, unpack } from "./packing.ts"
+import { hasCollection, needsPacking, packForRecord, unpack } from "./packing.ts"
 
 type Part = UIMessage["parts"][number]
 type Content = { type: string; text?: string; dynamic?: boolean | undefined } & Record<string, unknown>
@@ -16,8 +16,11 @@ type Content = { type: string; text?: string; dynamic?: boolean | undefined } & 
 /** The inputs and outputs that JSON has changed: the ID of the call, the field, and its value. */
 type Values = [string, "input" | "output", unknown][]
 
-/** Returns what a later attempt cannot take from the events of a step. */
-export function noteOf<T extends ToolSet>(step: StepResult<T>): StepNote {
+/** Returns what a later attempt cannot take from the events of a step, and the fields that can have a secret. */
+export function noteOf<T extends ToolSet>(
+  step: StepResult<T>,
+  hasShown: (value: unknown) => boolean,
+): [StepNote, NoteField[]] {
   const { usage, finishReason, rawFinishReason, model, providerMetadata, sources, warnings, performance } = step
   const { id, timestamp, modelId } = step.response
   const response = { id, timestamp, modelId }
@@ -26,7 +29,10 @@ export function noteOf<T extends ToolSet>(step: StepResult<T>): StepNote {
     ...step.toolCalls.map(({ toolCallId, input }) => [toolCallId, "input", input] as const),
     ...step.toolResults.map(({ toolCallId, output }) => [toolCallId, "output", output] as const),
   ].filter(([, , value]) => needsPacking(packForRecord(value) ?? ""))
-  return { usage: { ...usage, raw: undefined }, finishReason, model, job: { details, values: packForRecord(values) } }
+  const job = { details, values: packForRecord(values) }
+  const secrets: NoteField[] = sources.length ? ["details"] : []
+  if (hasCollection(job.values ?? "") || !values.every(([, , value]) => hasShown(value))) secrets.push("values")
+  return [{ usage: { ...usage, raw: undefined }, finishReason, model, job }, secrets]
 }
 
 /** Returns the parts of each call of the model among the last `count` steps of an answer. */

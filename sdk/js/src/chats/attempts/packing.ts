@@ -30,6 +30,11 @@ export function needsPacking(text: string): boolean {
   return text.includes(`{"${tag}":`)
 }
 
+/** Reports whether this text has content that plain JSON would omit. */
+export function hasCollection(text: string): boolean {
+  return ["Map", "Set"].some((kind) => text.includes(`{"${tag}":["${kind}"`))
+}
+
 function packed(value: unknown): unknown {
   if (typeof value === "bigint") return { [tag]: ["bigint", `${value}`] }
   if (typeof value === "number" && !Number.isFinite(value)) return { [tag]: ["number", `${value}`] }

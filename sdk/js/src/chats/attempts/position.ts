@@ -52,8 +52,8 @@ export class Position<T extends ToolSet> {
     if (!(this.#own.prepareStep || this.#own.stopWhen) || steps.length <= this.hidden) return
     const number = (await this.#allSteps(steps)).length - 1
     const step = steps.at(-1)!
-    const note = noteOf(step)
-    await this.#steps.note({ number, ...note })
+    const [note, secrets] = noteOf(step, (value) => this.#steps.hasShown(value))
+    await this.#steps.note({ number, ...note }, secrets)
     // A crash in the next call of the model must not lose what only this note has.
     if (this.#noted !== number || step.sources.length || note.job!.values !== "[]") await this.#steps.stored()
   }
@@ -165,7 +165,10 @@ export class Position<T extends ToolSet> {
       lacksInstructions ? { edit, lacksInstructions } : { edit, instructions: length ? instructions : undefined },
     )
     const carries = lacksInstructions || Object.keys(contexts).length > 0
-    await this.#steps.note({ number: step.stepNumber, carries, job: { settings } })
+    // An edit that only selects messages reveals none.
+    const hasContent = (length > 0 && !lacksInstructions) || edit?.pieces.some((piece) => !Array.isArray(piece))
+    const note = { number: step.stepNumber, carries, job: { settings } }
+    await this.#steps.note(note, settings && hasContent ? ["settings"] : [])
     return own
   }
 

@@ -13,7 +13,7 @@ import { noop, sleep, within } from "../../streams.ts"
 import { times } from "../../times.ts"
 import type { Puller } from "../../writer.ts"
 import { replay } from "../format/messages.ts"
-import { type Call, endedCallOf, type Kept, type StepNote } from "../format/progress.ts"
+import { type Call, endedCallOf, type Kept, type NoteField, type StepNote } from "../format/progress.ts"
 import { approvedOf, nameOf, unknownText, unstartedText } from "../format/results.ts"
 import type { StartRecord } from "../format/starts.ts"
 import type { ModelSource } from "../run/attempt-interface.ts"
@@ -40,6 +40,8 @@ export function approvedCalls(message: UIMessage | undefined): Call[] {
 interface Owner {
   /** The tabs read the stream of the run from the nodes, so no route can hide a field. */
   isDirect: boolean
+  /** Stores fields of a note where only backends can read them, and returns the fields that take their place. */
+  hide: (job: NonNullable<StepNote["job"]>) => Promise<StepNote["job"]>
   /** Reports whether a hand-over has begun. */
   isLeaving: () => boolean
   leave: () => void
@@ -90,6 +92,8 @@ export class Steps {
   // The calls from the moment in which they pass, until the store has their result or their request for approval.
   readonly #calls = new Map<string, "passed" | "stored" | "started">()
   readonly #approvals = new Map<string, string>()
+  // The inputs and outputs that the events have had.
+  readonly #shown = new WeakSet<object>()
   readonly #waiters = new Set<() => void>()
   #hasStart: boolean
   // An earlier attempt has stored the start of the next step.
@@ -185,12 +189,27 @@ export class Steps {
     this.#owner.onRest()
   }
 
-  /** Adds a note about a step. It reaches the store with the next call of a tool, or with `stored`. */
-  note(note: StepNote & { number: number }): Promise<void> {
-    const { settings } = note.job ?? {}
-    // Empty settings reveal nothing, and spare the next attempt a call of prepareStep.
-    const job = this.#owner.isDirect ? { settings: settings && (settings === "{}" ? settings : null) } : note.job
-    return this.#add({ mainstem: "step", ...note, job })
+  /**
+   * Adds a note about a step. It reaches the store with the next call of a tool, or with `stored`. Only backends can
+   * read the fields `secrets`.
+   */
+  async note(note: StepNote & { number: number }, secrets: NoteField[] = []): Promise<void> {
+    const { recording } = this.#delivery
+    let { job } = note
+    if (this.#owner.isDirect) {
+      // Empty settings reveal nothing, and spare the next attempt a call of prepareStep.
+      job = { settings: job?.settings && (job.settings === "{}" ? job.settings : null) }
+    } else if (secrets.length) {
+      if (recording.hasEnded) return
+      const fields = Object.fromEntries(secrets.map((field) => [field, job![field]]))
+      job = { ...job, ...(await recording.waitFor(this.#owner.hide(fields))) }
+    }
+    await this.#add({ mainstem: "step", ...note, job })
+  }
+
+  /** Reports whether an event has had this very input or output. The application can remove or replace an event. */
+  hasShown(value: unknown): boolean {
+    return this.#shown.has(value as object)
   }
 
   /** Waits until the store has the notes, or the attempt has ended. */
@@ -391,6 +410,8 @@ export class Steps {
     if (event.type === "tool-input-available" || event.type === "tool-input-error")
       this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
+    const value = "output" in event ? event.output : "input" in event && event.input
+    if (value instanceof Object) this.#shown.add(value)
     const isOwnResult = event.type === "tool-output-available" && !event.providerExecuted
     // An approved tool runs before the first step, and so before `prepareStep`.
     const isProtected = this.#isPrepared && (!!this.#toolOf || !this.#pump.isInStep)

@@ -9,6 +9,7 @@ import { hasApproval } from "../format/request.ts"
 import type { CreateWriter, RunParts } from "../run/attempt-interface.ts"
 import type { Chat } from "../store/chat.ts"
 import { statedOutcome } from "../store/run-streams.ts"
+import { HiddenNotes } from "./hidden-notes.ts"
 import type { Lease, Leases } from "./leases.ts"
 
 /** What the stream of a run has. */
@@ -84,12 +85,14 @@ export async function createStreams(
 }
 
 /** It has no result for a stream that is closed, or has lost its beginning. */
-export async function readStored({ mainstem, runs }: Chat, runId: string): Promise<Stored | undefined> {
+export async function readStored(chat: Chat, runId: string): Promise<Stored | undefined> {
+  const { mainstem, runs } = chat
   const stream = { progress: new Progress(), job: undefined as Job | undefined, offset: "", length: 0 }
   const batches = mainstem.read<{ job?: Job } | null>(runs.nameOf(runId), { live: false })
   for await (const { messages, index, offset, closed } of batches) {
     if (closed) return undefined
     if (index === 0) stream.job ??= messages[0]?.job
+    await new HiddenNotes(chat, runId).reveal(messages)
     for (const record of messages) stream.progress.add(record)
     stream.offset = offset
     stream.length += messages.length

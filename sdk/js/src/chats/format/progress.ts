@@ -51,8 +51,10 @@ export interface StepNote {
   /** `prepareStep` has returned a setting that holds for the later steps, and that `job` lacks. */
   carries?: boolean
   /** Packed values. The routes of each release keep a field with this name from the tabs. */
-  job?: Partial<Record<"settings" | "details" | "values", string | null | undefined>> | undefined
+  job?: Partial<Record<NoteField | "hidden", string | null | undefined>> | undefined
 }
+
+export type NoteField = "settings" | "details" | "values"
 
 export interface Kept {
   events: UIMessageChunk[]

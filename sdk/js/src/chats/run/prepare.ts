@@ -35,8 +35,8 @@ export interface PrepareOptions<T extends ToolSet> {
    * Your own `prepareStep`. Pass it here and not to `streamText`, where it would replace the function that
    * waits for the storage of each step. Its `stepNumber` and `steps` cover all attempts.
    *
-   * The `messages` and `instructions` that it returns hold for later steps, so the stream of the run stores
-   * them. The routes keep them from the browser, but a token for the user's folder can read them. A later
+   * The `messages` and `instructions` that it returns hold for later steps, so the run stores them
+   * [where only backends can read them](security.md#what-a-users-token-reads-of-a-chat). A later
    * attempt can call your function again for a finished step, for example for step 0. So put each action that
    * must not happen twice into a tool.
    *

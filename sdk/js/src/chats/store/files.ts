@@ -269,8 +269,8 @@ export class Files {
     if (due.size > rememberedChatsMax) due.delete(due.keys().next().value!)
     let mayChange = true
     for (const [hash, { closed, ttl_seconds }] of files) {
-      // The Python package keeps the state of a graph in an open stream.
-      if (!closed && hash !== "__ds-backend.state") continue
+      // The Python package keeps the state of a graph and its hidden notes in open streams.
+      if (!closed && hash !== "__ds-backend.state" && hash !== "__ds-backend.notes") continue
       if (ttl_seconds !== lifetime && mayChange) mayChange = await this.#setLifetime(hash, lifetime)
       if (isDue && ttl_seconds !== foreverSeconds) await mainstem.info(this.#nameOf(hash))
     }

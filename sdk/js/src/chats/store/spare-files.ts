@@ -20,7 +20,7 @@ async function makeRoom(mainstem: Mainstem, connection: Connection, refusal: str
   const prefix = (JSON.parse(`${folder}"`) as string).slice("the folder ".length)
   const files: StreamEntry[] = []
   for await (const file of mainstem.list(prefix, { labels: { "mainstem-spare": true } })) {
-    if (/\/files\/[\da-f]{64}$/.test(file.name)) files.push(file)
+    if (/\/files\/(__ds-backend\.)?[\da-f]{64}$/.test(file.name)) files.push(file)
   }
   if (!files.length) return false
   const path = `/v1/streams?prefix=${encodeURIComponent(escapeName(prefix))}&usage=true&limit=1`

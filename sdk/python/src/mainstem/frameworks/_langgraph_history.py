@@ -22,16 +22,19 @@ from .._chats.format.fields import Json, present
 from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
 from ._attempts import is_of_answer
-from ._langgraph_answer import INTERRUPT_TOOL, json_of
+from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES, json_of
 from ._langgraph_messages import Models, blocks_or_text, messages_of, plain_form_of, result_message_of
-from ._langgraph_state import State
 from ._loop import Loop, Step
 
 Key = str | None
 
+# These blocks and fields of `additional_kwargs` have only what the model itself has said.
+_PLAIN_BLOCKS = {"text", "reasoning", "thinking", "redacted_thinking", "tool_call", "tool_use", "function_call"}
+_PLAIN_FIELDS = {SIGNATURES, "reasoning", "reasoning_content", "tool_calls", "function_call"}
+
 
 class History:
-    def __init__(self, run: ModelRun, loop: Loop, kept: State, *, has_saver: bool, keeps_hidden: bool) -> None:
+    def __init__(self, run: ModelRun, loop: Loop, *, has_saver: bool, keeps_hidden: bool) -> None:
         self.models = Models()
         self.messages: list[BaseMessage] = []
         """What a later turn would get. Pass only copies to the graph, because a node can change a message in place."""
@@ -40,7 +43,7 @@ class History:
         self.is_kept = True
         """It is false after a message that JSON cannot hold. Later turns convert the rest of the answer."""
         self._run = run
-        self._loop, self._kept = loop, kept
+        self._loop = loop
         self._has_saver, self._keeps_hidden = has_saver, keeps_hidden
         # The keys of the messages that last only for this answer.
         self._hidden: set[Key] = set()
@@ -51,8 +54,6 @@ class History:
 
     async def load(self, messages: list[Any]) -> None:
         steps, replay = await self._loop.history(messages), _Replay()
-        for item in (item for step in steps for item in step.own or () if "edit" in item):
-            item["edit"] = await self._kept.revealed(item["edit"])
         count = next((i for i, step in enumerate(steps) if is_of_answer(self._run, step.message)), len(steps))
         replay.add_all(steps[:count])
         replay.end_answer()
@@ -135,8 +136,6 @@ class History:
         edit = {"last": keys[-1] if keys else None, "cut": keys[count : count + 1], "then": then}
         known[count:] = [one.model_copy(deep=True) for one in state[count:]]
         if self.is_kept:
-            if not all(isinstance(one, str) for one in then):
-                edit = await self._kept.hide(edit, is_secret=self._keeps_hidden)
             await self._loop.keep([{"answer": self._run.message_id, "edit": edit}])
 
     # Returns the messages that later turns get for this state.
@@ -263,6 +262,17 @@ class _Replay:
         if is_found == sorted(is_found) and (all(is_found) or not count):
             found = [one for one in then if not isinstance(one, str) or one in old]
             self.messages[count:] = [old[one] if isinstance(one, str) else self._message_of(one) for one in found]
+
+
+def has_secret(item: Json) -> bool:
+    """The browser gets no edit, and only the plain form of a response or a result."""
+    if "edit" in item:
+        return not all(isinstance(one, str) for one in item["edit"]["then"])
+    data = item["message"]["data"]
+    blocks = data["content"] if isinstance(data["content"], list) else ()
+    kinds = {block.get("type") for block in blocks if isinstance(block, dict)}
+    fields = {key for key, value in data.get("additional_kwargs", {}).items() if value}
+    return item["message"]["type"] == "tool" or not (kinds <= _PLAIN_BLOCKS and fields <= _PLAIN_FIELDS)
 
 
 def copies_of(messages: list[BaseMessage]) -> list[BaseMessage]:

@@ -1,4 +1,4 @@
-"""Keeps what a browser must not see of a graph for later turns: the fields of its state, and its hidden messages.
+"""Keeps the fields of a graph's state for later turns. A browser must not see them.
 
 A chat has one journal for this. After each step that has changed a field, a record has all fields and the ID of the
 answer. A run begins with the record of the last answer in its messages, so edits and branches need no rule of their
@@ -9,7 +9,6 @@ its `Command` is lost. So is that of a tool that shares its task with an approva
 lives as long as the files of the chat, and a fork of the log alone has no state.
 """
 
-import secrets
 from contextlib import suppress
 from typing import Any
 
@@ -35,7 +34,7 @@ class State:
         keys = {*graph.stream_channels_list} - {"messages"} if keeps_fields else set()
         self.keys = {key for key in keys if not isinstance(graph.channels[key], EphemeralValue | UntrackedValue)}
         self._journal: Journal | None = None
-        # The last record for each answer and for each edit.
+        # The last record for each answer.
         self._records: dict[str, Json] = {}
 
     async def restore(self, saver: Any, config: RunnableConfig) -> None:
@@ -51,27 +50,26 @@ class State:
             place = {"configurable": {"thread_id": config["configurable"]["thread_id"], "checkpoint_ns": ""}}
             await saver.aput(place, checkpoint, {"source": "input", "step": STEP_OF_FIELDS, "parents": {}}, versions)
 
+    # A stopped run can have appended in between. The next try then reads its records.
     async def follow(self, state: Json) -> None:
-        if self.keys:
-            await self._keep(self._run.message_id, state)
-
-    async def hide(self, edit: Json, *, is_secret: bool) -> Json:
-        """Returns what the chat gets in place of an edit. Version 0.4.0 ignores it, because no message has its key."""
-        is_kept = await self._keep(id := secrets.token_hex(8), edit)
-        # A server with the credential of a user can hide nothing from this user.
-        is_secret &= not (self._journal and self._journal.failure and self._journal.failure.status == 403)
-        return {"last": "", "id": id} if is_kept or is_secret else edit
-
-    async def revealed(self, edit: Json) -> Json:
-        if "id" in edit and not self._journal:
-            await self._open()
-        return self._values.decode(self._records[edit["id"]]["fields"]) if edit.get("id") in self._records else edit
+        run, id = self._run._call.run, self._run.message_id
+        for _ in range(_TRIES_MAX if self.keys and run.is_active else 0):
+            journal = await self._open()
+            record = {"type": "fields", "id": id, "fields": self._each(state, self._values.encode)}
+            if self._records.get(id) != record:
+                journal.add(record)
+                await run.from_store(journal.flush())
+            if not journal.is_given_up:
+                self._records[id] = record
+                return
+            if journal.failure or not run.is_active:
+                return
 
     async def _open(self) -> Journal:
         run = self._run._call.run
         if self._journal and not self._journal.is_given_up:
             return self._journal
-        journal = self._journal = Journal(run.turn.chat, None, is_patient=self._run.continues or bool(self.keys))
+        journal = self._journal = Journal(run.turn.chat, None, is_patient=True)
         self._values, self._records = Values((), journal.add), {}
         for record in await run.from_store(journal.take_over({"type": "run"}, lambda _: True)):
             if record["type"] == "fields":
@@ -81,22 +79,6 @@ class State:
                 with suppress(UnstorableError):
                     self._values.restore(record)
         return journal
-
-    # A stopped run can have appended in between. The next try then reads its records.
-    async def _keep(self, id: str, value: Json) -> bool:
-        run = self._run._call.run
-        for _ in range(_TRIES_MAX if run.is_active else 0):
-            journal, encode = await self._open(), self._values.encode
-            fields = self._each(value, encode) if id == self._run.message_id else {k: encode(value[k]) for k in value}
-            if self._records.get(id) != (record := {"type": "fields", "id": id, "fields": fields}):
-                journal.add(record)
-                await run.from_store(journal.flush())
-            if not journal.is_given_up:
-                self._records[id] = record
-                return True
-            if journal.failure or not run.is_active:
-                break
-        return False
 
     def _each(self, fields: Json, convert: Any) -> Json:
         converted = {}

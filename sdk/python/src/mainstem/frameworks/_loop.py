@@ -27,7 +27,7 @@ from contextlib import aclosing
 from typing import Any, TypeVar
 
 from .. import ModelRun
-from .._chats.run.memory import CanTake, Messages, Step
+from .._chats.run.memory import CanTake, HasSecret, Messages, Step
 from ._versions import warn_if_untested
 
 __all__ = ["Loop", "Step"]
@@ -36,8 +36,13 @@ T = TypeVar("T")
 
 
 class Loop:
-    def __init__(self, run: ModelRun, framework: str, *, starts_tools: bool = False) -> None:
+    def __init__(
+        self, run: ModelRun, framework: str, has_secret: HasSecret = lambda _: True, *, starts_tools: bool = False
+    ) -> None:
         """Only an adapter with the same name of a `framework` gets the messages back.
+
+        `has_secret` reports whether a message can have content of the application that the browser does not get. Only
+        backends can read such a message, and its storage takes a further request.
 
         With `starts_tools`, the adapter calls `start_tool` before each tool. A crash before the first one then drops
         the call of the model whole, and no call counts as unknown that has never started.
@@ -46,7 +51,7 @@ class Loop:
         self._starts_tools = starts_tools
         self._run = run
         self._call = run._call
-        self._framework = framework
+        self._framework, self._has_secret = framework, has_secret
         self.is_first = not self._call._has_had_loop
         """No other agent has run in this attempt."""
 
@@ -61,7 +66,7 @@ class Loop:
 
         If the application changes, drops or delays a value, the rest of the attempt keeps no messages.
         """
-        with self._call.following(self._framework, starts_tools=self._starts_tools):
+        with self._call.following(self._framework, self._has_secret, starts_tools=self._starts_tools):
             async with aclosing(values):
                 async for value in values:
                     self._call.expect(value)

@@ -24,7 +24,7 @@ from .._chats.run.taken import INTERRUPTED_TEXT
 from ..errors import InvalidRequestError
 from ._attempts import calls_of_answer, repeated_ids
 from ._langgraph_answer import POSTPONED_TEXT, Answer, Value, call_of, details_of, responses_of, waiting_ids
-from ._langgraph_history import History, copies_of
+from ._langgraph_history import History, copies_of, has_secret
 from ._langgraph_messages import messages_of
 from ._langgraph_start import Start, Starter
 from ._langgraph_state import State
@@ -115,8 +115,8 @@ async def stream(
     # A field can have the position of a message.
     while keep_state and run.has_older:
         await run.load_older(limit=200)
-    loop, kept = Loop(run, "langgraph", starts_tools=True), State(graph, run, keeps_fields=keep_state)
-    history = History(run, loop, kept, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden or keep_state)
+    loop, kept = Loop(run, "langgraph", has_secret, starts_tools=True), State(graph, run, keeps_fields=keep_state)
+    history = History(run, loop, has_saver=bool(graph.checkpointer), keeps_hidden=keep_hidden or keep_state)
     attempt = _Attempt(graph, run, loop, Answer(run, nodes), history, kept, config or {}, options)
     async with aclosing(loop.watch(attempt.answer(state or {}, idempotent))) as watched:
         async for value in watched:

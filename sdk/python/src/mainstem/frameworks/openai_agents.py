@@ -33,7 +33,7 @@ from ..errors import InvalidRequestError
 from ._attempts import is_of_answer, repeated_ids, stored
 from ._loop import Loop, Step
 from ._openai_agents.answer import Answer, Parts
-from ._openai_agents.history import FRAMEWORK, History, Response, agent_of
+from ._openai_agents.history import FRAMEWORK, History, Response, agent_of, has_secret
 from .openai import result_item_of
 
 __all__ = ["messages_of", "stream"]
@@ -72,7 +72,7 @@ async def stream(
         run_config: The configuration for the run of the agent.
         idempotent: As in [`pydantic_ai.stream`](#pydantic_aistream).
     """
-    loop = Loop(run, FRAMEWORK, starts_tools=True)
+    loop = Loop(run, FRAMEWORK, has_secret, starts_tools=True)
     attempt = _Attempt(agent, run, loop, run_config or RunConfig(), options)
     async with aclosing(loop.watch(attempt.parts(repeated_ids(run, idempotent)))) as values:
         async for value in values:

@@ -28,7 +28,7 @@ from ._attempts import is_of_answer, reopen, repeated_ids
 from ._content import with_readable_files
 from ._loop import Loop
 from ._pydantic_ai.edits import without_edits
-from ._pydantic_ai.history import can_load, history_of
+from ._pydantic_ai.history import can_load, has_secret, history_of
 from ._pydantic_ai.steps import Steps
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
@@ -126,7 +126,7 @@ def stream_ag_ui(
 def _stream(
     adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, idempotent: Collection[str], options: dict[str, Any]
 ) -> AsyncGenerator[Any, None]:
-    loop = Loop(run, "pydantic-ai", starts_tools=True)
+    loop = Loop(run, "pydantic-ai", has_secret, starts_tools=True)
     return loop.watch(_events_of(adapter_of, run, loop, repeated_ids(run, idempotent), options))
 
 
@@ -150,8 +150,8 @@ async def _events_of(
             # The answer has a repeated or an announced call already. A later call can have the same ID.
             is_known = is_call and id in announced
             announced.add(id) if is_call and steps.is_announcing else announced.discard(id)
-            if event.type == "tool-output-available":
-                steps.last_output = (id, event.output)
+            if event.type in ("tool-output-available", "TOOL_CALL_RESULT"):
+                steps.last_output = (id, event.output if hasattr(event, "output") else event.content)
             # The adapter turns an exception into events for the tab. A job needs it for its retry.
             if not (errors or is_known):
                 yield event

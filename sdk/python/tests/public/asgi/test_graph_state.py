@@ -206,7 +206,7 @@ async def test_only_streams_of_backends_have_the_state_and_hidden_messages(clien
     await book.send("a")
     await book.send("ask")
     assert [one.text for one in book.states[-1]["messages"]] == ["a", "document", "a", "ask"]
-    assert await book.streams_with("document") == ["files/__ds-backend.state"]
+    assert await book.streams_with("document") == ["files/__ds-backend.notes"]
     names = await book.streams_with("bank-key")
     assert [name.partition(".")[0] for name in names] == ["files/__ds-backend", "threads/__ds-backend"]
     await book.chats.delete(book.name)

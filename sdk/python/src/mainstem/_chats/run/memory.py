@@ -7,13 +7,17 @@ from itertools import groupby
 from typing import Any
 
 from ..._messages import decode, encode
+from ..._tasks import both
 from ...errors import MainstemError
+from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, type_of
-from ..format.file_parts import hash_of
 from ..format.own_messages import Digests, Section, digests_of, notes_of, record_of, sections_of
 from ..format.records import Format
 from ..format.results import OPEN_STATES, tools_of
 from ..log.tree import last_nodes
+from ..store.files import file_of
+from ..store.hidden_notes import add_hidden, add_hidden_file, read_hidden
+from ..store.journal import warn_of_refusal
 from ..store.logger import logger
 from .run import Run
 
@@ -39,14 +43,18 @@ class Step:
 
 
 CanTake = Callable[[Step], bool]
+HasSecret = Callable[[Any], bool]
 Messages = list[Any] | Callable[[], list[Any]]
 
 
 class Memory:
-    def __init__(self, run: Run, framework: str, format: Format, interrupted_ids: Sequence[str]) -> None:
+    def __init__(
+        self, run: Run, framework: str, has_secret: HasSecret, format: Format, interrupted_ids: Sequence[str]
+    ) -> None:
         turn = self._turn = run.turn
         self._from_store = run.from_store
-        self._framework = framework
+        self._framework, self._has_secret = framework, has_secret
+        self._can_hide = True
         calls = [call for message in turn.stored_prompt[-1:] for call in tools_of(message)]
         open_ids = [call["toolCallId"] for call in calls if call.get("state") in OPEN_STATES]
         self.is_exact = True
@@ -128,22 +136,33 @@ class Memory:
         chat = self._turn.chat
         if not chat.options.history:
             return None
-        note = {"framework": self._framework, **fields}
         # The messages can have any object of the application, and the answer does not need them.
         try:
-            data = encode(messages() if callable(messages) else messages)
-            if len(data) <= _INLINE_BYTES_MAX:
-                note["messages"] = decode(data)
-            else:
-                # The note of a response has its ID and the edits of the history, on which later notes depend.
-                adding = chat.files.add(data, "application/json", is_spare="result" in fields)
-                url = await self._from_store(adding, is_optional=True)
-                note |= {"file": url, "size": len(data)}
+            # The note of a response has its ID and the edits of the history, on which later notes depend.
+            content = await self._store(messages() if callable(messages) else messages, is_spare="result" in fields)
         except Exception as error:
             logger.warning("Later turns of %s get a step only as the browser has it. %s", chat.name, error)
             return None
         self._index += 1
-        return record_of({**note, "index": self._index - 1})
+        return record_of({"framework": self._framework, **fields, **content, "index": self._index - 1})
+
+    # Returns the fields of a note that have the messages, or lead to them.
+    async def _store(self, messages: list[Any], *, is_spare: bool) -> Json:
+        chat, data = self._turn.chat, encode(messages)
+        is_large = len(data) > _INLINE_BYTES_MAX
+        if self._can_hide and any(map(self._has_secret, messages)):
+            try:
+                hiding = add_hidden_file(chat, data, is_spare=is_spare) if is_large else add_hidden(chat, messages)
+                # Version 0.4.0 converts the parts of such a note.
+                return {"messages": None, **await self._from_store(hiding, is_optional=True)}
+            except DeniedError:
+                # A server with the credential of a user can hide nothing from this user.
+                self._can_hide = False
+                warn_of_refusal()
+        if not is_large:
+            return {"messages": decode(data)}
+        adding = chat.files.add(data, "application/json", is_spare=is_spare)
+        return {"file": await self._from_store(adding, is_optional=True), "size": len(data)}
 
     async def _stored_notes(self, messages: list[Json]) -> dict[str, list[Json]]:
         turn = self._turn
@@ -160,24 +179,16 @@ class Memory:
             return {}
         return {node.id: notes_of(node.steps) for node in reversed(nodes)}
 
-    # The newest files have precedence, as for the files of messages.
     async def _steps_of(self, sections: list[Section], can_take: CanTake | None) -> list[Step]:
-        files, turns = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
-        room = files.room().bytes
-        wanted = set()
-        for note in (note for section in reversed(sections) for note in _notes_in(section) if "file" in note):
-            room -= note["size"]
-            wanted |= {note["file"]} if room >= 0 else set()
-
-        async def read(url: str) -> bytes | None:
-            async with turns:
-                return await self._from_store(files.data_of(hash_of(url) or ""))
-
-        loaded = dict(zip(wanted, await asyncio.gather(*map(read, wanted)), strict=True))
+        notes = [note for section in reversed(sections) for note in _notes_in(section)]
+        files, hidden = await both(self._files_of(notes), self._hidden_of([one for one in notes if "at" in one]))
 
         # A framework can change its messages, so each step gets a copy.
         def messages_of(note: Json) -> Any:
-            data = loaded.get(note["file"]) if "file" in note else encode(note["messages"])
+            if key := file_of(note):
+                data = files.get(key)
+            else:
+                data = hidden.get(note["hidden"]) if "hidden" in note else encode(note.get("messages"))
             return decode(data) if data else None
 
         steps = []
@@ -191,6 +202,32 @@ class Memory:
                     continue
             steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []
         return steps
+
+    # The first notes are the newest ones. They have precedence, as for the files of messages.
+    async def _files_of(self, notes: list[Json]) -> dict[str, bytes | None]:
+        files, turns = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
+        room, wanted = files.room().bytes, set()
+        for note in notes:
+            if (key := file_of(note)) and (room := room - note["size"]) >= 0:
+                wanted.add(key)
+
+        async def read(key: str) -> bytes | None:
+            async with turns:
+                try:
+                    return await self._from_store(files.data_of(key))
+                except DeniedError:
+                    warn_of_refusal()
+                    return None
+
+        return dict(zip(wanted, await asyncio.gather(*map(read, wanted)), strict=True))
+
+    async def _hidden_of(self, notes: list[Json]) -> dict[str, bytes]:
+        chat = self._turn.chat
+        try:
+            return await self._from_store(read_hidden(chat, notes), is_optional=True) if notes else {}
+        except MainstemError as error:
+            logger.warning("The model of %s gets some steps as the browser has them. %s", chat.name, error)
+            return {}
 
     # Another version of the framework can have written the messages.
     def _passes(self, step: Step, can_take: CanTake | None) -> bool:

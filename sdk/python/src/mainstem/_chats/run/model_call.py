@@ -33,7 +33,7 @@ from ..format.records import COMPLETE, SAVED
 from ..store.logger import logger
 from .databases import call_and_close, own_databases
 from .declared import Encoder
-from .memory import CanTake, Memory, Messages, Step
+from .memory import CanTake, HasSecret, Memory, Messages, Step
 from .run import Run
 
 T = TypeVar("T")
@@ -338,9 +338,9 @@ class ModelCall:
     # ../../frameworks/_loop.py describes the next methods.
 
     @contextmanager
-    def following(self, framework: str, *, starts_tools: bool) -> Iterator[None]:
+    def following(self, framework: str, has_secret: HasSecret, *, starts_tools: bool) -> Iterator[None]:
         outer, ids = self._memory, [call.id for call in self.interrupted]
-        self._memory = Memory(self.run, framework, self._encoder.format, ids)
+        self._memory = Memory(self.run, framework, has_secret, self._encoder.format, ids)
         # A second agent of the same answer lacks the steps of the first one, so its messages would not fit to them.
         self._memory.is_exact, self._has_had_loop = not self._has_had_loop, True
         tools = self.run.tools

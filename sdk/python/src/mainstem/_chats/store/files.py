@@ -39,8 +39,9 @@ FILE_LABEL = "file"
 BINARY_TYPE = "application/octet-stream"
 # The nodes let only backends use a stream whose name has a segment that begins like this.
 BACKEND_PREFIX = "__ds-backend."
-# The state of an agent lives as long as a file, but stays open.
+# The state of an agent and its hidden notes live as long as a file, but stay open.
 STATE_FILE = f"{BACKEND_PREFIX}state"
+NOTES_FILE = f"{BACKEND_PREFIX}notes"
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
@@ -122,15 +123,21 @@ class Files:
         Without a message, it expires after `seconds`. The default outlasts the stream of a run, whose end can enter the
         log that late.
         """
-        options, media_type = self._options, media_type_of(content_type)
-        if len(data) > options.max_file_bytes:
-            raise InvalidRequestError(self.too_large)
+        self._check_size(data)
         # The hash covers the media type, so that a URL always has the same response.
-        digest = hashlib.sha256(f"{media_type}\n".encode())
+        digest = hashlib.sha256(f"{media_type_of(content_type)}\n".encode())
         digest.update(data)
         hash = digest.hexdigest()
-        if await self.info_of(hash):
-            return reference_of(hash)
+        if not await self.info_of(hash):
+            await self.put(hash, data, content_type, seconds, is_spare=is_spare)
+        return reference_of(hash)
+
+    async def put(
+        self, key: str, data: bytes, content_type: str, seconds: int | None = None, *, is_spare: bool
+    ) -> None:
+        """Does the same as `add`, with `key` in place of the hash."""
+        self._check_size(data)
+        options, media_type = self._options, media_type_of(content_type)
         log = await self._entry_of(self._log_name)
         lifetime = lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
         labels = present({"charset": _charset_of(content_type), SPARE_LABEL: "true" if is_spare else None})
@@ -141,11 +148,10 @@ class Files:
             **label_headers({FILE_LABEL: media_type, **labels}),
         }
         try:
-            await self._send("PUT", hash, headers, data)
+            await self._send("PUT", key, headers, data)
         except ConflictError as error:
             if is_blocked(error):
                 raise
-        return reference_of(hash)
 
     async def extract(self, chunk: Json) -> Json:
         """Stores the file in a chunk of a model, and returns the chunk with its reference."""
@@ -225,7 +231,7 @@ class Files:
     async def keep(self, entries: list[Json]) -> bool:
         """Gives the files of new entries the lifetime of the history. Returns whether the entries refer to a file."""
         owners = (entry.get("message") or {"parts": entry.get("events", ())} for entry in entries)
-        parts: dict[str | None, Json] = {hash_of(note["file"]): {} for note in notes_of(entries) if "file" in note}
+        parts: dict[str | None, Json] = {key: {} for note in notes_of(entries) if (key := file_of(note))}
         # The first part of each file remains.
         parts.update((hash, part) for part, hash in reversed(files_of(owners)))
         if not parts:
@@ -251,13 +257,18 @@ class Files:
         due[name] = next_at if is_due else min(earlier, next_at)
         if len(due) > _REMEMBERED_CHATS_MAX:
             due.pop(next(iter(due)), None)
-        kept = {hash: file.ttl_seconds for hash, file in stored.items() if file.closed or hash == STATE_FILE}
+        lasting = STATE_FILE, NOTES_FILE
+        kept = {hash: file.ttl_seconds for hash, file in stored.items() if file.closed or hash in lasting}
         for hash, seconds in kept.items():
             if seconds != lifetime and not await self._set_lifetime(hash, lifetime):
                 break
         mortal = [hash for hash, seconds in kept.items() if is_due and seconds != _times.FOREVER_SECONDS]
         for start in range(0, len(mortal), _CONCURRENT_RENEWALS):
             await asyncio.gather(*map(self.info_of, mortal[start : start + _CONCURRENT_RENEWALS]))
+
+    def _check_size(self, data: bytes) -> None:
+        if len(data) > self._options.max_file_bytes:
+            raise InvalidRequestError(self.too_large)
 
     async def _read_for_model(self, hash: str, file: StreamEntry) -> tuple[int, str | None]:
         data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
@@ -321,6 +332,13 @@ def with_files(messages: list[Json], loaded: Loaded, room: Room) -> list[Json]:
         else:
             parts.append(_note_of(part, "is omitted, because the chat has too many files"))
     return [replace_files(message, lambda *_: parts.pop()) for message in messages] if parts else messages
+
+
+def file_of(note: Json) -> str | None:
+    """Returns the last segment in the name of the file that has the messages of a note, if these are large."""
+    if "file" in note:
+        return hash_of(note["file"])
+    return BACKEND_PREFIX + note["hidden"] if "size" in note else None
 
 
 def media_type_of(content_type: str) -> str:

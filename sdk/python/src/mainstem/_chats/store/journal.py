@@ -15,7 +15,7 @@ from ... import _times
 from ..._connection import JSON, NO_RULES, Request, impatiently
 from ..._messages import array_of, encode
 from ..._names import path
-from ..._reader import batches
+from ..._reader import StreamInfo, batches
 from ..._tasks import keep
 from ...errors import GoneError, MainstemError
 from ..format.fields import Json
@@ -129,26 +129,15 @@ class Journal:
             self._yield_to_other()
         del waiting[:count]
 
-    # The request for the log also fails if the chat is deleted.
     async def _create(self) -> bool:
-        mainstem = self._chat.mainstem
-        log = await mainstem._connection.request(Request("HEAD", mainstem._connection.path_of(self._chat.log_name)))
-        ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
-        if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
-            _warn_of_readable_state("Upgrade the nodes.")
-        if self._is_of_chat:
-            await self._chat.change(_let_readers_renew)
-        seconds = lifetime_of(ttl) if self._is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
-        # With this label, an append does not wake the lists of chats.
-        labels = {FILE_LABEL: "application/json"}
-        create = partial(mainstem.create, ttl_seconds=seconds, labels=labels, headers=NO_RULES)
+        create = partial(create_backend_stream, self._chat, is_of_chat=self._is_of_chat)
         try:
             info = await create(self._name)
         except MainstemError as error:
             if error.cause_code != "BACKEND" or self._name == self._names[-1]:
                 raise
             # With such a token, a program of version 0.4.0 continues its graphs on other servers.
-            _warn_of_readable_state("Give this server an API key, or add its subject to auth.jwt.backend_subjects.")
+            warn_of_refusal()
             self._name = self._names[-1]
             info = await create(self._name)
         self._offset = info.offset
@@ -182,6 +171,26 @@ class Journal:
                 await impatiently(self._chat.mainstem.delete(name))
 
 
+async def create_backend_stream(chat: Chat, name: str, *, is_of_chat: bool) -> StreamInfo:
+    """Creates a stream for the whole chat, or for one answer. It fails if the chat is deleted."""
+    connection = chat.mainstem._connection
+    log = await connection.request(Request("HEAD", connection.path_of(chat.log_name)))
+    ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
+    if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
+        _warn_of_readable_state("Upgrade the nodes.")
+    if is_of_chat:
+        await chat.change(_let_readers_renew)
+    seconds = lifetime_of(ttl) if is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
+    # With this label, an append does not wake the lists of chats.
+    return await chat.mainstem.create(
+        name, ttl_seconds=seconds, labels={FILE_LABEL: "application/json"}, headers=NO_RULES
+    )
+
+
+def warn_of_refusal() -> None:
+    _warn_of_readable_state("Give this server an API key, or add its subject to auth.jwt.backend_subjects.")
+
+
 async def _let_readers_renew(log: Log) -> None:
     if log.offset:
         log.state["files"] = True
@@ -189,4 +198,4 @@ async def _let_readers_renew(log: Log) -> None:
 
 @cache
 def _warn_of_readable_state(remedy: str) -> None:
-    logger.warning("The nodes let each reader of a chat's folder read the state of its graph. %s", remedy)
+    logger.warning("The nodes let each reader of a chat's folder read the state of its agent. %s", remedy)

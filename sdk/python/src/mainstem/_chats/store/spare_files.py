@@ -8,7 +8,7 @@ from ..._reader import list_path, listings
 from ...errors import MainstemError, NotFoundError
 
 SPARE_LABEL = "mainstem-spare"
-_FILE = "/files/[0-9a-f]{64}$"
+_FILE = r"/files/(__ds-backend\.)?[0-9a-f]{64}$"
 
 
 async def make_room(connection: Connection, refusal: Response, size: int) -> bool:

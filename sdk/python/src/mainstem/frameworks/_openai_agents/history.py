@@ -71,6 +71,14 @@ class Response:
         return _portable(items) if self.has_expired or _has_open_request(items) else items
 
 
+def has_secret(entry: Json) -> bool:
+    """The browser gets no item of a hosted tool, and none that the SDK or the application has changed."""
+    if entry.get("type") == RESULT:
+        return True
+    is_hosted = any(item.get("type") not in ("message", "reasoning", CALL) for item in entry.get("output", ()))
+    return is_hosted or "input" in entry or ("kept" in entry and "refused" not in entry)
+
+
 class History:
     def __init__(self, steps: list[Step], of_answer: Collection[int] = (), reopened: Collection[str] = ()) -> None:
         """`of_answer` has the positions of the steps of the current answer. The calls `reopened` lose their results."""

@@ -25,6 +25,8 @@ from .stored import load, load_parts
 
 Convert = Callable[[list[Json]], list[ModelMessage]]
 
+FINAL_RESULT = "Final result processed."
+
 
 @dataclass
 class History:
@@ -45,6 +47,16 @@ def can_load(step: Step) -> bool:
                 load({**message, "parts": [part for part in message["parts"] if isinstance(part, dict)]})
     _results_of(step)
     return True
+
+
+def has_secret(stored: Json) -> bool:
+    """The browser gets no metadata, no edit, and of a request only the outputs of its calls."""
+    if stored.get("kind") == "edit":
+        return any(isinstance(one, dict) for one in stored["messages"])
+    parts = [part for part in stored["parts"] if isinstance(part, dict)]
+    unshown = parts[1:] if stored.get("is_shown") else parts
+    has_content = any(part["content"] != FINAL_RESULT for part in unshown if "content" in part)
+    return (has_content and stored.get("kind") != "response") or any(one.get("metadata") for one in (stored, *parts))
 
 
 def history_of(

@@ -29,18 +29,18 @@ from pydantic_ai import (
     UserPromptPart,
 )
 from pydantic_ai.capabilities import CapabilityOrdering, Hooks
+from pydantic_core import to_json
 
 from ... import ModelRun, _times
 from ..._chats.format.fields import Json
 from .._attempts import Gate
 from .._loop import Loop, Step
-from .history import History, in_order_of_calls
+from .history import FINAL_RESULT, History, in_order_of_calls
 from .processors import Processors
 from .stored import dump, dump_parts
 
 _RESULT_EVENTS = ("function_tool_result", "output_tool_result")
 # The result of the output tool that ends the loop.
-_FINAL_RESULT = "Final result processed."
 _LIMITS = ("request", "tool_calls", "input_tokens", "output_tokens", "total_tokens")
 
 
@@ -261,12 +261,15 @@ class Steps:
     async def _keep_result(self, event: Any) -> None:
         content, id = getattr(event, "content", None), event.part.tool_call_id
         parts = [event.part, *([UserPromptPart(content)] if content else ())]
-        is_final = event.event_kind == "output_tool_result" and event.part.content == _FINAL_RESULT
+        is_final = event.event_kind == "output_tool_result" and event.part.content == FINAL_RESULT
 
         def messages() -> list[Json]:
             stored = dump_parts(parts)
             if self.last_output == (id, stored[0]["content"]):
                 del stored[0]["content"]
+            # AG-UI has the output only as a text.
+            elif self.last_output == (id, to_json(stored[0]["content"]).decode()):
+                return [{"parts": stored, "is_final": is_final, "is_shown": True}]
             return [{"parts": stored, "is_final": is_final}]
 
         if await self._loop.keep_result(id, messages):
