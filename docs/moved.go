@@ -1,10 +1,12 @@
 package docs
 
-// moved has the paths that releases print and that no longer exist, with their new places. releases.md lists them too.
+// moved has the paths that releases print or serve and that no longer exist, with their new places. A browser keeps its
+// fragment in a redirect, so the anchors of such a page belong to its new place in movedSections.
 var moved = map[string]string{
 	"auth.md":                  "guides/authentication.md",
 	"backup.md":                "guides/backup.md",
 	"kubernetes.md":            "guides/kubernetes.md",
+	"operations.md":            "command-line.md",
 	"guides/full-disk.md":      "guides/troubleshooting.md#a-disk-is-full",
 	"guides/lost-majority.md":  "guides/troubleshooting.md#a-majority-is-lost",
 	"guides/lost-node.md":      "guides/troubleshooting.md#a-node-is-lost",
@@ -22,6 +24,27 @@ var movedSections = map[string]map[string]string{
 	},
 	"chat-behaviour.md": {
 		"what-differs-from-the-framework-alone": "chat-behaviour.md#what-a-later-attempt-gets",
+	},
+	"command-line.md": { // These were sections of operations.md.
+		"the-shell":                             "command-line.md#mainstem-stream",
+		"the-shell-and-other-tools":             "command-line.md",
+		"write-and-read":                        "command-line.md#mainstem-stream",
+		"continue-interrupted-transfers":        "command-line.md#mainstem-stream-append",
+		"send-the-lines-of-a-program-or-a-file": "command-line.md#mainstem-stream-append",
+		"select-a-server":                       "command-line.md#mainstem-context",
+		"work-during-an-outage":                 "command-line.md#mainstem-stream",
+		"use-it-in-scripts":                     "command-line.md#mainstem-stream",
+		"endpoints":                             "http-api.md#administration",
+		"logs":                                  "configuration.md#observabilitylog_level",
+		"traces":                                "configuration.md#observabilityotlp_endpoint",
+		"the-console":                           "limits.md#the-console",
+		"read-replicas":                         "guides/nodes.md#if-a-read-replica-fails",
+		"the-fast-path":                         "guides/capacity.md#lower-the-cost-of-a-token",
+		"loads-of-the-benchmarks":               "command-line.md#mainstem-bench",
+		"the-tier":                              "limits.md#the-tier",
+		"imports":                               "command-line.md#mainstem-import",
+		"replace-a-stream":                      "command-line.md#mainstem-import",
+		"the-format-of-export-files":            "command-line.md#mainstem-export",
 	},
 	"guides/ai.md": {
 		"resume-and-stop-an-answer": "older-interfaces.md#resume-and-stop-an-answer",
@@ -68,9 +91,6 @@ var movedSections = map[string]map[string]string{
 		"tools-in-the-browser":             "chat-behaviour.md#tools-in-the-browser",
 		"usechat-while-the-nodes-are-down": "older-interfaces.md#usechat-while-the-nodes-are-down",
 		"usechat-without-the-transport":    "older-interfaces.md#usechat-without-the-transport",
-	},
-	"operations.md": {
-		"send-the-lines-of-a-program-or-a-file": "command-line.md#mainstem-stream-append",
 	},
 	"python-chats.md": {
 		"jobs-from-version-020": "older-interfaces.md#jobs-from-version-020",

@@ -22,7 +22,9 @@ func rootCommand(in cli.Invocation) *cobra.Command {
 		Use:   "mainstem",
 		Short: "A clustered, replicated store of append-only streams",
 		Long: "Mainstem is a clustered, replicated store of append-only streams. " +
-			"It implements the Durable Streams protocol over HTTP.",
+			"It implements the Durable Streams protocol over HTTP.\n\n" +
+			"`mainstem context --help` explains how a command selects its server and its token. " +
+			"Commands use colours only on a terminal, and NO_COLOR disables them.",
 		Example: "  mainstem dev                                            # in another terminal\n" +
 			"  mainstem stream create chat --content-type json\n" +
 			"  mainstem stream append chat '{\"text\":\"hello\"}'\n" +

@@ -6,6 +6,9 @@
 //
 //	net/http ── Server.takeOver ──▶ conn.serve ── conn.handBack ──▶ net/http
 //
+// A simple request has a Content-Length and at most 8 KiB, including its header. Its URL has no query, and its path
+// has only letters, digits and the characters /-_.~:@.
+//
 // A handler sees three differences. The context of the request does not end when the client disconnects. The
 // response is sent after the handler has returned. The next request reuses the memory of the request and of its
 // header map.

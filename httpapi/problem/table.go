@@ -425,7 +425,7 @@ var (
 		What: "a check of the whole cluster fails", Remedy: "run mainstem doctor"})
 	Stopping = administration.add(Kind{Status: 503, Reason: "STOPPING", What: "this node is stopping", Remedy: "use another node"})
 
-	MemberUnreachable = administration.add(Kind{Status: 503, Reason: "MEMBER_UNREACHABLE", Guide: "operations.md#endpoints",
+	MemberUnreachable = administration.add(Kind{Status: 503, Reason: "MEMBER_UNREACHABLE", Guide: "http-api.md#administration",
 		What: "the node could not get a page of another member", Remedy: "try again, or ask that member"})
 	TierBusy = administration.add(Kind{Status: 503, Reason: "TIER_BUSY",
 		What: "this node already runs such a request", Remedy: "wait, or use another node"})

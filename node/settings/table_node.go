@@ -241,18 +241,26 @@ func observabilitySettings(c *Config) []setting {
 	return []setting{
 		{key: logLevelKey, flag: "log-level", def: "info", devDef: "error",
 			value: choice(&c.Log.Level, "debug", "info", "warn", "error"),
-			usage: "Lowest level of the messages that the node logs to standard error."},
+			usage: "Lowest level of the messages that the node logs to standard error. With debug, each request has a " +
+				"line with the names of durable-streams-server: ds.operation, ds.live_mode, ds.stream_id, " +
+				"ds.error_code, http.request.method, http.response.status_code, url.path, url.query, client.address " +
+				"and event.duration (in nanoseconds). url.query shows only the values of offset, live, cursor and " +
+				"limit."},
 		{key: "observability.log_format", flag: "log-format", def: "text", example: "json",
 			value: choice(&c.Log.Format, "text", "json"),
 			usage: "Format of the log lines."},
 		{key: "observability.otlp_endpoint", flag: "otlp-endpoint", exampleFile: tracesExample,
 			value: webURL(&c.Tracing.Endpoint),
 			usage: "URL to which the node sends traces with OTLP over HTTP, for example `http://127.0.0.1:4318`. " +
-				"Without a path, the node uses `/v1/traces`. Without this setting, requests are not traced."},
+				"Without a path, the node uses `/v1/traces`. Without this setting, requests are not traced. " +
+				"The node continues the traceparent of a client. It reads the variables `OTEL_SERVICE_NAME` (default: " +
+				"mainstem), `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_…` and `OTEL_SDK_DISABLED=true`, but not " +
+				"`OTEL_EXPORTER_OTLP_…` and `OTEL_TRACES_SAMPLER`."},
 		{key: "observability.otlp_headers", secret: true,
 			example: "X-Tenant=streams", exampleFile: tracesExample,
 			value: headers(&c.Tracing.Headers),
-			usage: "Headers of the requests to observability.otlp_endpoint, for example credentials. There is no flag, " +
+			usage: "Headers of the requests to observability.otlp_endpoint, for example credentials. Values have percent " +
+				"escapes, as in `Authorization=Basic%20dTpw`. There is no flag, " +
 				"because other users can read the command line of a process."},
 		{key: "observability.trace_sample_ratio", flag: "trace-sample-ratio", def: "1",
 			example: "0.1", exampleFile: tracesExample,

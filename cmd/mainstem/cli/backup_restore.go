@@ -54,7 +54,8 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"If the command is interrupted, run it again.\n\n" +
 			"With --streams and --into, the command creates streams on a running server and appends the data of the " +
 			"backup. Without --into or --context, the URL variables or the current " +
-			"context select the server. " + migrate.NotCopied + "\n\n" +
+			"context select the server. " + migrate.NotCopied +
+			" `mainstem import --help` explains --on-conflict replace.\n\n" +
 			objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem \\\n" +
 			"    --node-id a --peer-addr 10.0.0.1:4438\n" +

@@ -33,7 +33,19 @@ func newBenchCommand(in Invocation) *cobra.Command {
 			"The connections are distributed over all URLs.\n\n" +
 			"The command reads all data back. If the server has lost, duplicated, reordered or rejected messages, " +
 			"the exit code is 1. The command needs CPU time itself. If it runs on the same machine as the server, " +
-			"compare the result only with other results from this machine.",
+			"compare the result only with other results from this machine.\n\n" +
+			"These arguments give the loads of docs/benchmarks.md:\n\n" +
+			"    1 writer     append --connections 1 --streams 1\n" +
+			"    256 writers  append --connections 256 --streams 256\n" +
+			"    batches      batch --connections 4 --streams 4\n" +
+			"    64 KiB       append --connections 8 --streams 8 --size 65536\n" +
+			"    SSE          fanout --mode sse --readers 1000 --rate 20\n" +
+			"    catch-up     catchup\n" +
+			"    creates      create\n" +
+			"    AI answers   answers\n" +
+			"    first reads  firstread\n" +
+			"\nFor catchup, compare MB/s. firstread reads from the caches of the server; only `make bench` empties them " +
+			"with a restart.",
 		Example: "  mainstem bench append --connections 64 --streams 64\n" +
 			"  mainstem bench fanout --readers 1000 --rate 20 --mode sse\n" +
 			"  mainstem bench append --against http://127.0.0.1:4500/v1/stream --rounds 3",

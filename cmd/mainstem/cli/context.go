@@ -15,6 +15,24 @@ import (
 	"mainstem/node/settings"
 )
 
+const contextHelp = "Save the URLs and the token of a cluster under a name. Other users can see flags in the list of " +
+	"processes, so prefer a context or a variable for tokens.\n\n" +
+	"A command takes its URLs and its token from the first source that has them:\n\n" +
+	"    1. --url and --token\n" +
+	"    2. the context that --context names\n" +
+	"    3. STREAM_URL and STREAM_AUTH for streams, and DS_CLUSTER__ADMIN_TOKEN for\n" +
+	"       administration\n" +
+	"    4. DS_URL and DS_TOKEN\n" +
+	"    5. the context that DS_CONTEXT names, or else the current context\n\n" +
+	"The token of a context goes only to the URLs of this context. A token that variables contain together with a URL " +
+	"goes only to this URL and to --url. If administration needs another port or token, save a second context. A token " +
+	"can also be a complete value of the header Authorization.\n\n" +
+	"URLS are up to 64 nodes of one cluster. HOST:PORT is short for http://HOST:PORT. If a URL has no path, the " +
+	"streams are below /v1/stream. A command uses the first node that responds, and continues with the next one if " +
+	"this node fails or hangs for about 5 s. The commands health, doctor, debug and bench use all nodes.\n\n" +
+	"The file mainstem/contexts.json in XDG_CONFIG_HOME or ~/.config holds the contexts. Their tokens are not " +
+	"encrypted, so the file must have the mode 0600."
+
 var contextNameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 // contextCommands are the commands that show and change the saved contexts.
@@ -25,11 +43,7 @@ func newContextCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "context",
 		Short: "Save the URLs and the token of a cluster under a name",
-		Long: "Save the URLs and the token of a cluster under a name. Commands use the current context, unless " +
-			"--url, --context or " + settings.URLName + " selects another server. The token of a context is not " +
-			"used for other URLs.\n\n" +
-			"The file mainstem/contexts.json in XDG_CONFIG_HOME or ~/.config holds the contexts. Only its owner " +
-			"can read it.",
+		Long:  contextHelp,
 		Example: "  mainstem context set prod --url https://a.example:4437,https://b.example:4437 \\\n" +
 			"    --token - < key\n" +
 			"  mainstem stream list --context prod\n" +

@@ -18,6 +18,27 @@ import (
 	"mainstem/internal/durable"
 )
 
+const exportFormatHelp = `The format is version 1 of durable-streams-server:
+
+    {"format_version":1, "exported_at":"…", "server_version":"…", "streams":[
+      {"name":"events/clicks",
+       "config":{"content_type":"application/json", "ttl_seconds":3600,
+                 "expires_at":"…", "created_closed":false},
+       "created_at":"…", "updated_at":"…",
+       "messages":[{"offset":"0000000000000000_0000000000000000",
+                    "data_base64":"eyJhIjoxfQ=="}],
+       "closed":true, "total_bytes":7, "message_count":1,
+       "next_offset":"0000000000000001_0000000000000007"}]}
+
+A name is unescaped text. If this is ambiguous, the member path has the escaped name. Offsets are hexadecimal. For a
+stream with a TTL, expires_at is the time at which it expires without further use.
+
+Only Mainstem writes retention_bytes, retention_age_seconds, compact, labels, and content_type_base64 for a content type
+that is not UTF-8. It also adds three members beside closed: close_reason if it is lease_expired, its close_cause, and
+close_labels with the changes of the labels if the stream was closed during the export.
+
+`
+
 // exporter writes streams to an export file.
 type exporter struct {
 	*streamCommands
@@ -42,7 +63,7 @@ func newExportCommand(in Invocation) *cobra.Command {
 		Long: "Write all or some streams with their messages to a file, which `mainstem import` and " +
 			"durable-streams-server can read. The export needs the permission to read. It contains each stream as " +
 			"it is when the command reads it. `mainstem backup` keeps everything.\n\n" + migrate.NotCopied + "\n\n" +
-			exitCodeHelp,
+			exportFormatHelp + exitCodeHelp,
 		Example: "  mainstem export --output streams.json\n" +
 			"  mainstem export --prefix room/ | gzip > rooms.json.gz",
 		Args: noArgs,

@@ -37,11 +37,10 @@ func newImportCommand(in Invocation) *cobra.Command {
 			migrate.NotCopied + "\n\n" +
 			"The file can be compressed with gzip. The command checks all of it before it creates a stream, so it copies " +
 			"a pipe to a temporary file. " +
-			"If a stream of a file cannot be imported completely, the command deletes it and fails. A stream " +
-			"that it was to replace keeps its content. You can then " +
+			"If a stream of a file cannot be imported completely, the command deletes it and fails. You can then " +
 			"repeat the import with --on-conflict skip. The command skips a stream if its expiry time has passed, " +
 			"or if its TTL has passed since the export.\n\n" +
-			serverImportHelp + exitCodeHelp,
+			serverImportHelp + replaceHelp + exitCodeHelp,
 		Example: "  mainstem import --input streams.json\n" +
 			"  mainstem import --input rooms.json.gz --on-conflict replace\n" +
 			"  mainstem import --from https://old.example/v1/stream --names names.txt --follow",

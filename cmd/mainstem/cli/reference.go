@@ -13,10 +13,11 @@ This reference is generated from the help texts of the commands. Run ` + "`make 
 
 Each command prints its part of this reference with ` + "`--help`" + `. The output of
 ` + "`mainstem completion bash|zsh|fish|powershell`" + ` makes a shell complete commands, flags and the names
-of streams.
+of streams. The [packages](releases.md) contain a man page for each command, such as
+` + "`man mainstem-stream-read`" + `.
 
-All commands that use a server have the flags ` + "`--url`, `--token` and `--context`" + `. [The shell
-guide](operations.md#select-a-server) describes them and their environment variables.
+All commands that use a server have the flags ` + "`--url`, `--token` and `--context`" + `.
+[` + "`mainstem context`" + `](#mainstem-context) describes them and their environment variables.
 `
 
 // Reference returns docs/command-line.md, which describes the commands below root.

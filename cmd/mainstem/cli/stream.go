@@ -95,6 +95,11 @@ func newStreamCommand(in Invocation) *cobra.Command {
 		Long: "Create, append to, read and delete streams. The commands work with every server that implements the " +
 			"Durable Streams protocol, except list and those with the note \"Mainstem only\". If the server becomes " +
 			"unavailable while a command runs, the command repeats its request for up to 30 s if that is safe.\n\n" +
+			"If no selected node has contact with a quorum, read, list and `mainstem export` write the data of a " +
+			"replica. All of this data was committed, but recent changes may be missing, so the exit code is 7.\n\n" +
+			"Flags accept durations such as 7d, and sizes such as 1G for 1 GiB. On a terminal, names are shown decoded " +
+			"and control characters as text. Files, pipes and --json get the escaped names and the exact data. --quiet " +
+			"does not omit the data of a stream or the names of a list.\n\n" +
 			exitCodeHelp,
 		Example: "  mainstem stream create chat --content-type json\n" +
 			"  mainstem stream append chat '{\"text\":\"hello\"}'\n" +

@@ -46,11 +46,13 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"Data that is longer than --batch-size is sent in several appends. With --lines, each append ends with " +
 			"a complete line, each line of a JSON stream is a message, and available lines are sent without delay. " +
 			"The command appends all lines before the first invalid one. Without --lines, JSON is one append, except for " +
-			"an array that exceeds the limit of the server.\n\n" +
+			"an array that exceeds the limit of the server. Each element of an array is a message.\n\n" +
 			"The command stores lines and bytes from a pipe or a file exactly once, also if it has to repeat a request. " +
 			"In a pipe, it outlasts an outage as long as the input is open and less than 16 MiB waits. After a signal, " +
 			"it appends what it has read, and exits with 1. In a pipe, --lines also sends the parts of a progress bar, " +
 			"which is a line of text with a carriage return.\n\n" +
+			"Data on the command line, and JSON without --lines, are repeated only with --producer. Otherwise, the " +
+			"exit code is 6 if the node may have received the append.\n\n" +
 			"With --producer, you can repeat the whole command with the same file. It skips as many appends as an earlier " +
 			"run has stored, and prints a warning. With --resume, it does not send them again. Omit --producer for a " +
 			"live log: with it, lines from a pipe wait until a read ends with a line or a batch is full, and a signal " +

@@ -25,7 +25,7 @@ func (s *streamCommands) listCommand() *cobra.Command {
 		Use:   "list [PREFIX]",
 		Short: "List streams",
 		Long: "List the names of all streams, or of those that begin with PREFIX. The list contains only streams that " +
-			"you may read. This command needs a Mainstem server.",
+			"you may read. This command needs a Mainstem server. ls is short for list.",
 		Example: "  mainstem stream list chat/\n  mainstem stream list chat/ --label state=running --long",
 		Aliases: []string{"ls"},
 		Args:    argCount(0, 1),
