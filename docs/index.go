@@ -16,8 +16,11 @@ type Section struct {
 // Entry is a page in the index. Group is the heading above it within its section. Group and Topics can be empty.
 type Entry struct{ Path, Title, Topics, Group string }
 
-// Internals names the section of the pages for those who work on the packages. llms-full.txt leaves them out.
+// Internals names the section of the pages for those who work on the packages.
 const Internals = "Internals"
+
+// pastPages describe earlier versions. A coding assistant that reads them would write new code for old interfaces.
+var pastPages = []string{"older-interfaces.md", "releases.md"}
 
 // Unlisted names the section of the pages to which README.md has no link. Tools that read llms.txt can skip it.
 const Unlisted = "Optional"
@@ -28,7 +31,8 @@ const llmsIntro = `# Mainstem
 > Its packages for JavaScript and Python make the answers and chats of AI applications resumable.
 
 These pages describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
-[llms-full.txt](llms-full.txt) has all pages in one file, except those below "` + Internals + `".
+[llms-full.txt](llms-full.txt) has all pages in one file, except the older interfaces, the releases,
+and those below "` + Internals + `".
 `
 
 var (
@@ -69,6 +73,18 @@ func Index() []Section {
 		add(page, "")
 	}
 	return slices.DeleteFunc(sections, func(s Section) bool { return len(s.Entries) == 0 })
+}
+
+// FullTextPages returns the paths of the pages in llms-full.txt, in the order of the index.
+func FullTextPages() (pages []string) {
+	for _, section := range Index() {
+		for _, e := range section.Entries {
+			if section.Name != Internals && !slices.Contains(pastPages, e.Path) {
+				pages = append(pages, e.Path)
+			}
+		}
+	}
+	return pages
 }
 
 // LLMsText returns the index in the format of llms.txt, for coding assistants. Its links begin with docs/.

@@ -95,17 +95,32 @@ func TestEachLinkInMarkdownHasATarget(t *testing.T) {
 	}
 	reached := crawl(t, "/"+llmsIndex, load)
 	wantAllPages(t, reached, ".md")
-	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1-len(internals); got != want {
+	if got, want := strings.Count(reached["/"+llmsFull], "<h1>"), len(docs.Pages())-1-len(internals)-len(pastPages); got != want {
 		t.Errorf("got %d pages in one file, want %d", got, want)
 	}
 }
 
 var internals = []string{"chat-format.md", "chat-routes.md", "session-format.md"}
 
+var pastPages = []string{"older-interfaces.md", "releases.md"}
+
+func TestPagesAboutThePastAreServedButNotInTheWholeText(t *testing.T) {
+	index, text := get("GET", "/"+llmsIndex, "*/*").Body.String(), get("GET", "/"+llmsFull, "*/*").Body.String()
+	for _, page := range pastPages {
+		w := get("GET", "/"+folder+page, "*/*")
+		if w.Code != 200 || !strings.Contains(index, "]("+folder+page+")") {
+			t.Errorf("%s: got %d, want the page and a link in the index", page, w.Code)
+		}
+		if title := docs.Title(w.Body.String()); strings.Contains(text, "\n# "+title+"\n") {
+			t.Errorf("%s has the page %q", llmsFull, title)
+		}
+	}
+}
+
 func TestTheWholeTextHasOnlyThePagesForUsers(t *testing.T) {
 	text := get("GET", "/"+llmsFull, "*/*").Body.String()
 	for _, page := range docs.Pages() {
-		want := page != docs.Contents && !slices.Contains(internals, page)
+		want := page != docs.Contents && !slices.Contains(internals, page) && !slices.Contains(pastPages, page)
 		if got := strings.Contains(text, "<!-- "+folder+page+" -->"); got != want {
 			t.Errorf("%s: got %v, want %v", page, got, want)
 		}

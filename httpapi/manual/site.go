@@ -114,13 +114,8 @@ func redirection(page string) string {
 
 func pagesForUsers() string {
 	var b strings.Builder
-	for _, section := range docs.Index() {
-		if section.Name == docs.Internals {
-			continue
-		}
-		for _, e := range section.Entries {
-			fmt.Fprintf(&b, "<!-- %s -->\n\n%s\n", folder+e.Path, read(folder+e.Path, llmsFull))
-		}
+	for _, page := range docs.FullTextPages() {
+		fmt.Fprintf(&b, "<!-- %s -->\n\n%s\n", folder+page, read(folder+page, llmsFull))
 	}
 	return b.String()
 }
