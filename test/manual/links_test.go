@@ -1,8 +1,11 @@
 package manual
 
 import (
+	"io/fs"
+	"mime"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,6 +20,51 @@ import (
 func TestLinksInTheDocumentation(t *testing.T) {
 	for _, link := range harness.DeadLinks(t, harness.Root(t)) {
 		t.Errorf("%s: the file or the heading does not exist", link)
+	}
+	for _, image := range unshownImages(t, os.DirFS(harness.Root(t))) {
+		t.Errorf("no page shows %s; delete it, and the code that makes it", image)
+	}
+}
+
+// shownForm matches an image in Markdown or HTML.
+var shownForm = regexp.MustCompile(`(?:!\[[^\]]*\]\(|<img\s[^>]*?\bsrc=")([^)"\s]+)`)
+
+// unshownImages returns the images below docs that no page shows. A mere link does not show an image.
+func unshownImages(t *testing.T, root fs.FS) (images []string) {
+	t.Helper()
+	shown := map[string]bool{}
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
+		pages, _ := fs.Glob(root, pattern) // The patterns are valid.
+		for _, page := range pages {
+			text, err := fs.ReadFile(root, page)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range shownForm.FindAllStringSubmatch(string(text), -1) {
+				shown[path.Join(path.Dir(page), m[1])] = true
+			}
+		}
+	}
+	err := fs.WalkDir(root, "docs", func(file string, _ fs.DirEntry, err error) error {
+		if strings.HasPrefix(mime.TypeByExtension(path.Ext(file)), "image/") && !shown[file] {
+			images = append(images, file)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return images
+}
+
+func TestUnshownImagesAreFound(t *testing.T) {
+	got := unshownImages(t, fstest.MapFS{
+		"README.md":        {Data: []byte(`<img width="1" src="docs/a.webp"> [c](docs/c.png)`)},
+		"docs/guides/a.md": {Data: []byte("![b](../b/b.svg) ![d](d.webp)")},
+		"docs/a.webp":      {}, "docs/b/b.svg": {}, "docs/c.png": {}, "docs/d.webp": {},
+	})
+	if want := []string{"docs/c.png", "docs/d.webp"}; !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
 	}
 }
 

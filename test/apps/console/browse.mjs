@@ -1,6 +1,6 @@
 import assert from "node:assert/strict"
 import { sleep } from "../expect.mjs"
-import { adminToken, click, enter, env, finish, inspect, nodes, open, page, see, seeRow, send, texts } from "./browser.mjs"
+import { adminToken, click, enter, finish, inspect, nodes, open, page, see, seeRow, send, texts } from "./browser.mjs"
 
 const range = (from, to) => Array.from({ length: to - from }, (_, i) => from + i)
 const seeNumber = (n) => page.locator(".number", { hasText: new RegExp(`^${n}$`) }).waitFor()
@@ -72,7 +72,6 @@ await page.evaluate(async (offset) => {
 await jump("Time", second)
 await seeNumber(3109)
 assert.deepEqual(await checkRows(), range(3010, 3110))
-if (env.SCREENSHOTS === "true") await inspect("history") // axe-core is slow for many rows.
 for (const n of [2910, 2810, 2710, 2610]) await press("Older messages").then(() => seeNumber(n))
 assert.deepEqual(await checkRows(), range(2610, 2910))
 for (const n of [3009, 3109, 3209]) await press("Newer messages").then(() => seeNumber(n))

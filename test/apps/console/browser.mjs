@@ -67,12 +67,10 @@ export async function send(method, name, body, headers, node = nodes[0]) {
   }
 }
 
-async function screenshot(name) {
+// screenshot writes a picture for the manual. A page must show it.
+export async function screenshot(name) {
   if (env.SCREENSHOTS !== "true") return
-  const size = page.viewportSize(), height = await page.evaluate(() => document.documentElement.scrollHeight)
-  if (/^(home|backups|cluster|health|settings)-|-phone/.test(name)) await page.setViewportSize({ ...size, height })
   const { data } = await devtools.send("Page.captureScreenshot", { format: "webp", quality: 90 })
-  await page.setViewportSize(size)
   writeFileSync(new URL(`../../../docs/console/${name}.webp`, import.meta.url), data, "base64")
 }
 
@@ -89,14 +87,12 @@ export async function inspect(name) {
   await page.evaluate(() => document.querySelector("#toast").replaceChildren())
   for (const colorScheme of ["dark", "light"]) {
     await page.emulateMedia({ colorScheme })
-    await screenshot(`${name}-${colorScheme}`)
     await checkAccessibility(`${name}, ${colorScheme}`, colorScheme === "dark" && ["color-contrast"])
   }
   await page.setViewportSize({ width: 375, height: 800 })
   if (await page.$$eval("html, nav, .scroll", (all) => all.some((e) => e.scrollWidth > e.clientWidth))) {
     errors.push(`${name} is too wide`)
   }
-  if (name === "stream" || name === "home") await screenshot(`${name}-phone`)
   await page.setViewportSize(desktop)
 }
 

@@ -3,7 +3,7 @@ import { once } from "node:events"
 import { createServer } from "node:http"
 import { sleep } from "../expect.mjs"
 import {
-  adminToken, click, enter, env, finish, inspect, mainstem, nodes, open, page, see, seeRow, send, shell, texts,
+  adminToken, click, enter, env, finish, inspect, mainstem, nodes, open, page, screenshot, see, seeRow, send, shell, texts,
 } from "./browser.mjs"
 
 let generation = 0
@@ -48,7 +48,6 @@ const load = nodes.slice(1).map(async (node) => {
     await sleep(60 + 30 * Math.sin(Date.now() / 7000))
   }
 })
-if (env.SCREENSHOTS === "true") await sleep(60_000) // for the charts
 console.log("the history is recorded")
 await open("cluster", "Timeline")
 await click("Sign in to manage")
@@ -94,6 +93,7 @@ await click("Producers")
 await see("checkout")
 await page.locator("textarea").fill('{"order": 1011}')
 await inspect("stream")
+await screenshot("stream-light")
 await open("subscriptions", "status 502")
 await seeRow(/^billing .* 1 stream .* attempts? (in \d|now|\d.* ago)/)
 await see(/(billing|search-index) has the longest lag/)

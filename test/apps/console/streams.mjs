@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { browser } from "../chromium.mjs"
 import {
-  adminToken, checkAccessibility, click, enter, env, finish, inspect, mainstem, nodes, open, page, policyViolations,
+  adminToken, checkAccessibility, click, enter, finish, inspect, mainstem, nodes, open, page, policyViolations,
   see, send, shell, texts,
 } from "./browser.mjs"
 
@@ -184,6 +184,6 @@ await click("Produce sample data")
 await see("1002", ".tail")
 await open("stream/samples/answer", "text-delta")
 await click("Text")
-await see(env.SCREENSHOTS === "true" ? "is still writing." : "A model", ".tail")
+await see("A model", ".tail")
 await inspect("text")
 await finish()
