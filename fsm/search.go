@@ -214,6 +214,8 @@ func (q *search) findNumber(number uint64, from, to boundary) (uint64, error) {
 }
 
 // findTime returns the start of the first append at or after a time, or the tail.
+// The messages that a fork takes with a sub-offset have the time of the fork. If the time of the log was set back, a
+// time within this step can select a later append than the first.
 func (q *search) findTime(at, now stream.Time) (uint64, error) {
 	low, high := searchBound{q.Earliest, int64(q.CreatedAt), true}, searchBound{q.End, int64(now), true}
 	return q.findFirst(int64(at), low, high, func(a numberedAppend) (start, end int64) { return int64(a.At), int64(a.At) })

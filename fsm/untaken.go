@@ -147,6 +147,7 @@ func (t *untakenTable) update(changed []committedStream, now stream.Time) {
 
 // load adds a stream that the search has found. It reads the state under the lock, so that it cannot overwrite the result
 // of a later commit. No state has the time of its close, but a close renews the TTL.
+// After a restart, the time thus counts from the last use of a stream with a TTL, and begins again for other streams.
 func (t *untakenTable) load(name stream.Name, cache *streamCache, now stream.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

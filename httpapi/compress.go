@@ -141,6 +141,7 @@ func (r *readRequest) compressChunk(chunk *stream.Chunk) (coding, []byte, error)
 
 // compressOnce returns the compressed body of a chunk, or nil. Another reader can have compressed it while this
 // one has waited for a compressor.
+// A body stays uncompressed if compression saves less than an eighth.
 func (r *readRequest) compressOnce(key compressionKey, chunk *stream.Chunk) ([]byte, error) {
 	s := r.server
 	if body, found := s.compressed.get(key); found {

@@ -7,7 +7,7 @@ import (
 	"mainstem/httpapi"
 )
 
-// TestSequenceConflictSuitsAllClients checks the exception that docs/errors.md describes.
+// TestSequenceConflictSuitsAllClients checks the exception that package problem makes for the PHP and Go clients.
 func TestSequenceConflictSuitsAllClients(t *testing.T) {
 	s := newNode(t).serve(httpapi.Config{})
 	do(s, "PUT", base+"a", "", "Content-Type", "text/plain").want(t, 201)

@@ -95,6 +95,8 @@ func (n *Node) forgetLateWrites(ctx context.Context) error {
 
 // lateIndexOf returns the index of the last late write that can belong to purges[i], or 0. A purge names no folder. The
 // writes to a blocked folder therefore count for the first purge after the start of the block, and for all within blockToPurge.
+// These include the purges of other folders. No other purge waits, even if it is of the same folder, but the bytes
+// leave the disks nevertheless.
 func lateIndexOf(writes storage.LateWrites, purges []stream.PurgeState, i int) (last uint64) {
 	at := purges[i].At
 	for since, index := range writes {

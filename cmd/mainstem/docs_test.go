@@ -23,6 +23,20 @@ func TestCommandReferenceIsUpToDate(t *testing.T) {
 	}
 }
 
+func TestTheCommandReferenceDescribesSharedFlagsOnce(t *testing.T) {
+	page, _, _ := runWith(t, nil, "docs", "command-line")
+	if got := strings.Count(page, "      --warmup "); got != 1 {
+		t.Errorf("got %d descriptions of --warmup, want 1", got)
+	}
+	_, section, _ := strings.Cut(page, "\n### mainstem bench batch\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	for _, want := range []string{"in one append (default 100)", "(#mainstem-bench-answers)", "`--warmup`"} {
+		if !strings.Contains(section, want) {
+			t.Errorf("got %q, want %q", section, want)
+		}
+	}
+}
+
 func TestTablesOfErrorsAreUpToDate(t *testing.T) {
 	got, err := os.ReadFile("../../docs/errors.md")
 	if err != nil {

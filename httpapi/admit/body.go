@@ -10,6 +10,10 @@ import (
 
 // A body claims its memory block by block, as it arrives. It holds its blocks while it waits for the next one, so the rule alone
 // would let bodies fill the limit with their halves. mayGrow therefore also looks at what they still need.
+//
+// For example, seven phones each upload 9 MiB to a node with 64 MiB. Some of them pause near their end, but an append of
+// 2 MiB does not wait. This also holds if one backend sends all of them. With requests of one size, such a client can hold
+// 7/8 of the limit. A body without Content-Length can need the largest size of a body, so it waits sooner.
 
 const (
 	// BlockBytes is the most that one call of GrowBody should claim.
@@ -36,6 +40,7 @@ const (
 	StreamWindowBytes     = 256 << 10
 	ConnectionWindowBytes = 40 << 20
 	// windowBytesMin is what the server of an embedded node must have.
+	// With this window, 64 bodies of a client can wait.
 	windowBytesMin = 24 << 20
 )
 
@@ -88,6 +93,8 @@ func (p *Permit) EndBody(unused int64) (hasWaited bool) {
 }
 
 // ClaimBody waits for n more bytes of RequestMemory, for data that does not come from the client.
+// Forks and batched appends need such memory after their bodies have arrived. If they fill the limit and would all wait
+// for each other, the last one fails, so that the others can continue.
 func (p *Permit) ClaimBody(ctx context.Context, n int64) (err error) {
 	defer p.endGrowth()
 	for p.body.begin = (time.Time{}); n > 0 && err == nil; n -= BlockBytes {

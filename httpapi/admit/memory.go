@@ -137,6 +137,7 @@ func (m *Memory) setLocked(total int64) bool {
 // abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. A request of the
 // needy share itself must have stopped, and the other requests of that share must not make room soon. If nothing of that
 // share moves, no other transfer explains its pause.
+// An upload that the node has paused gets pauseMax, whichever client needs the memory.
 func (p *memoryPool) abortStalled(needy *share, fromOthers bool, waited time.Duration) bool {
 	now := time.Now()
 	isStuck := min(waited, now.Sub(needy.servedAt)) >= stalledMin

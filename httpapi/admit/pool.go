@@ -25,6 +25,8 @@ const (
 	waitTick = 200 * time.Millisecond
 
 	// Claims up to these sizes have shares of their own, so that neither a token nor a message waits behind the files of its client.
+	// Each size can take three quarters of what the others have left. A client that is alone thus holds 3/4 of a pool
+	// with one size, 15/16 with two, and 63/64 with all three.
 	tokenBytesMax   = 32 << 10
 	messageBytesMax = 512 << 10
 	// muchFactor is how many times larger or slower a request must be, so that a later one may pass it.

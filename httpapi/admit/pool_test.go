@@ -301,7 +301,7 @@ func TestAReadPassesOnlyMuchLargerOnesOfItsClient(t *testing.T) {
 	})
 }
 
-// docs/limits.md states these shares.
+// The comment of tokenBytesMax states these shares.
 func TestTheShareOfAClientWithRequestsOfAllSizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: 64 * mib})

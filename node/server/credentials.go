@@ -121,6 +121,8 @@ func (c *credentials) logTokenError(err error) {
 // sharedSecret returns a function that returns a secret of all nodes, or nil if there is none. It does not
 // use an admin token from the settings: such a token can be short, and a client could guess it with the
 // help of texts that are encrypted with it.
+// A single node without a join token uses the admin token that it has generated. With one from the settings, each
+// restart therefore changes the key, and the list of blocks loses the names of their folders.
 func (c *credentials) sharedSecret() func() string {
 	switch {
 	case len(c.joinTokens.current().Derive("listing")) > 0:

@@ -125,8 +125,7 @@ path begins in the working directory, also if it stands in a file.
 ` + "`mainstem config show --sources`" + ` prints all values and where each comes from.
 
 If a setting is invalid or unknown, the node does not start: it prints all errors, creates no files, and ends with the exit
-code 1. Each error names the phase of the start, for example ` + "`[load_config]`" + `. An empty variable counts as not set. The node ignores
-variables that Kubernetes adds for a Service whose name begins with "ds".
+code 1. An empty variable counts as not set.
 
 | profile | values | conditions |
 |---|---|---|
@@ -141,7 +140,6 @@ Units and words such as ` + "`INFO`" + ` can be in capitals or not. In variables
 A setting of the type ` + "`tables`" + ` is an array of tables. The headings with ` + "`[]`" + ` name their keys. A file has a line
 ` + "`[[SECTION.KEY]]`" + ` above each table, and a variable contains ` + "`[{key = \"text\"}, …]`" + ` or the same in JSON. A later source
 replaces the whole array.
-Text files can be UTF-8, UTF-16 or UTF-32, with a byte order mark and with any line ends.
 
 The examples below are parts of a TOML file. If you combine them, write each line such as ` + "`[server]`" + ` only once.
 The examples for secrets set a variable from a file instead. ` + "`openssl rand -hex 32`" + ` prints a new secret for such a file.

@@ -23,7 +23,8 @@ func httpSettings(c *Config) []setting {
 		{key: "http.stream_aliases", flag: "stream-aliases", def: "/streams,/v1/streams",
 			value: streamAliases(&c.HTTP.Aliases),
 			usage: "Further paths that serve the same streams, separated by commas. `none` or an empty list disables " +
-				"them. An alias that overlaps http.stream_base_path is ignored."},
+				"them. Up to 16 aliases of 256 bytes must overlap neither each other nor the endpoints for operators. " +
+				"An alias that overlaps http.stream_base_path is ignored."},
 		{key: "http.cors_origins", flag: "cors-origins", def: "*", example: "https://app.example,https://*.app.example",
 			value: origins(&c.HTTP.CORSOrigins),
 			usage: "Origins whose web pages may send requests, separated by commas. `https://*.example.com` stands for " +

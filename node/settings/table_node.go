@@ -84,8 +84,7 @@ func storageSettings(c *Config) []setting {
 			value: duration(&c.Storage.EraseGrace),
 			usage: "Time for which an erase waits for a voter that is away or behind, before the node deletes its Raft log " +
 				"with the erased data. The voter then needs a copy of the whole database. An erase waits as long for a " +
-				"copy that is on its way. After an erase has ended a copy, later erases wait eight times as long, up to a " +
-				"day, until no member is stalled. Choose more than a reboot or a copy takes."},
+				"copy that is on its way. Choose more than a reboot or a copy takes."},
 		{key: "storage.scrub_bytes_per_second", flag: "scrub-bytes-per-second", def: "4MiB",
 			value: size(&c.Scrub.BytesPerSecond, 1<<10, 1<<40),
 			usage: "Maximum number of bytes per second that the node reads from its own data to find damage. Reduce it " +
@@ -147,14 +146,12 @@ func clusterSettings(c *Config) []setting {
 		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve, example: "/etc/mainstem/join-token",
 			value: text(&c.Peers.JoinTokenFile),
 			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +
-				"one. The file can have one token per line: nodes use the first and accept all. To replace the secret, append " +
-				"the new token on all nodes, then make it the first on all, and then remove the old one. The node " +
-				"reads the file again when it changes."},
+				"one. The file can have one token per line: nodes use the first and accept all, so you can " +
+				"[replace the secret](guides/tls.md#replace-the-join-token). The node reads the file again when it changes."},
 		{key: maxLevelKey, flag: "max-feature-level", example: "9",
 			value: maxLevel(&c.Cluster.MaxLevel),
 			usage: "Feature level above which the cluster does not rise, so that you can " +
-				"[try a release](upgrading.md#try-a-release) and go back. 9 is the level of 0.3.0. That version does not " +
-				"start with this key, its flag or its variable. It ignores the variable `" + maxLevelVariable + "`, which " +
+				"[try a release](upgrading.md#try-a-release) and go back. The variable `" + maxLevelVariable + "` " +
 				"has the same effect. Default: the level rises as soon as all members support a higher one."},
 		{key: "cluster.submit_timeout", flag: "submit-timeout", def: "10s",
 			value: duration(&c.Cluster.SubmitTimeout),
@@ -169,9 +166,8 @@ func clusterSettings(c *Config) []setting {
 			exampleFile: peerTLSExample,
 			value:       choice(&c.Peers.TLS.Mode, peertls.Off, peertls.Permissive, peertls.Required),
 			usage: "TLS between nodes. permissive uses TLS if the other node supports it, and logs which connections " +
-				"required would reject. Both need a join token and the three files of cluster.tls. To enable TLS in a running " +
-				"cluster, set these files and permissive on all nodes, and then required. Restart the nodes one after the " +
-				"other each time."},
+				"required would reject. Both need a join token and the three files of cluster.tls. You can " +
+				"[enable TLS in a running cluster](guides/tls.md#enable-it-in-a-running-cluster)."},
 		{key: "cluster.tls.cert_path", flag: "peer-tls-cert", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.CertPath),
 			usage: "PEM file with the certificate of this node for connections between nodes, followed by its chain. " +

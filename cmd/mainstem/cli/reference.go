@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const referenceIntro = `# Command line
 
-This reference is generated from the help texts of the commands. Run ` + "`make docs`" + ` after you change them.
+<!-- make docs generates this page from the help texts of the commands. -->
 
 Each command prints its part of this reference with ` + "`--help`" + `. The output of
 ` + "`mainstem completion bash|zsh|fish|powershell`" + ` makes a shell complete commands, flags and the names
@@ -20,6 +21,9 @@ All commands that use a server have the flags ` + "`--url`, `--token` and `--con
 [` + "`mainstem context`" + `](#mainstem-context) describes them and their environment variables.
 `
 
+// sharedFlagsMin is the number of equal flags from which a section refers to that of another command.
+const sharedFlagsMin = 8
+
 // Reference returns docs/command-line.md, which describes the commands below root.
 func Reference(root *cobra.Command) string {
 	var b strings.Builder
@@ -28,7 +32,7 @@ func Reference(root *cobra.Command) string {
 		fmt.Fprintf(&b, "\n%s\n\n", group.Title)
 		for _, cmd := range documented(root) {
 			if cmd.GroupID == group.ID {
-				fmt.Fprintf(&b, "- [`%s`](#%s): %s\n", cmd.CommandPath(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"), cmd.Short)
+				fmt.Fprintf(&b, "- %s: %s\n", linkTo(cmd), cmd.Short)
 			}
 		}
 	}
@@ -53,12 +57,38 @@ func writeReference(b *strings.Builder, heading string, cmd *cobra.Command) {
 	fmt.Fprintf(b, "\n%s %s\n\n%s\n\n```text\n", heading, cmd.CommandPath(), description(cmd))
 	writeSynopsis(b, cmd)
 	own, ofSettings := localFlags(cmd)
-	writeFlags(b, "Flags:", own)
+	first := documented(cmd.Parent())[0]
+	others, shared := splitFlags(own, first.LocalFlags())
+	if cmd == first || len(shared) < sharedFlagsMin {
+		others, shared = own, nil
+	}
+	writeFlags(b, "Flags:", others)
 	b.WriteString("```\n")
+	if shared != nil {
+		fmt.Fprintf(b, "\nThese flags are as in %s:\n%s\n", linkTo(first), wrapText(strings.Join(shared, ", ")+".", usageColumns))
+	}
 	if ofSettings.HasFlags() {
 		b.WriteString("\nThe other flags are the settings of a node: [configuration.md](configuration.md).\n")
 	}
 	for _, sub := range documented(cmd) {
 		writeReference(b, heading+"#", sub)
 	}
+}
+
+// splitFlags returns the flags that model lacks or describes differently, and the names of the rest in Markdown.
+func splitFlags(flags, model *pflag.FlagSet) (others *pflag.FlagSet, shared []string) {
+	others = pflag.NewFlagSet("", pflag.ContinueOnError)
+	others.SortFlags = false
+	flags.VisitAll(func(f *pflag.Flag) {
+		if m := model.Lookup(f.Name); m != nil && !f.Hidden && m.Usage == f.Usage && m.DefValue == f.DefValue {
+			shared = append(shared, "`--"+f.Name+"`")
+		} else {
+			others.AddFlag(f)
+		}
+	})
+	return others, shared
+}
+
+func linkTo(cmd *cobra.Command) string {
+	return fmt.Sprintf("[`%s`](#%s)", cmd.CommandPath(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
 }

@@ -16,8 +16,8 @@ const replaceHelp = "--on-conflict replace saves the new and the old stream in T
 	"size. It then deletes the old stream and creates the new one. Stop the clients of the stream first: they can see " +
 	"it missing, and their appends can be lost. If the stream has forks, nothing changes, and the exit code is 4.\n\n" +
 	"If the new stream fails, or if you press Ctrl-C, the command restores a copy of the old one. If that fails too, " +
-	"or if the process is killed, the old stream remains in the file mainstem-replaced-ID.json. Import this file with " +
-	"--on-conflict replace. Then delete it and mainstem-import-ID.json. If the old stream has damaged archived data, " +
+	"or if the process is killed, the old stream remains in the file `mainstem-replaced-*.json`. Import this file with " +
+	"--on-conflict replace. Then delete it and `mainstem-import-*.json`. If the old stream has damaged archived data, " +
 	"the command warns and continues without saving it. With --from, delete such a stream first.\n\n"
 
 // replaceStream puts s in the place of an existing stream, and returns the new tail. The protocol cannot
