@@ -249,9 +249,9 @@ func observabilitySettings(c *Config) []setting {
 			value: webURL(&c.Tracing.Endpoint),
 			usage: "URL to which the node sends traces with OTLP over HTTP, for example `http://127.0.0.1:4318`. " +
 				"Without a path, the node uses `/v1/traces`. Without this setting, requests are not traced. " +
-				"The node continues the traceparent of a client. It reads the variables `OTEL_SERVICE_NAME` (default: " +
-				"mainstem), `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_…` and `OTEL_SDK_DISABLED=true`, but not " +
-				"`OTEL_EXPORTER_OTLP_…` and `OTEL_TRACES_SAMPLER`."},
+				"The node continues the traceparent of a client. It reads the variables `OTEL_SERVICE_NAME`, " +
+				"`OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_…` and `OTEL_SDK_DISABLED=true`, but not " +
+				"`OTEL_EXPORTER_OTLP_…` and `OTEL_TRACES_SAMPLER`. Without them, the service is named mainstem."},
 		{key: "observability.otlp_headers", secret: true,
 			example: "X-Tenant=streams", exampleFile: tracesExample,
 			value: headers(&c.Tracing.Headers),

@@ -88,7 +88,12 @@ func TestLinksThatReleasesPrintStillWork(t *testing.T) {
 // TestSectionsOfAReleaseAreStillFound needs the history of the repository, so `make test` skips it.
 func TestSectionsOfAReleaseAreStillFound(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	const release = "82e47314:docs/" // 0.3.0
+	for _, commit := range []string{"82e47314", "224a57c2"} { // 0.3.0 and 0.4.0
+		checkSectionsOf(t, commit+":docs/")
+	}
+}
+
+func checkSectionsOf(t *testing.T, release string) {
 	root, sections := harness.Root(t), 0
 	for page := range strings.FieldsSeq(harness.Output(t, root, "git", "ls-tree", "-r", "--name-only", release)) {
 		if filepath.Ext(page) != ".md" || page == "ARCHITECTURE.md" || strings.HasPrefix(page, "design/") {
