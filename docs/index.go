@@ -30,7 +30,7 @@ const llmsIntro = `# Mainstem
 > Mainstem is a clustered, replicated store of append-only streams. It implements the Durable Streams protocol over HTTP.
 > Its packages for JavaScript and Python make the answers and chats of AI applications resumable.
 
-These pages describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
+[These pages](docs/README.md) describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
 [llms-full.txt](llms-full.txt) has all pages in one file, except the older interfaces, the releases,
 and those below "` + Internals + `".
 `

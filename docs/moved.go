@@ -92,6 +92,9 @@ var movedSections = map[string]map[string]string{
 		"usechat-while-the-nodes-are-down": "older-interfaces.md#usechat-while-the-nodes-are-down",
 		"usechat-without-the-transport":    "older-interfaces.md#usechat-without-the-transport",
 	},
+	"limits.md": {
+		"large-requests-at-once": "limits.md#the-memory-of-your-server",
+	},
 	"python-chats.md": {
 		"jobs-from-version-020": "older-interfaces.md#jobs-from-version-020",
 	},
