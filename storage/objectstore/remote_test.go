@@ -170,7 +170,7 @@ func readObject(ctx context.Context, b Bucket) (string, error) {
 func TestADamagedUploadIsRepeatedOrFails(t *testing.T) {
 	const sum = "eB5eJF1ptWaXm4bijSPyxw==" // of digits
 	for _, damaged := range []int{0, 2, 3} {
-		for _, store := range []string{"compares", "reports", "ignores"} {
+		for _, store := range []string{"compares", "Garage", "reports", "ignores"} {
 			var stored atomic.Value
 			var puts atomic.Int64
 			withBothClients(t, fmt.Sprint(store, damaged), func(w http.ResponseWriter, r *http.Request, _ int) {
@@ -188,6 +188,8 @@ func TestADamagedUploadIsRepeatedOrFails(t *testing.T) {
 					reject(w, http.StatusBadRequest, "InvalidRequest")
 				case store == "compares" && string(body) != digits:
 					reject(w, http.StatusBadRequest, map[bool]string{false: "BadDigest", true: "Md5Mismatch"}[isAzure(r)])
+				case store == "Garage" && string(body) != digits && !isAzure(r):
+					reject(w, http.StatusBadRequest, "InvalidDigest")
 				case store == "ignores":
 					accept(w, r, nil)
 				default:

@@ -79,7 +79,8 @@ func (s *s3Service) put(ctx context.Context, key string, content, md5 []byte) (c
 	}
 	sum := base64.StdEncoding.EncodeToString(md5)
 	info, err := s.client.PutObject(ctx, s.bucket, key, bytes.NewReader(content), int64(len(content)), sum, "", s.upload)
-	if minio.ToErrorResponse(err).Code == "BadDigest" {
+	// In Amazon S3, InvalidDigest means a malformed checksum, which sum is not. Garage uses it for a wrong one.
+	if code := minio.ToErrorResponse(err).Code; code == "BadDigest" || code == "InvalidDigest" {
 		return false, errDamagedUpload
 	}
 	if err != nil {
