@@ -196,8 +196,12 @@ test-previous-samples: build npm-packages
 test-previous-examples: build npm-packages
 	@$(call shared,test/previous,-run Examples)
 
-test-s3: build ##   tiered storage and backups with real S3 servers
+test-s3: build ##   tiered storage and backups with four S3 servers, which it installs; SERVERS=all also runs the faults with each
+	@test/s3/setup.sh
 	@$(call shared,test/s3)
+ifeq ($(SERVERS),all)
+	@for server in Garage MinIO SeaweedFS; do $(call shared,test/s3,-server $$server -skip EachServer) || exit; done
+endif
 
 test-attack: build ##   attacks by clients with few rights, each for a short time
 	@$(call shared,test/attack)

@@ -37,5 +37,5 @@ fi
 ../sdk/python/versions.sh install
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 ./golangci-lint.sh install
-s3/setup.sh >/dev/null
+s3/setup.sh || echo "could not install all S3 servers: make test-s3 fails without them" >&2
 deploy/setup.sh

@@ -180,8 +180,8 @@ func (c *cluster) waitArchived(localMax int64) {
 		if err != nil {
 			return err
 		}
-		objects, size := c.store.files("objects/*")
-		markers, _ := c.store.files("marker-*")
+		objects, size := c.store.objects("objects/*")
+		markers, _ := c.store.objects("marker-*")
 		if s.Local > localMax || s.Local+s.Archived != total || s.Released > 0 ||
 			s.Objects != len(objects) || s.ObjectBytes != size || len(markers) != 1 {
 			return fmt.Errorf("got %+v for %d bytes; the bucket has %d markers and %d objects with %d bytes",
@@ -195,8 +195,8 @@ func (c *cluster) waitArchived(localMax int64) {
 func (c *cluster) waitReceipts() {
 	c.t.Helper()
 	harness.Eventually(c.t, within, "the receipts match the objects", func() error {
-		objects, _ := c.store.files("objects/*")
-		receipts, _ := c.store.files("receipts/*-*") // without the folder of the leader receipts
+		objects, _ := c.store.objects("objects/*")
+		receipts, _ := c.store.objects("receipts/*-*") // without the folder of the leader receipts
 		sameID := func(a, b string) bool { return filepath.Base(a) == filepath.Base(b) }
 		if !slices.EqualFunc(objects, receipts, sameID) {
 			return fmt.Errorf("got %v for %v", receipts, objects)

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -55,13 +54,19 @@ func await(t *testing.T, what string, done <-chan struct{}) {
 	}
 }
 
-func flipByte(path string) error {
-	content, err := os.ReadFile(path)
+// flipByte replaces an object with one that differs in one bit.
+func (s *store) flipByte(key string) error {
+	body, err := s.open(s.t.Context(), key)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	content, err := io.ReadAll(body)
 	if err != nil {
 		return err
 	}
 	content[len(content)/2] ^= 1
-	return os.WriteFile(path, content, 0o600)
+	return s.put(key, content)
 }
 
 // executeAndFlip returns a fault that changes an uploaded object and reports the checksum of the original.
@@ -69,7 +74,7 @@ func (s *store) executeAndFlip(t *testing.T) fault {
 	return func(w http.ResponseWriter, r *http.Request, store http.Handler) {
 		response := httptest.NewRecorder()
 		store.ServeHTTP(response, r)
-		if err := flipByte(filepath.Dir(s.dir) + r.URL.Path); err != nil {
+		if err := s.flipByte(strings.TrimPrefix(r.URL.Path, "/"+bucket+"/")); err != nil {
 			t.Error(err)
 		}
 		w.Header().Set("ETag", response.Header().Get("ETag"))
@@ -236,14 +241,14 @@ func TestFlippedByteIsNeverServed(t *testing.T) {
 	c := newFaultyCluster(t).start()
 	s := c.write(1, appendBytes)[0]
 	c.waitArchived(0)
-	objects, _ := c.store.files("objects/*")
-	must(t, flipByte(objects[0]))
+	objects, _ := c.store.objects("objects/*")
+	must(t, c.store.flipByte(objects[0]))
 	c.expectUnreadable(s, "TIER_DAMAGED", c.Nodes...)
 	if out, err := c.run("tier verify"); err == nil || !strings.Contains(out, filepath.Base(objects[0])) {
 		t.Fatalf("got %s, %v, want a failure that names the object", out, err)
 	}
 	c.expect("doctor", "damaged or missing objects")
-	must(t, flipByte(objects[0]))
+	must(t, c.store.flipByte(objects[0]))
 	c.checkIntact(0)
 }
 

@@ -57,6 +57,7 @@ func TestLongHistory(t *testing.T) {
 		c.logCatchUp(fourth, large)
 		c.checkCatchUpOverALink(large)
 		t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
+		// Nine tenths of the join are the transfer of a snapshot. Other load on the machine can fail this check.
 		if joined >= fullCopy/10 {
 			t.Error("the join took a tenth of the time of a full copy, or more")
 		}

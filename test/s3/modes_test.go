@@ -28,8 +28,8 @@ func TestLeaderIsKilledWhileTheTierTurnsOff(t *testing.T) {
 	c.expect("tier status", "off; to archive data again")
 	harness.Eventually(t, within, "the bucket is empty", func() error {
 		for _, pattern := range []string{"objects/*", "receipts/*-*", "receipts/leaders/*", "marker-*"} {
-			if paths, _ := c.store.files(pattern); len(paths) > 0 {
-				return fmt.Errorf("got %v", paths)
+			if keys, _ := c.store.objects(pattern); len(keys) > 0 {
+				return fmt.Errorf("got %v", keys)
 			}
 		}
 		return nil
@@ -60,7 +60,7 @@ func TestTierMovesToAnotherServerAfterAFailedCopy(t *testing.T) {
 	if out, err := c.copyTo(target); err == nil || !strings.Contains(out, "the target has changed the content") {
 		t.Fatalf("got %s, %v, want a failure because of the changed object", out, err)
 	}
-	if markers, _ := target.files("marker-*"); len(markers) > 0 {
+	if markers, _ := target.objects("marker-*"); len(markers) > 0 {
 		t.Fatalf("the incomplete copy has the markers %v", markers)
 	}
 	for _, want := range []string{"copied", "copied 0 objects"} { // The first run replaces the changed object.

@@ -20,11 +20,11 @@ type downloader func(ctx context.Context, name string) (int64, error)
 // throughput downloads all objects and returns the bytes per second.
 func (s *store) throughput(t *testing.T, download downloader) float64 {
 	t.Helper()
-	paths, size := s.files("objects/*")
+	keys, size := s.objects("objects/*")
 	var received atomic.Int64
 	began := time.Now()
-	must(t, each(paths, func(path string) error {
-		n, err := download(t.Context(), strings.TrimPrefix(path, s.dir+"/"))
+	must(t, each(keys, func(key string) error {
+		n, err := download(t.Context(), key)
 		received.Add(n)
 		return err
 	}))
@@ -54,7 +54,8 @@ func discard(body io.ReadCloser, err error) (int64, error) {
 }
 
 // startRelay starts a server that only receives whole objects, computes their checksums, and sends them on.
-// A node has to do more, so the relay shows which throughput the machine permits.
+// A node has to do more, so the relay shows which throughput the machine permits. The CPU limits both, because they
+// share it with the store and the readers, and the data crosses two connections instead of one.
 func (s *store) startRelay(t *testing.T) downloader {
 	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := s.open(r.Context(), strings.TrimPrefix(r.URL.Path, "/"))
