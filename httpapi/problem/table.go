@@ -109,7 +109,7 @@ var (
 		What:   "this node has reached its limit for the memory of requests, and the body of this request arrived most slowly",
 		Remedy: unwritten + "try again shortly, or use another node", Guide: "limits.md#memory"})
 	Busy = perClient.add(Kind{Status: 503, Reason: "BUSY", Fixed: "20 s without progress",
-		What:   "the request has waited too long for its turn at the processors, the log or the tier",
+		What:   "the request has waited too long for the processors, the log or the tier",
 		Remedy: "try again shortly, or use another node", Guide: "limits.md#one-rule-for-all-clients"})
 	ResponseMemory = limits.add(Kind{Status: 503, Reason: "TOO_MUCH_OUTGOING",
 		Setting: "limits.max_outgoing_bytes", Metric: "mainstem_outgoing_bytes", Shared: vitals.ResponseMemory,

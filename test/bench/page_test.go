@@ -31,7 +31,7 @@ Each section therefore says when and where it was measured. Do not compare figur
 processors and its disk with the client. A cluster runs all its nodes on this machine, without the
 delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless a section says otherwise.
 
-- The servers of a load run in turn, and each round reverses their order. Each run starts a new
+- The servers of a load run one after the other, and each round reverses their order. Each run starts a new
   server without data. A result is the median of the rounds.
 - Most runs take %v, after a warm-up of 1s. That is too short for compactions of old data.
 - Messages are JSON with 256 bytes of varied words, unless the load says something else.

@@ -40,7 +40,7 @@ hides no cost. The CPU time is for one append.
 
 - **Plain:** no credential and no TLS. Each writer has one stream.
 - **A key:** each request has an API key that is limited to one folder.
-- **A quota and changing streams:** this folder has a quota. Each writer uses 16 streams in turn on its connection.
+- **A quota and changing streams:** this folder has a quota. Each writer alternates between 16 streams on its connection.
 - **TLS** ends in the node. Behind **a proxy**, it ends in HAProxy, whose CPU time is included.
 - **Batched appends:** %d writers share each request to [´/v1/appends´](http-api.md#append-to-many-streams), as in the packages.
   These appends also have a producer and a ticket.`
