@@ -177,7 +177,7 @@ async def create_backend_stream(chat: Chat, name: str, *, is_of_chat: bool) -> S
     log = await connection.request(Request("HEAD", connection.path_of(chat.log_name)))
     ttl = int(log.headers.get("Stream-TTL", _times.FOREVER_SECONDS))
     if "backend-streams" not in log.headers.get("Stream-Extensions", ""):
-        _warn_of_readable_state("Upgrade the nodes.")
+        warn_of_old_nodes()
     if is_of_chat:
         await chat.change(_let_readers_renew)
     seconds = lifetime_of(ttl) if is_of_chat else min(ttl, _times.JOURNAL_SECONDS)
@@ -185,6 +185,10 @@ async def create_backend_stream(chat: Chat, name: str, *, is_of_chat: bool) -> S
     return await chat.mainstem.create(
         name, ttl_seconds=seconds, labels={FILE_LABEL: "application/json"}, headers=NO_RULES
     )
+
+
+def warn_of_old_nodes() -> None:
+    _warn_of_readable_state("Upgrade the nodes.")
 
 
 def warn_of_refusal() -> None:
