@@ -43,7 +43,7 @@ while [ -z "$leader" ]; do
   ready=0
   for n in 1 2 3; do
     if ! kill -0 "${pids[n]}" 2>/dev/null; then
-      fail "Node n$n cannot start. The end of $dir/n$n.log:"$'\n'"$(tail -n 5 "$dir/n$n.log")"
+      fail "Node n$n cannot start. The end of $dir/n$n.log:"$'\n'"$(tail -n 5 "$dir/n$n.log")"$'\n'"For other ports, set CLUSTER_PORTS."
     fi
     if curl -fs -m 2 -o /dev/null "$(url $n)/readyz" && status $n | grep -q '"failure_tolerance": *1'; then
       ((++ready))
@@ -59,7 +59,7 @@ echo
 for n in 1 2 3; do echo "  n$n  $(url $n)  process ${pids[n]}  log $dir/n$n.log"; done
 cat <<END
 
-The web console is at $(url 1)/ui/. The admin token is in $dir/n1/admin-token.
+The web console is at $(url $((leader % 3 + 1)))/ui/. The admin token is in $dir/n1/admin-token.
 
 In a second terminal in this directory, show the status, create a stream and follow it:
 
