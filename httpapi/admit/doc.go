@@ -19,9 +19,8 @@
 //	client.go    what counts as one client
 //	describe.go  the limits for operators and for the clients themselves
 //
-// The rule keeps the requests of others from failing, but a flood still slows them down. In `make soak-attack`, on two
-// cores and beside other tests, one user floods a node on 500 connections in 24 phases. No request of a second user
-// fails. Its p99 latency is below 500 ms in 17 phases, and 2.1 s in the worst one.
+// The rule keeps the requests of others from failing, but a flood still slows them down. `make soak-attack`
+// measures by how much.
 //
 // docs/design/http.md has the reasons.
 package admit

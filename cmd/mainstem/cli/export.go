@@ -18,7 +18,7 @@ import (
 	"mainstem/internal/durable"
 )
 
-const exportFormatHelp = `The format is version 1 of durable-streams-server:
+const exportFormatHelp = `The format is version 1 of durable-streams-server, so you can also move back:
 
     {"format_version":1, "exported_at":"…", "server_version":"…", "streams":[
       {"name":"events/clicks",
