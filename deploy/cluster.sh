@@ -43,7 +43,7 @@ while [ -z "$leader" ]; do
   ready=0
   for n in 1 2 3; do
     if ! kill -0 "${pids[n]}" 2>/dev/null; then
-      fail "Node n$n cannot start. The end of $dir/n$n.log:"$'\n'"$(tail -n 5 "$dir/n$n.log")"$'\n'"For other ports, set CLUSTER_PORTS."
+      fail "Node n$n cannot start. The end of $dir/n$n.log:"$'\n'"$(tail -n 5 "$dir/n$n.log")"$'\n'"If a port is in use, set CLUSTER_PORTS."
     fi
     if curl -fs -m 2 -o /dev/null "$(url $n)/readyz" && status $n | grep -q '"failure_tolerance": *1'; then
       ((++ready))
