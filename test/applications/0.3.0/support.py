@@ -15,7 +15,8 @@ from scenario import check, node_comes_to_rest, until
 
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
-mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"])
+# By default, a question gets status 503 after five seconds. A busy machine needs longer for 48 questions at once.
+mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=300)
 chats = Chats(mainstem)
 app = FastAPI()
 TEAMS = {"ada": "red", "bob": "blue"}
@@ -92,7 +93,8 @@ async def scenario() -> None:
     await until(lambda: len(shown) == len(tabs))
     check("48 idle tabs of a team do not poll", await node_comes_to_rest(), True)
 
-    await asyncio.gather(*(send("ada", id=id) for id in ids))
+    answers = await asyncio.gather(*(send("ada", id=id) for id in ids))
+    check("each question gets an answer", answers, ["I have read nothing."] * len(ids))
     await until(lambda: all(len(shown["ada", id]) > 2 for id in ids))
     want = [[id, "Sum this up.", "I have read nothing."] for id in ids]
     check("each tab gets the answer in its chat", [shown["ada", id] for id in ids], want)
