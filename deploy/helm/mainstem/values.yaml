@@ -30,7 +30,7 @@ commonLabels: {}
 
 image:
   # -- Image without tag. Build and push it first: see docs/releases.md. `make release` sets it in the packaged chart.
-  # @schema {"minLength": 1}
+  # @schema {"pattern": "^[^/]"}
   repository: localhost/mainstem
   # -- Tag of the image. The default is the appVersion of the chart.
   tag: ""
