@@ -137,7 +137,7 @@ func (p page) updateHeadlines(readme string) string {
 			continue
 		}
 		v := rowNamed(h.row).values[h.value]
-		cells := []string{h.load, number(own.median(v), v.unit), ""}
+		cells := []string{h.load, number(own.median(v), v.unit), "not measured"}
 		if hasRival {
 			cells[2] = h.rival + ": " + number(rival.median(v), v.unit)
 		}
