@@ -181,14 +181,14 @@ func TestAllEnvelopesOfABatchGetItsError(t *testing.T) {
 // batch.
 func TestClientsThatReturnSoonShareBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const clients, turns = 16, 50
+		const clients, rounds = 16, 50
 		s := &slowSender{took: 2 * time.Millisecond, max: 2}
 		b := newBatching(1<<20, s)
 		var running sync.WaitGroup
 		for c := range clients {
 			random := rand.New(rand.NewPCG(1, uint64(c)))
 			running.Go(func() {
-				for i := range turns {
+				for i := range rounds {
 					// Nanoseconds prevent equal times, at which the scheduler would decide the order.
 					time.Sleep(time.Duration(50_000 + random.IntN(250_000)))
 					if err := b.do(t, fmt.Sprintf("%02d-%02d", c, i)); err != nil {
@@ -198,8 +198,8 @@ func TestClientsThatReturnSoonShareBatches(t *testing.T) {
 			})
 		}
 		running.Wait()
-		if got := len(s.batches); got > turns+turns/5 {
-			t.Fatalf("%d batches for %d commands of each of %d clients", got, turns, clients)
+		if got := len(s.batches); got > rounds+rounds/5 {
+			t.Fatalf("%d batches for %d commands of each of %d clients", got, rounds, clients)
 		}
 	})
 }

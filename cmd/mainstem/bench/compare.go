@@ -16,7 +16,7 @@ type Comparison struct {
 	OK     bool               `json:"ok"`     // All runs are OK.
 }
 
-// Compare runs a scenario for two servers in turn. It calls each for each result.
+// Compare runs a scenario for two servers, and alternates between them. It calls each for each result.
 func Compare(ctx context.Context, a, b Config, rounds int, each func(*Result)) (*Comparison, error) {
 	c := &Comparison{OK: true}
 	for round := range rounds {

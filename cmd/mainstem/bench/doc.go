@@ -1,7 +1,7 @@
 // Package bench measures servers that implement the Durable Streams protocol.
 //
 //	Run ──▶ scenario ──▶ writers and readers ──▶ client (one HTTP/1.1 connection)
-//	Compare ──▶ Run for two servers in turn ──▶ ratios of the medians
+//	Compare ──▶ Run for two alternating servers ──▶ ratios of the medians
 //
 // Each run reads the messages back. Its result is invalid if the server has lost, duplicated,
 // reordered or rejected messages, so that a server cannot look fast by losing data. Each message contains

@@ -35,7 +35,7 @@ func (l *liveTrial) startWriters() *writers {
 	return w
 }
 
-// write sends messages to the streams of a writer in turn. The first one is due at next.
+// write sends each message of a writer to its next stream. The first one is due at next.
 func (w *writers) write(writer int, next time.Time, interval time.Duration) {
 	l, own := w.trial, w.sequences[writer]
 	c, b := l.client(writer), l.format.body(l.Batch)

@@ -30,7 +30,7 @@ function observed(options: Partial<ConnectionOptions> = {}, send = fetch) {
     const open = () => mainstem.writer(name, { leaseSeconds: 600 })
     const recording = new Recording<unknown>(mainstem, { key: name, open, storedOnly, stopMessage: "stopped" })
     await recording.opened
-    // Each message arrives in its own turn of the event loop, as a token does.
+    // Each message arrives in its own pass of the event loop, as a token does.
     const add = async (...messages: unknown[]) => {
       for (const message of messages) await recording.add(message).then(() => nextTurn())
     }

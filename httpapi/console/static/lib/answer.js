@@ -31,10 +31,10 @@ function oldControl(record) {
 }
 
 /**
- * Turn is a question or an answer. It reads the events of the AI SDK, AG-UI and TanStack AI, also as the text of SSE.
+ * ChatMessage is a question or an answer. It reads the events of the AI SDK, AG-UI and TanStack AI, also as the text of SSE.
  * Of other events, it takes the text that the view Text shows.
  */
-export class Turn {
+export class ChatMessage {
   /** @type {Part[]} */ parts = []
   /** @type {string | undefined} "waiting", or how the answer has ended */ outcome
   /** @type {unknown} */ id

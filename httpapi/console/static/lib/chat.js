@@ -1,6 +1,6 @@
 // @ts-check
 // Reads a chat or a single answer, and changes nothing. docs/chat-format.md describes the streams.
-import { listOf, Turn } from "./answer.js"
+import { ChatMessage, listOf } from "./answer.js"
 import { getStreams, request, streamPath } from "./api.js"
 import { parse, split } from "./messages.js"
 
@@ -27,30 +27,30 @@ class Run {
   size = 0
   hasEnded = false
 
-  /** @param {string} name @param {Turn} turn */
-  constructor(name, turn) {
-    this.name = turn.stream = name
-    this.turn = turn
+  /** @param {string} name @param {ChatMessage} message */
+  constructor(name, message) {
+    this.name = message.stream = name
+    this.message = message
   }
 
   /** update returns the stream, unless it is missing or has ended before. @param {AbortSignal} signal */
   async update(signal) {
     if (this.hasEnded) return
-    const { name, turn } = this, stream = await findStream(name, signal)
+    const { name, message } = this, stream = await findStream(name, signal)
     for (let isEnd = !stream || stream.next_offset === this.offset; !isEnd;) {
       const skips = this.size > ANSWER_BYTES_MAX // The last messages have the end.
       const page = await read(name, skips ? { before: "now", limit: 10 } : { offset: this.offset ?? "-1" }, signal)
-      for (const text of page.texts) turn.add(parse(text))
-      turn.isCut ||= skips
+      for (const text of page.texts) message.add(parse(text))
+      message.isCut ||= skips
       this.size += page.size
       this.offset = page.offset
       isEnd = skips || page.isEnd
     }
-    turn.attempt = stream?.labels?.attempt
-    if (stream?.closed) turn.close(stream)
-    if (!stream) turn.outcome ??= "missing"
+    message.attempt = stream?.labels?.attempt
+    if (stream?.closed) message.close(stream)
+    if (!stream) message.outcome ??= "missing"
     this.hasEnded = !stream || Boolean(stream.closed)
-    turn.isRunning = !this.hasEnded
+    message.isRunning = !this.hasEnded
     return stream
   }
 }
@@ -105,7 +105,7 @@ class Log {
 
 /** Conversation has the last questions of a stream with their answers, or the answer that the stream is. */
 export class Conversation {
-  /** @type {Turn[]} */ turns = []
+  /** @type {ChatMessage[]} */ messages = []
   /** @type {Run[]} */ runs = []
   hasOlder = false
   hasBranches = false
@@ -126,7 +126,7 @@ export class Conversation {
     this.hasOlder = Boolean(page && kind !== "log" && page.index + page.texts.length > entries.length)
     if (kind === "log" && last?.type === "state") await this.#loadLog(last.state ?? {}, questions)
     else if (kind === "messages" && last?.message && (last.turn || last.replyTo)) await this.#loadOldMessages(entries)
-    else if (kind === "answers" && typeof last === "string") for (const id of entries) this.turns.push(this.#follow(id))
+    else if (kind === "answers" && typeof last === "string") for (const id of entries) this.messages.push(this.#follow(id))
     else if (!await this.#loadAnswer(stream)) return false
     await this.update()
     return true
@@ -137,19 +137,19 @@ export class Conversation {
   }
 
   /** @param {unknown} id */
-  #follow(id, turn = new Turn()) {
-    this.runs.push(new Run(runName(this.name, id), turn))
-    return turn
+  #follow(id, message = new ChatMessage()) {
+    this.runs.push(new Run(runName(this.name, id), message))
+    return message
   }
 
   /** #loadAnswer looks at the last messages first, so that it does not read other streams whole. @param {Entry} stream */
   async #loadAnswer(stream) {
-    const probe = new Turn(), { texts } = await read(this.name, { before: "now", limit: 20 }, this.signal)
+    const probe = new ChatMessage(), { texts } = await read(this.name, { before: "now", limit: 20 }, this.signal)
     for (const text of texts.slice(-100)) probe.add(parse(text))
     const isLikely = stream.lease_seconds || stream.close_reason === "lease_expired" || /(^|\/)answers\//.test(this.name)
     if (!probe.isRecognised && !(isLikely && (probe.parts.length || probe.outcome))) return false
-    const turn = new Turn()
-    Object.assign(this, { isChat: false, hasOlder: false, turns: [turn], runs: [new Run(this.name, turn)] })
+    const message = new ChatMessage()
+    Object.assign(this, { isChat: false, hasOlder: false, messages: [message], runs: [new Run(this.name, message)] })
     return true
   }
 
@@ -167,15 +167,15 @@ export class Conversation {
     }
     this.hasOlder = number !== undefined && !this.isDamaged
     this.hasBranches = state.branches !== undefined
-    this.turns = build(steps.reverse())
-    const last = this.turns.at(-1)
+    this.messages = build(steps.reverse())
+    const last = this.messages.at(-1)
     if (state.run?.entry !== undefined && last) this.#follow(state.run.id, last)
-    else if (state.run?.unrecorded) this.turns.push(this.#follow(state.run.id))
+    else if (state.run?.unrecorded) this.messages.push(this.#follow(state.run.id))
     for (const waiting of listOf(state.waiting).slice(0, 100)) {
-      this.turns.push(Object.assign(new Turn((await log.get(waiting?.entry))?.message ?? null), { outcome: "waiting" }))
+      this.messages.push(Object.assign(new ChatMessage((await log.get(waiting?.entry))?.message ?? null), { outcome: "waiting" }))
     }
     const deleted = new Set(listOf((await log.get(state.deleted))?.ids))
-    this.turns = this.turns.filter((turn) => !deleted.has(turn.id))
+    this.messages = this.messages.filter((message) => !deleted.has(message.id))
   }
 
   /** The history of 0ad1fcd lacks the ends of the answers. Their streams have them for a day. @param {any[]} entries */
@@ -189,32 +189,33 @@ export class Conversation {
       starts.splice(at, 0, entry)
     }
     for (const { turn: id, message, replaces } of starts) {
-      const replaced = replaces ? this.turns.findIndex((turn) => turn.id === message?.id) : -1
-      if (replaced >= 0) this.turns.length = replaced
+      const replaced = replaces ? this.messages.findIndex((one) => one.id === message?.id) : -1
+      if (replaced >= 0) this.messages.length = replaced
       const continues = message?.role === "assistant", reply = replies.get(id)
-      if (!continues) this.turns.push(new Turn(message ?? null))
-      const answer = new Turn(reply ?? (continues ? message : undefined)), run = new Run(runName(this.name, id), new Turn())
+      if (!continues) this.messages.push(new ChatMessage(message ?? null))
+      const answer = new ChatMessage(reply ?? (continues ? message : undefined))
+      const run = new Run(runName(this.name, id), new ChatMessage())
       answer.startRun()
-      this.turns.push(reply ? answer : this.#follow(id, answer))
+      this.messages.push(reply ? answer : this.#follow(id, answer))
       if (!reply || !await run.update(this.signal)) continue
-      Object.assign(answer, { outcome: run.turn.outcome, reason: run.turn.reason, stream: run.name })
+      Object.assign(answer, { outcome: run.message.outcome, reason: run.message.reason, stream: run.name })
     }
   }
 }
 
 /** build returns the messages of the entries of a branch. @param {any[]} steps */
 function build(steps) {
-  /** @type {Turn[]} */
-  const turns = []
+  /** @type {ChatMessage[]} */
+  const messages = []
   for (const [i, step] of steps.entries()) {
-    let last = turns.at(-1)
+    let last = messages.at(-1)
     if (step.type === "message") {
-      const replaced = (step.replaces || steps[i - 1]?.type === "run") && turns.pop()
+      const replaced = (step.replaces || steps[i - 1]?.type === "run") && messages.pop()
       const ending = replaced && { outcome: replaced.outcome, reason: replaced.reason, attempt: replaced.attempt }
-      turns.push(Object.assign(new Turn(step.message ?? null), ending))
+      messages.push(Object.assign(new ChatMessage(step.message ?? null), ending))
     }
     if (step.type === "run") {
-      if (!step.continues || !last) turns.push((last = new Turn({ id: step.id, role: "assistant" })))
+      if (!step.continues || !last) messages.push((last = new ChatMessage({ id: step.id, role: "assistant" })))
       last.startRun(step.format)
     }
     if (step.type === "results") for (const result of listOf(step.results)) last?.addResult(result)
@@ -222,5 +223,5 @@ function build(steps) {
     for (const event of listOf(step.events)) last.add(event)
     Object.assign(last, { id: step.messageId, attempt: step.attempts, outcome: typeof step.outcome === "string" ? step.outcome : undefined })
   }
-  return turns
+  return messages
 }

@@ -57,32 +57,32 @@ export class ConversationCard {
   }
 
   /** @param {Conversation} conversation */
-  draw({ turns, isChat, hasOlder, hasBranches, isDamaged }) {
+  draw({ messages, isChat, hasOlder, hasBranches, isDamaged }) {
     const { list } = this, below = list.scrollHeight - list.scrollTop, wasAtEnd = below - list.clientHeight < 40
-    const shown = drawable(turns), canLoad = hasOlder && shown.length === turns.length && this.questions < QUESTIONS_MAX
+    const shown = drawable(messages), canLoad = hasOlder && shown.length === messages.length && this.questions < QUESTIONS_MAX
     const notes = [isDamaged && "An earlier entry is missing, invalid or too large.",
-      !canLoad && (hasOlder || shown.length < turns.length) && "Download the stream to see older messages.",
+      !canLoad && (hasOlder || shown.length < messages.length) && "Download the stream to see older messages.",
       hasBranches && "Edits or regenerations have left other branches. This is the current one."]
     refill(this.title, isChat ? "Conversation" : "Answer")
     refill(list, h("div.notes", canLoad && button("Earlier turns", () => (this.questions += PAGE_QUESTIONS)),
       notes.map((note) => note && h("small", note))),
-    shown.length ? shown.map((turn) => drawTurn(turn, isChat)) : empty("No messages", "The chat is empty."))
+    shown.length ? shown.map((message) => drawMessage(message, isChat)) : empty("No messages", "The chat is empty."))
     if (wasAtEnd) list.scrollTop = list.scrollHeight
   }
 }
 
-/** drawable returns the last turns that a browser lays out quickly. @param {import("./answer.js").Turn[]} turns */
-function drawable(turns) {
+/** drawable returns the last messages that a browser lays out quickly. @param {import("./answer.js").ChatMessage[]} messages */
+function drawable(messages) {
   let parts = 0, characters = 0
-  return turns.slice(1 + turns.findLastIndex((turn, i) => {
-    parts += 1 + turn.parts.length
-    for (const part of turn.parts) characters += part.text.length + (part.output?.length ?? 0)
-    return i < turns.length - 1 && (parts > DRAWN_PARTS_MAX || characters > DRAWN_CHARACTERS_MAX)
+  return messages.slice(1 + messages.findLastIndex((message, i) => {
+    parts += 1 + message.parts.length
+    for (const part of message.parts) characters += part.text.length + (part.output?.length ?? 0)
+    return i < messages.length - 1 && (parts > DRAWN_PARTS_MAX || characters > DRAWN_CHARACTERS_MAX)
   }))
 }
 
-/** @param {import("./answer.js").Turn} turn @param {boolean} isChat */
-function drawTurn({ role, parts, outcome, isRunning, reason, isCut, stream, attempt }, isChat) {
+/** @param {import("./answer.js").ChatMessage} message @param {boolean} isChat */
+function drawMessage({ role, parts, outcome, isRunning, reason, isCut, stream, attempt }, isChat) {
   const [ending, tone, cause] = ENDINGS.get(outcome ?? (isRunning ? "running" : "")) ?? []
   return h(role === "user" ? "article.turn.question" : "article.turn",
     isChat && h("h3", userText(role || "unknown")), parts.map(drawPart),

@@ -205,14 +205,14 @@ class Memory:
 
     # The first notes are the newest ones. They have precedence, as for the files of messages.
     async def _files_of(self, notes: list[Json]) -> dict[str, bytes | None]:
-        files, turns = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
+        files, slots = self._turn.chat.files, asyncio.Semaphore(_CONCURRENT_READS)
         room, wanted = files.room().bytes, set()
         for note in notes:
             if (key := file_of(note)) and (room := room - note["size"]) >= 0:
                 wanted.add(key)
 
         async def read(key: str) -> bytes | None:
-            async with turns:
+            async with slots:
                 try:
                     return await self._from_store(files.data_of(key))
                 except DeniedError:
