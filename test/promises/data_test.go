@@ -431,11 +431,19 @@ func (q question) ask(t *testing.T, c *harness.Client) map[string]string {
 		maps.Copy(facts, jsonFields(a.Body))
 		return facts
 	}
-	// A version can divide the data into other responses, so only the whole counts.
+	// A version can divide the data into other responses, and so does a move to the tier. So only the whole counts.
 	all := harness.Content{Next: a.Next(), Closed: a.Closed()}
 	if !a.UpToDate() {
-		if all, err = c.ReadAll(strings.TrimPrefix(q.path, harness.StreamPath("")), a.Next(), nil); err != nil {
+		name := strings.TrimPrefix(q.path, harness.StreamPath(""))
+		if all, err = c.ReadAll(name, a.Next(), nil); err != nil {
 			t.Fatal(err)
+		}
+		tail, err := c.Read(name, all.Next, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, isNumbered := facts["Stream-Next-Index"]; isNumbered {
+			facts["Stream-Next-Index"] = tail.Header.Get("Stream-Next-Index")
 		}
 	}
 	all.Chunks = slices.Insert(all.Chunks, 0, a.Body)
