@@ -13,11 +13,12 @@ shift
 
 root=$PWD copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
-# Some tests take earlier releases from git.
+# Some tests take earlier releases, or the list of files, from git.
 git clone --quiet --shared --no-checkout . "$copy"
 { git ls-files -z --cached --others --exclude-standard; printf 'bin/mainstem\0'; } |
   tar -c --null --ignore-failed-read -T - | tar -x -C "$copy"
 cd "$copy"
+git add --all
 
 changes() { echo "Newer than the tested versions:"; diff "$root/$1" "$1" | sed -n 's/^> */  /p' || true; }
 
