@@ -29,8 +29,15 @@ const (
 	latencyMax = 100 * time.Millisecond
 	// othersPart divides the pool. A client that exceeds its share leaves so much to the others.
 	othersPart = 8
-	// refusalsMax bounds the work of grantBlocks. The other bodies try again after waitTick.
-	refusalsMax = 16
+
+	// Each try for a block compares a body with all growing ones, while no other write can get the lock. The next three
+	// bound this work for hundreds of bodies, such as compressed ones, which all begin at once.
+	//
+	// grantBlocks ends after refusalsMax refusals, or earlier if they would need more than comparisonsMax.
+	refusalsMax    = 16
+	comparisonsMax = 512
+	// The other bodies try again by themselves, but only about so many in each waitTick.
+	retriesPerTick = 100
 )
 
 // All streams of an HTTP/2 connection share one window for unread bytes. If waiting bodies filled it, the others could not arrive.
@@ -104,7 +111,8 @@ func (p *Permit) ClaimBody(ctx context.Context, n int64) (err error) {
 }
 
 func (p *Permit) endGrowth() {
-	if p.body.most == 0 {
+	if p.body.order == 0 { // No other body has counted on it.
+		p.body.most = 0
 		return
 	}
 	pool := p.RequestMemory.pool
@@ -165,12 +173,12 @@ func (p *memoryPool) waitForBlock(ctx context.Context, b *body, keeper Keeper) e
 	if b.memory.claim.units > 0 { // Another body can now be the only one that runs.
 		p.grantBlocks()
 	}
-	err := p.wait(ctx, b.done, blockWaitMax, keeper, func() time.Duration {
+	err := p.wait(ctx, b.done, blockWaitMax, keeper, func() (standstill time.Duration, ticks int) {
 		if !isClosed(b.done) {
 			p.makeRoom(b.target, b.memory.claim, b.most, time.Since(begin))
 			p.tryBlock(b)
 		}
-		return time.Since(p.sentAt)
+		return time.Since(p.sentAt), 1 + len(p.blocked)/retriesPerTick
 	})
 	if err != nil {
 		p.blocked = without(p.blocked, b)
@@ -181,7 +189,8 @@ func (p *memoryPool) waitForBlock(ctx context.Context, b *body, keeper Keeper) e
 
 // grantBlocks ends the waits for blocks that can end.
 func (p *memoryPool) grantBlocks() {
-	for i := 0; i < min(len(p.blocked), refusalsMax); {
+	refusals := min(refusalsMax, 1+comparisonsMax/(1+len(p.growing)))
+	for i := 0; i < min(len(p.blocked), refusals); {
 		if !p.tryBlock(p.blocked[i]) {
 			i++
 		}

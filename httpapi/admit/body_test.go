@@ -131,6 +131,22 @@ func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 	}
 }
 
+// So many bodies try less often for their next block.
+func TestHundredsOfBodiesWithoutALengthAllArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: usualMemory, BodyBytesMax: 10 * mib})
+		flood := sender{bob, mib, fastRate, true}.sendAll(t, l, 400, 1)
+		for !isClosed(flood) && !t.Failed() {
+			for _, other := range []sender{{ann, 2 * mib, fastRate, false}, {ann, 2 * mib, fastRate, true}} {
+				if waited, err := other.send(t.Context(), l); err != nil || waited > time.Second {
+					t.Errorf("%+v has waited %v: %v", other, waited, err)
+				}
+			}
+		}
+		<-flood
+	})
+}
+
 // The slow bodies have announced nearly all memory, but the other one ends before they need it.
 func TestABodyPassesThoseThatEndLater(t *testing.T) {
 	for _, c := range []struct{ slowRate, bytes, rate int64 }{

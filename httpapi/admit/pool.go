@@ -146,12 +146,12 @@ func (p *pool) await(ctx context.Context, who clientKey, total int64, keeper Kee
 	defer p.unpin(w.target)
 	p.enqueue(w)
 	begin := time.Now()
-	advance := func() time.Duration {
+	advance := func() (standstill time.Duration, ticks int) {
 		if w.place != nil && w.target.first() == w {
 			p.makeRoom(w.target, claim{}, total, time.Since(begin))
 		}
 		p.grant()
-		return p.standstill(w.target)
+		return p.standstill(w.target), 1
 	}
 	if err := p.wait(ctx, w.done, waitMax, keeper, advance); err != nil {
 		p.dequeue(w)
@@ -162,9 +162,12 @@ func (p *pool) await(ctx context.Context, who clientKey, total int64, keeper Kee
 }
 
 // wait releases the lock until done is closed. It regularly calls keeper unless that is nil, and advance. advance tries to end
-// the wait, and returns for how long the requests before this one have made no progress.
-func (p *pool) wait(ctx context.Context, done <-chan struct{}, limit time.Duration, keeper Keeper, advance func() time.Duration) error {
-	if advance(); isClosed(done) {
+// the wait. It returns for how long the requests before this one have made no progress, and the ticks until its next call.
+func (p *pool) wait(
+	ctx context.Context, done <-chan struct{}, limit time.Duration, keeper Keeper, advance func() (standstill time.Duration, ticks int),
+) error {
+	_, ticks := advance()
+	if isClosed(done) {
 		return nil
 	}
 	begin, ticker := time.Now(), time.NewTicker(waitTick)
@@ -172,16 +175,7 @@ func (p *pool) wait(ctx context.Context, done <-chan struct{}, limit time.Durati
 	defer func() { p.waits.Observe(time.Since(begin).Seconds()) }()
 	for {
 		p.mu.Unlock()
-		hasLeft := false
-		select {
-		case <-done:
-		case <-ctx.Done():
-		case <-ticker.C:
-			if keeper != nil {
-				keeper.KeepAlive()
-				hasLeft = keeper.HasLeft()
-			}
-		}
+		hasLeft := pause(ctx, done, ticker, ticks, keeper)
 		p.mu.Lock()
 		switch {
 		case isClosed(done):
@@ -191,11 +185,31 @@ func (p *pool) wait(ctx context.Context, done <-chan struct{}, limit time.Durati
 		case hasLeft:
 			return problem.Cancelled
 		}
-		standstill, waited := advance(), time.Since(begin)
+		var standstill time.Duration
+		standstill, ticks = advance()
+		waited := time.Since(begin)
 		if !isClosed(done) && (waited >= limit || min(waited, standstill) >= standstillMax) {
 			return p.full
 		}
 	}
+}
+
+// pause returns after some ticks, or earlier if the wait has ended. It needs no lock.
+func pause(ctx context.Context, done <-chan struct{}, ticker *time.Ticker, ticks int, keeper Keeper) (hasLeft bool) {
+	for ; ticks > 0 && !hasLeft; ticks-- {
+		select {
+		case <-done:
+			return false
+		case <-ctx.Done():
+			return false
+		case <-ticker.C:
+			if keeper != nil {
+				keeper.KeepAlive()
+				hasLeft = keeper.HasLeft()
+			}
+		}
+	}
+	return hasLeft
 }
 
 func isClosed(done <-chan struct{}) bool {
