@@ -228,7 +228,7 @@ test-release: build ##   the files of a release
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises')
 
-newest: build ## run the tests of both packages with the newest versions of the frameworks, in a copy of the checkout
+newest: build ## run the tests of both packages with the newest versions of the frameworks, in a copy of the checkout (up to 45 minutes)
 	@test/newest.sh python; status=$$?; test/newest.sh javascript && exit $$status
 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
@@ -243,7 +243,7 @@ soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
 soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire
 	$(call soak,$(addprefix ./,$(E2E)))
-soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed
+soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
 soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user
 	$(call soak,./test/attack)
@@ -252,7 +252,7 @@ soak-apps: build npm-packages ##   the examples, and the console with a million 
 	$(call soak,./test/apps -skip $(DEPLOYS))
 soak-deploys: build npm-packages ##   runs with deploys, kills and outages (about 35 minutes)
 	$(call soak,./test/apps -run $(DEPLOYS))
-soak-chats: build ##   random chats and long answers
+soak-chats: build ##   random chats and long answers (15 minutes)
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SEEDS=$(or $(SEEDS),1000) "$$node" --test-force-exit sdk/js/test/long-answers.test.ts
 # One of SEEDS stands for much less than one seed of these tests. Each seed of Python costs about five minutes.
@@ -263,13 +263,13 @@ soak-prompts: build ##   the prompts of each framework after each fault (20 minu
 	SOAK_SEEDS=$(call seeds,10) sdk/python/run.sh pytest tests/public/asgi/test_browser_input.py -k random
 soak-transport: build ##   random chats in several tabs (5 minutes)
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
-soak-recovery: ##   the loss of each file of a data directory
+soak-recovery: ##   the loss of each file of a data directory (a minute)
 	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
 soak-memory: build ##   a node with 256 MiB (a little over 10 minutes)
 	$(call soak,./test/bench -run TestANodeWith256MiB)
 soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
 	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(or $(SEEDS),200)
-soak-erases: ##   2,000 erases
+soak-erases: ##   2,000 erases (3 minutes)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
 soak-race: ##   the race detector on what make test-race omits
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
@@ -297,8 +297,9 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 
 # The tests that call harness.Speed.
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
-  ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers
-bench-limits: build npm-packages ## check the limits of speed for failovers, stops, attacks, erases, the tier, a small node and the console (on a quiet machine)
+  ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers \
+  AMemberReturnsFromTheLogAfterTenMinutes
+bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node and the console (on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
