@@ -245,7 +245,7 @@ soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a mill
 	$(call soak,$(addprefix ./,$(E2E)))
 soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
-soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user
+soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 35 minutes)
 	$(call soak,./test/attack)
 DEPLOYS := '^TestRuns'
 soak-apps: build npm-packages ##   the examples, and the console with a million streams
