@@ -131,7 +131,7 @@ func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 	}
 }
 
-// So many bodies try less often for their next block.
+// With this many bodies, each one tries less often for its next block. None may be forgotten.
 func TestHundredsOfBodiesWithoutALengthAllArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: usualMemory, BodyBytesMax: 10 * mib})

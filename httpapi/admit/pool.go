@@ -175,7 +175,7 @@ func (p *pool) wait(
 	defer func() { p.waits.Observe(time.Since(begin).Seconds()) }()
 	for {
 		p.mu.Unlock()
-		hasLeft := pause(ctx, done, ticker, ticks, keeper)
+		hasLeft := awaitTicks(ctx, done, ticker, ticks, keeper)
 		p.mu.Lock()
 		switch {
 		case isClosed(done):
@@ -194,8 +194,8 @@ func (p *pool) wait(
 	}
 }
 
-// pause returns after some ticks, or earlier if the wait has ended. It needs no lock.
-func pause(ctx context.Context, done <-chan struct{}, ticker *time.Ticker, ticks int, keeper Keeper) (hasLeft bool) {
+// awaitTicks returns after some ticks, or earlier if the wait has ended. It needs no lock.
+func awaitTicks(ctx context.Context, done <-chan struct{}, ticker *time.Ticker, ticks int, keeper Keeper) (hasLeft bool) {
 	for ; ticks > 0 && !hasLeft; ticks-- {
 		select {
 		case <-done:

@@ -50,7 +50,7 @@ func runFirstRead(ctx context.Context, t *trial) (*Result, error) {
 	}, err
 }
 
-// interleave appends to one stream after the other, until each has the given number of messages.
+// interleave alternates between the streams, until each has the given number of messages.
 func (t *trial) interleave(ctx context.Context, messages uint64) ([][]*sequence, error) {
 	sequences := t.sequences(min(t.Connections, t.Streams))
 	return sequences, t.forEach(ctx, len(sequences), len(sequences), func(c *client, writer int) error {

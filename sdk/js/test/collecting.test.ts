@@ -1,7 +1,7 @@
 // The messages of a user who gets them directly wait for a tick. Most tests give the ticks themselves.
 import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"
-import { setImmediate as nextTurn } from "node:timers/promises"
+import { setImmediate as nextPass } from "node:timers/promises"
 import { Recording, stopAnswer } from "../src/adapters/recording.ts"
 import type { ConnectionOptions } from "../src/index.ts"
 import { Sharing } from "../src/sharing.ts"
@@ -32,7 +32,7 @@ function observed(options: Partial<ConnectionOptions> = {}, send = fetch) {
     await recording.opened
     // Each message arrives in its own pass of the event loop, as a token does.
     const add = async (...messages: unknown[]) => {
-      for (const message of messages) await recording.add(message).then(() => nextTurn())
+      for (const message of messages) await recording.add(message).then(() => nextPass())
     }
     return { name, recording, add }
   }
