@@ -156,3 +156,24 @@ async def test_does_not_count_the_time_in_which_a_repeated_upload_moves(connect:
         (outcome,) = await asyncio.gather(sending, return_exceptions=True)
     assert attempts == (3 if moves else 2)
     assert outcome.status == 204 if moves else isinstance(outcome, WrongUrlError)
+
+
+async def test_a_repetition_waits_for_retry_after_up_to_a_limit(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked, pauses, pause = ["3", "3600", "soon", "-1"], [], _connection._pause
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if asked:
+            return web.Response(status=429, headers={"Retry-After": asked.pop(0)})
+        return await proxy.forward(request)
+
+    def record(*args: Any) -> float:
+        pauses.append(pause(*args))
+        return 0
+
+    proxy.handle = handle
+    times.change(backoff=0, retry_after_max=10)
+    monkeypatch.setattr(_connection, "_pause", record)
+    await connect(proxy.url).append(name, "a", create=True)
+    assert pauses[:4] == [3, 10, 0, 0]
