@@ -234,21 +234,24 @@ newest: build ## run the tests of both packages with the newest versions of the 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
-SOAKS := $(addprefix soak-,e2e promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
+SOAKS := $(addprefix soak-,e2e steady promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
 soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
 	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
-soak-e2e: build npm-packages ##   a backup of 1 GiB, a snapshot of 2 GiB, a million runs that expire
-	$(call soak,$(addprefix ./,$(E2E)))
+STEADY := '^Test(ExpiredRunsLeaveNothing|ErasesBesideASteadyLoad|AMemberReturnsFromTheLogAfterTenMinutes)$$'
+soak-e2e: build npm-packages ##   the end-to-end tests with a backup of 1 GiB and a snapshot of 2 GiB (about 20 minutes)
+	$(call soak,$(addprefix ./,$(E2E)) -skip $(STEADY))
+soak-steady: build ##   a million runs that expire, erases beside a steady load, and a member that misses ten minutes (about 30 minutes)
+	$(call soak,./test -run $(STEADY))
 soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
 soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 35 minutes)
 	$(call soak,./test/attack)
 DEPLOYS := '^TestRuns'
-soak-apps: build npm-packages ##   the examples, and the console with a million streams
+soak-apps: build npm-packages ##   the examples, and the console with a million streams (about 15 minutes)
 	$(call soak,./test/apps -skip $(DEPLOYS))
 soak-deploys: build npm-packages ##   runs with deploys, kills and outages (about 35 minutes)
 	$(call soak,./test/apps -run $(DEPLOYS))
@@ -274,7 +277,7 @@ soak-erases: ##   2,000 erases (3 minutes)
 soak-race: ##   the race detector on what make test-race omits
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT))")
-soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space
+soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (about 20 minutes)
 	$(call soak,./test/s3 -parallel 8)
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs (about 20 minutes)
