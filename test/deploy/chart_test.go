@@ -252,6 +252,19 @@ func TestNodesAuthenticateByDefault(t *testing.T) {
 	}
 }
 
+// The network of TestRelease enforces no policy.
+func TestNetworkPolicyOpensEachPortOfTheNodes(t *testing.T) {
+	objects := renderByName(t, "networkPolicy: {enabled: true}")
+	rules := fmt.Sprint(objects["NetworkPolicy mainstem"].at("spec", "ingress"))
+	container := objects["StatefulSet mainstem"].at("spec", "template", "spec", "containers").([]any)[0]
+	for _, port := range container.(map[string]any)["ports"].([]any) {
+		port := port.(map[string]any)
+		if want := fmt.Sprintf("port:%v protocol:%v", port["name"], port["protocol"]); !strings.Contains(rules, want) {
+			t.Errorf("got the rules %s, want %q in them", rules, want)
+		}
+	}
+}
+
 func TestAlertsLinkToTheDocsURL(t *testing.T) {
 	rendered := render(t, validValues["runbooks"])
 	if !strings.Contains(rendered, `"https://git.example/docs/runbooks/NoLeader.md"`) ||

@@ -45,10 +45,11 @@ func TestChartAddsReadReplicasWithoutChangingTheVoters(t *testing.T) {
 	}
 	routed := renderByName(t, validValues["read replicas"])
 	for name, want := range map[string]string{
-		"StatefulSet mainstem-read": "name:DS_CLUSTER__READ_REPLICA value:true",
-		"NetworkPolicy mainstem":    "values:[node read-replica]",
-		"Job mainstem-decommission": "--read-replicas --prefix mainstem-read- --to 2",
-		"Ingress mainstem":          "host:read.example.com http:map[paths:[map[backend:map[service:map[name:mainstem-read ",
+		"PodDisruptionBudget mainstem-read": "maxUnavailable:1 ",
+		"StatefulSet mainstem-read":         "name:DS_CLUSTER__READ_REPLICA value:true",
+		"NetworkPolicy mainstem":            "values:[node read-replica]",
+		"Job mainstem-decommission":         "--read-replicas --prefix mainstem-read- --to 2",
+		"Ingress mainstem":                  "host:read.example.com http:map[paths:[map[backend:map[service:map[name:mainstem-read ",
 	} {
 		if got := fmt.Sprint(routed[name]["spec"]); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q in it", name, got, want)

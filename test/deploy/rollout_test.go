@@ -36,13 +36,30 @@ func TestRelease(t *testing.T) {
 	}{
 		{"way back", wayBack}, {"rolling upgrade", rollingUpgrade}, {"upgrade with an unready pod", upgradeWithUnreadyPod},
 		{"TLS between nodes", enablePeerTLS}, {"scale up and down", scaleUpAndDown},
-		{"delete all pods", deleteAllPods}, {"helm test", helmTest},
+		{"delete all pods", deleteAllPods}, {"disruption budget", disruptionBudget}, {"helm test", helmTest},
 	}
 	for _, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, k) }) {
 			return
 		}
 		k.journal.report(t)
+	}
+}
+
+// disruptionBudget asks the controller how many of the three voters a drain may evict at the same time.
+func disruptionBudget(t *testing.T, k *kubelet) {
+	var allowed string
+	k.eventually(readyTimeout, "the budget counts three healthy pods", func() error {
+		out, err := k.kubectl("", "get", "poddisruptionbudget", release, "--output",
+			"jsonpath={.status.currentHealthy} {.status.disruptionsAllowed}")
+		var found bool
+		if allowed, found = strings.CutPrefix(out, "3 "); err != nil || !found {
+			return errors.Join(fmt.Errorf("got %q", out), err)
+		}
+		return nil
+	})
+	if allowed != "1" {
+		t.Errorf("Kubernetes may evict %s voters, want 1", allowed)
 	}
 }
 
