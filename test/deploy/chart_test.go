@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -259,7 +260,8 @@ func TestNetworkPolicyOpensEachPortOfTheNodes(t *testing.T) {
 	container := objects["StatefulSet mainstem"].at("spec", "template", "spec", "containers").([]any)[0]
 	for _, port := range container.(map[string]any)["ports"].([]any) {
 		port := port.(map[string]any)
-		if want := fmt.Sprintf("port:%v protocol:%v", port["name"], port["protocol"]); !strings.Contains(rules, want) {
+		protocol := cmp.Or(port["protocol"], any("TCP"))
+		if want := fmt.Sprintf("port:%v protocol:%v", port["name"], protocol); !strings.Contains(rules, want) {
 			t.Errorf("got the rules %s, want %q in them", rules, want)
 		}
 	}
