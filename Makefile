@@ -275,7 +275,7 @@ soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
 soak-erases: ##   2,000 erases (3 minutes)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
 # docs/design/testing.md explains -cpu 1.
-soak-race: ##   the race detector on what make test-race omits (about 25 minutes)
+soak-race: ##   the race detector on what make test-race omits (about 30 minutes)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -cpu 1 $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT))")
 soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (about 20 minutes)
