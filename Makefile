@@ -248,7 +248,7 @@ soak-steady: build ##   a million runs that expire, erases beside a steady load,
 	$(call soak,./test -run $(STEADY))
 soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
-soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 35 minutes)
+soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 25 minutes)
 	$(call soak,./test/attack)
 DEPLOYS := '^TestRuns'
 soak-apps: build npm-packages ##   the examples, and the console with a million streams (about 15 minutes)
