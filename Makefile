@@ -303,7 +303,7 @@ bench: build ## install other servers, measure, and write docs/benchmarks.md (ab
 LIMITS := FailoverTime RollingRestart ShutdownLeader InstallSnapshot OtherClientsWorkDuringAttacks LongHistory \
   ConsoleUnderLoad ReadersGetTheWillOfAKilledWriter ErasesBesideASteadyLoad ANodeWith256MiBCarries300Answers \
   AMemberReturnsFromTheLogAfterTenMinutes
-bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node and the console (on a quiet machine)
+bench-limits: build npm-packages ## check the limits of speed for failovers, returns, stops, attacks, erases, the tier, a small node and the console (about 70 minutes, on a quiet machine)
 	$(GO) test -count=1 -timeout 90m -v -p 1 ./test ./test/attack ./test/s3 ./test/apps ./test/bench -e2e -speed \
 	  -run "^Test($$(echo $(LIMITS) | tr ' ' '|'))$$" $(FLAGS)
 
