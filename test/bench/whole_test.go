@@ -24,7 +24,6 @@ Each answer has %d tokens. Two things differ, and both cost Mainstem more than R
 
 The p50 of Mainstem comes from the wait for a [shared fsync](guides/capacity.md#lower-the-cost-of-a-token). Its p99 comes from the
 garbage collections of the node, and grows quickly when the processors have less time left.
-With 0.4.0, it was 3.7 times that of Redis in such a load, and 1.65 times in that of the paced answers.
 A single pause of 150 ms delays 1 %% of the tokens, so the p99 of a round can differ by a factor of two or more.`
 
 // fetchHeaders are those that fetch of Node.js adds to a request of the package.
