@@ -214,6 +214,7 @@ test-chaos: build ##   faults of disks, networks and machines, each for a short 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
 test-chart: build ##   the Helm chart with the controllers of Kubernetes
+	@$(TEST) -C test/deploy -timeout 30m -run TestEarlierReleaseBuilds -build-earlier
 	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
 	  -skip TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,24 +13,43 @@ import (
 const (
 	// previousCommit is 0.3.0, which does not know the value holdLevel.
 	previousCommit = "82e47314"
+	previousChart  = "deploy/helm/mainstem"
 	previousTag    = "previous"
 	holdLevel      = "config.cluster.max_feature_level=9"
 )
 
-// wayBack takes a release with a held level to the chart and the image of 0.3.0. With -soak, it tries today's version
-// again, and goes back with helm rollback.
-func wayBack(t *testing.T, k *kubelet) {
+var buildEarlier = flag.Bool("build-earlier", false, "build the release to which TestRelease goes back")
+
+// TestEarlierReleaseBuilds fills the cache for wayBack. The build downloads modules, so make test-chart runs this test
+// before it leaves the real network.
+func TestEarlierReleaseBuilds(t *testing.T) {
+	if !*buildEarlier {
+		t.Skip("run make test-chart")
+	}
+	source, _ := earlierRelease(t)
+	if _, err := os.Stat(filepath.Join(source, previousChart, "Chart.yaml")); err != nil {
+		t.Error(err)
+	}
+}
+
+func earlierRelease(t *testing.T) (source, program string) {
 	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
 		harness.Skip(t, "the source is not in a git repository")
 	}
-	source, program := harness.BuildRelease(t, previousCommit)
+	return harness.BuildRelease(t, previousCommit)
+}
+
+// wayBack takes a release with a held level to the chart and the image of 0.3.0. With -soak, it tries today's version
+// again, and goes back with helm rollback.
+func wayBack(t *testing.T, k *kubelet) {
+	source, program := earlierRelease(t)
 	k.previous.Store(&program)
 	l := startLoad(t, k, "back")
 	steps := []struct {
 		args       []string
 		isPrevious bool
 	}{
-		{[]string{"upgrade", release, filepath.Join(source, "deploy/helm/mainstem"), "--set", "image.tag=" + previousTag}, true},
+		{[]string{"upgrade", release, filepath.Join(source, previousChart), "--set", "image.tag=" + previousTag}, true},
 		{[]string{"upgrade", release, chart, "--set", holdLevel}, false},
 		{[]string{"rollback", release}, true},
 	}
