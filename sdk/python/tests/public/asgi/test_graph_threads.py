@@ -12,7 +12,7 @@ from test_agent_attempts import SUBGRAPH, UNKNOWN, Deploy, Servers, deploy, then
 from test_agents import PAY, RAINS, SEARCH, Page, open_page
 from workers import eventually
 
-from mainstem import parts
+from mainstem import NotFoundError, parts
 
 __all__ = ["deploy", "open_page"]
 
@@ -92,7 +92,10 @@ async def test_graph_begins_again_without_a_usable_thread(
     await stop_in_report(servers, kind if kind is not Plan else lambda: kind(["Oslo"]))
 
     async def is_stored() -> bool:
-        pages = [await servers.page.client.page(stream.name) for stream in await threads_of(servers.page)]
+        try:
+            pages = [await servers.page.client.page(stream.name) for stream in await threads_of(servers.page)]
+        except NotFoundError:  # The server has deleted the thread with the unstorable value after the listing.
+            return False
         return "rains" in str(await servers.stored()) and (not pages or "branch:to:report" in str(pages[0].messages))
 
     await eventually(is_stored)
