@@ -2,9 +2,10 @@
 // observe. Workflow is missing, because it has no streams without a world.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
+import { inspect } from "node:util"
 import { connect, environments } from "./cluster.ts"
 import { type Application, frameworks, isStored, type Model, type Settings } from "./frameworks.ts"
-import { aborted, collect, deferred, failingFetch, slowFetch, timeout, unique, until } from "./support.ts"
+import { aborted, all, collect, deferred, failingFetch, slowFetch, timeout, unique, until } from "./support.ts"
 
 type Framework = keyof typeof frameworks
 type Role = "asker" | "joiner" | "stopper"
@@ -75,6 +76,14 @@ const scenarios = {
 const isDefined = (framework: Framework, scenario: string) =>
   scenario !== "a model that fails" || !/AI SDK|resumable-stream/.test(framework)
 
+/** Returns the streams of an answer with their content. They show whether the writer or the reader has failed. */
+async function streamsOf(prefix: string, id: string) {
+  const mainstem = connect()
+  const entries = (await all(mainstem.list(prefix))).filter(({ name }) => name.includes(id))
+  const contentOf = async (name: string) => (await mainstem.fetch(`${mainstem.url(name)}?offset=-1`)).text()
+  return Promise.all(entries.map(async (entry) => ({ ...entry, content: await contentOf(entry.name) })))
+}
+
 function observe(
   framework: Framework,
   scenario: (stage: Stage) => Promise<unknown>,
@@ -93,7 +102,13 @@ function observe(
     return frameworks[framework](where && connect({ fetch: slowFetch(where.latencyMs) }), settings)
   }
   const stored = () => until("the stored answer", () => !where || isStored(connect(), framework, prefix, id))
-  return scenario({ id, application, stored }).then((result) => ({ result, observed }))
+  return scenario({ id, application, stored }).then(
+    (result) => ({ result, observed }),
+    async (cause: unknown) => {
+      const streams = where ? await streamsOf(where.prefix, id).catch(String) : {}
+      throw new Error(inspect({ prefix, observed, streams }, { depth: 4 }), { cause })
+    },
+  )
 }
 
 for (const [title, scenario] of Object.entries(scenarios)) {
@@ -101,11 +116,11 @@ for (const [title, scenario] of Object.entries(scenarios)) {
     for (const framework of compared.filter((name) => isDefined(name, title))) {
       it(framework, async () => {
         const adapted = Object.values(environments).map((where) => observe(framework, scenario, where))
-        const [want, ...all] = await Promise.all([observe(framework, scenario), ...adapted])
+        const [want, ...others] = await Promise.all([observe(framework, scenario), ...adapted])
         // A callback can follow the end of the response.
         const calls = ({ observed }: typeof want) => observed["application of the asker"]?.length ?? 0
-        await until("the callbacks", () => all.every((got) => calls(got) >= calls(want)))
-        for (const got of all) assert.deepEqual(got, want)
+        await until("the callbacks", () => others.every((got) => calls(got) >= calls(want)))
+        for (const got of others) assert.deepEqual(got, want)
       })
     }
   })
