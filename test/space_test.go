@@ -215,9 +215,7 @@ func TestAnEraseCompletesAfterKills(t *testing.T) {
 
 func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
 	harness.Require(t)
-	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
-		harness.Skip(t, "the source is not in a git repository")
-	}
+	harness.NeedHistory(t)
 	_, earlier := harness.BuildRelease(t, "d9fb790")
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]

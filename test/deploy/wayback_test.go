@@ -33,9 +33,7 @@ func TestEarlierReleaseBuilds(t *testing.T) {
 }
 
 func earlierRelease(t *testing.T) (source, program string) {
-	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
-		harness.Skip(t, "the source is not in a git repository")
-	}
+	harness.NeedHistory(t)
 	return harness.BuildRelease(t, previousCommit)
 }
 

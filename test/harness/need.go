@@ -70,6 +70,14 @@ func NeedRoot(t testing.TB) {
 	}
 }
 
+// NeedHistory skips a test that reads earlier commits, if the source is a copy without them.
+func NeedHistory(t testing.TB) {
+	t.Helper()
+	if _, found := find(t, "./.git"); !found {
+		Skip(t, "the source is not in a git repository")
+	}
+}
+
 // skipReasons has the reasons that Skip has printed.
 var skipReasons sync.Map
 

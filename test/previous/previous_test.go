@@ -73,9 +73,7 @@ func TestPreviousServer(t *testing.T)     { compare(t, build) }
 // compare runs the suites of the calling test.
 func compare(t *testing.T, release func(t *testing.T, commit string) version) {
 	harness.Require(t)
-	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
-		harness.Skip(t, "the source is not in a git repository")
-	}
+	harness.NeedHistory(t)
 	if !harness.Soak() {
 		t.Parallel()
 	}

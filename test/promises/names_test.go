@@ -66,11 +66,6 @@ func (r *release) checkSettings(t *testing.T) {
 	harness.Output(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
 }
 
-func fileExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
 // inspector finds out which names a program has. It uses the program as a user does, so it does not
 // depend on how an alias is implemented.
 type inspector struct {

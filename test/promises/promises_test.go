@@ -69,9 +69,7 @@ func TestPromises(t *testing.T) {
 func requireHistory(t *testing.T) {
 	t.Helper()
 	harness.Require(t)
-	if !fileExists(filepath.Join(harness.Root(t), ".git")) {
-		harness.Skip(t, "the source is not in a git repository")
-	}
+	harness.NeedHistory(t)
 }
 
 // release is a released commit with its source code and its program.
