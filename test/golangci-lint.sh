@@ -5,6 +5,10 @@ set -euo pipefail
 
 version=2.12.2
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/golangci-lint-$version
+# Each checkout has its own cache. A shared one returns findings with the paths of another checkout, whose //nolint
+# comments then apply, or none if it was deleted.
+checkout=$(cd "$(dirname "$0")" && pwd -P | cksum | cut -d' ' -f1)
+export GOLANGCI_LINT_CACHE=${dir%/*}/lint-results/$checkout
 
 if [ "${1:-}" = install ]; then
   [ ! -e "$dir/complete" ] && command -v micromamba >/dev/null || exit 0
