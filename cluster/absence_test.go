@@ -12,6 +12,9 @@ import (
 // Raft waits up to ten seconds between two attempts to reach a member. A member that returns must
 // not wait that long.
 func TestAReturningMemberReceivesEntriesAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		away := c.Follower().ID

@@ -120,6 +120,9 @@ func TestMembersTakeOverAddressesOfEachOther(t *testing.T) {
 }
 
 func TestTheAddressOfAStoppedMemberIsAvailable(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, takeOver := range map[string]func(*movable){
 		"to a member": func(c *movable) { c.move(map[string]string{"n2": "n1"}, "n3") },
 		"to a new node": func(c *movable) {
@@ -160,6 +163,9 @@ func TestTheAddressOfAStoppedMemberIsAvailable(t *testing.T) {
 }
 
 func TestANewNodeCannotAdvertiseTheAddressOfARunningMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, owner := range []string{"n1", "n2", "n3"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newMovable(t)

@@ -66,6 +66,9 @@ func TestNewNodesCreateOneCluster(t *testing.T) {
 }
 
 func TestAdditionalNewNodesJoin(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 2))
@@ -134,6 +137,9 @@ func TestANodeWithJoinAddressesCreatesNoClusterAlone(t *testing.T) {
 }
 
 func TestBootstrapContinuesAfterACrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, pause := range []time.Duration{0, time.Millisecond, 100 * time.Millisecond, 400 * time.Millisecond,
 		time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
@@ -219,6 +225,9 @@ func TestADataDirectoryBelongsToOneNodeID(t *testing.T) {
 }
 
 func TestAVoterWithoutItsDataReturnsAsNonVoter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		o.Config = func(_ string, cfg *cluster.Config) { cfg.StabilizationTime = 30 * time.Second }

@@ -41,6 +41,9 @@ func withSlowNode(t *testing.T) *clustertest.Cluster {
 
 // The node misses few entries, but needs a long time for them.
 func TestANodeIsReadyOnlyWhenItHasCaughtUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	join := func(c *clustertest.Cluster) { c.Start("slow", 1, "n1") }
 	for name, r := range map[string]struct {
 		leave, comeBack func(*clustertest.Cluster)

@@ -12,6 +12,9 @@ import (
 // The test opens 2,000 connections per second to every node and finishes no handshake. Half of the
 // connections begin with TLS. A node that starts in the meantime must reach the others.
 func TestUnfinishedHandshakesDoNotBlockOtherNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, mode := range []peertls.Mode{peertls.Off, peertls.Required} {
 		t.Run(string(mode), func(t *testing.T) {
 			s := newSecured(t)

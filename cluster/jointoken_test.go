@@ -24,6 +24,9 @@ func joinKeys(tokens ...string) peer.JoinKeys {
 }
 
 func TestOnlyNodesWithTheJoinTokenBecomeMembers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, keys := range map[string]peer.JoinKeys{"no token": nil, "another token": joinKeys("b")} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

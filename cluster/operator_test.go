@@ -123,6 +123,9 @@ func TestTransferNamesTheUnreachableTarget(t *testing.T) {
 }
 
 func TestOutagesAreLoggedOncePerMinute(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		var log warnings
 		o := options()
@@ -163,6 +166,9 @@ func TestNodesWithoutBootstrapExpectWarn(t *testing.T) {
 }
 
 func TestAllMembersReportADuplicateNodeID(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		o.Config = func(id string, cfg *cluster.Config) {

@@ -176,6 +176,9 @@ func TestAReadReplicaJoinsOnlyAfterAnUpgrade(t *testing.T) {
 }
 
 func TestAnAbsentReadReplicaDoesNotHoldBackTheFeatureLevel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const next = stream.FeatureLevel + 1
 		o := withLevels(map[string]byte{"n1": next})

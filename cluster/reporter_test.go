@@ -11,6 +11,9 @@ import (
 )
 
 func TestEachChangeOfReachabilityIsLoggedOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		var log warnings
 		o := options()

@@ -65,6 +65,9 @@ func (s *secured) all(mode peertls.Mode) {
 }
 
 func TestARollingRestartEnablesAndDisablesTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	s := newSecured(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, s.options())
@@ -120,6 +123,9 @@ func TestNewNodesCreateAndJoinAClusterWithTLS(t *testing.T) {
 }
 
 func TestANodeWithoutAValidCertificateDoesNotJoin(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, c := range map[string]struct {
 		mode peertls.Mode
 		name string

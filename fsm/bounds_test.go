@@ -257,6 +257,9 @@ func allBounds() map[string]bound {
 }
 
 func TestCommandsStayWithinTheirBounds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { checkBounds(t, newLargeState(t, seed)) })
 	}

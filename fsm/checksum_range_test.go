@@ -71,6 +71,9 @@ func checksumLog(t *testing.T, seed uint64) (logs []*raft.Log, marks []uint64) {
 }
 
 func TestChecksumsDoNotDependOnCommitGrouping(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		logs, marks := checksumLog(t, seed)
 		one := newChecksumNode(t, vfs.NewMem())

@@ -106,6 +106,9 @@ func TestCachedChunksEndWithTheirStream(t *testing.T) {
 // Several readers read several streams repeatedly. All data must be correct, also if the cache is
 // too small.
 func TestChunkCacheIsLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, most := range []int64{-1, 50_000, 250_000, 1 << 30} {
 		n := openNode(t, vfs.NewMem(), fsm.Config{ChunkCacheBytes: most})
 		want := map[stream.Name]string{}

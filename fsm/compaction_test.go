@@ -178,6 +178,9 @@ func TestAFirstReadUsesAReplicaThatIsBehind(t *testing.T) {
 }
 
 func TestCompactionWorksInBoundedSteps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	n.must(createCompacted)
 	changes := make([]string, 1024)
@@ -231,6 +234,9 @@ func TestLimitsCountOnlyWhatCompactionKeeps(t *testing.T) {
 }
 
 func TestHidingARowDoesNotCopyIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	n.must(createCompacted)
 	for key := range 1000 { // Small rows separate the blocks of the index from those of the large rows.
@@ -312,6 +318,9 @@ func (m *compactionModel) readChunk() {
 }
 
 func TestReadersAndReplicasAgreeUnderRandomCompaction(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(10) {
 		m := compactionModel{node: newNode(t), random: rand.New(rand.NewPCG(seed, 0)), want: newStateReader("s"),
 			forks: map[stream.Name]string{}}

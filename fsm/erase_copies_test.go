@@ -166,6 +166,9 @@ func TestManyCopiesAreErasedInStepsThatSurviveARestart(t *testing.T) {
 
 // Each stream writes its own letter, so the test knows the origin of each byte.
 func TestRandomForksReturnNoErasedByteOnAnyReplica(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		random := rand.New(rand.NewPCG(seed, 7))
 		n, erased := newNode(t), ""

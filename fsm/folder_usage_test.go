@@ -30,6 +30,9 @@ func (n *node) folderUsageByDefinition(folder stream.Name) (u stream.Usage) {
 }
 
 func TestUsageOfFoldersFollowsAllChanges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n, g := newNode(t), rand.New(rand.NewPCG(3, 4))
 	names := []stream.Name{"u", "u/a", "u/a/", "u/a/1", "u/a/2", "u/a/x/1", "u/a-b/1", "u/ab/1", "u//1"}
 	folders := []stream.Name{"u", "u/a", "u/a/x", "u/ab", "u/", "u/none"}

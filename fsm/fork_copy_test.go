@@ -89,6 +89,9 @@ func TestALargeSubOffsetNeedsItsBytesInTheCommand(t *testing.T) {
 
 // The log of version 0.1.0 can contain such an entry.
 func TestAnOldEntryWithManyLargeCopiesIsAppliedInParts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const size, count = 1 << 20, 80
 	n := newNodeWithMemory(t)
 	n.must(create("source", strings.Repeat("x", size)))

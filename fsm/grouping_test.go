@@ -36,6 +36,9 @@ func (n *node) view() []string {
 }
 
 func TestBatchingDoesNotChangeResults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(8) {
 		commands, times := script(t, seed, 60)
 
@@ -71,6 +74,9 @@ func TestBatchingDoesNotChangeResults(t *testing.T) {
 // Raft passes different groups of entries on each replica, and the database flushes at different
 // times. The stored bytes must be equal.
 func TestCommitGroupingDoesNotChangeTheDatabase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(8) {
 		commands, times := script(t, seed, 60)
 		logs := []*raft.Log{entry(1, epoch, stream.OpenSession{})} // allocates number 1

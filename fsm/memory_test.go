@@ -15,6 +15,9 @@ import (
 
 // A stream that is not used takes memory only while it is among the most recently used ones.
 func TestMemoryOfIdleStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const streams, anEntry = 20_000, 500
 	for name, test := range map[string]struct{ cached, most int }{
 		"used lately":  {2 * streams, 1000},

@@ -147,6 +147,9 @@ func (f *family) check() {
 
 // A family begins at a released feature level or at the current one, and is upgraded after a third of its changes.
 func TestForksKeepTheirDataThroughCompactionTheTierAndAnUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const steps = 60
 	levels, loaded := []byte{levelBeforeBounds, stream.PositionsFeatureLevel, stream.FeatureLevel}, 0
 	for seed := range uint64(12) {

@@ -224,6 +224,9 @@ func (n *node) erasable(count int) (erases []stream.Command) {
 }
 
 func TestTheMemoryOfAnEraseDoesNotDependOnEarlierErases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	allocated := func(count int) uint64 {
 		n := openLargeNode(t, storage.Config{FS: vfs.NewMem()}, fsm.Config{})
 		erases := n.erasable(count)
@@ -254,6 +257,9 @@ func TestAnEraseDoesNotWakeOtherReaders(t *testing.T) {
 }
 
 func TestErasesShareCompactions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	var jobs atomic.Int64
 	fs := vfs.NewMem()
 	n := openLargeNode(t, storage.Config{FS: fs, CountJob: func(n int) { jobs.Add(int64(max(n, 0))) }},
@@ -289,6 +295,9 @@ func TestARoundChangesNoVisibleKey(t *testing.T) {
 }
 
 func TestStateKeepsTheLastPurges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := openNode(t, vfs.NewMem(), fsm.Config{})
 	for range stream.PurgesMax + 2 {
 		n.must(stream.Purge{})

@@ -18,6 +18,9 @@ import (
 // After a power cut, the database has the state of the last flush. Raft then repeats later entries,
 // and possibly earlier ones. No entry may be lost or applied twice.
 func TestReplayAfterAPowerCutRestoresTheDatabase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	commands, times := script(t, 11, 40)
 	var logs []*raft.Log
 	for i := range commands {

@@ -267,6 +267,9 @@ func (m *positionModel) wantChunk(c stream.Chunk, list []listedAppend, skipped u
 }
 
 func TestPositionsAndPagesAgreeWithAList(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	seen := map[string]int{}
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -334,6 +337,9 @@ func (m *positionModel) compareWithReplica() {
 
 // Messages of very different sizes and bursts of appends must not make a search long.
 func TestASearchReadsFewRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const records = 20_000
 	for name, tt := range map[string]struct {
 		size       func(g *rand.Rand, i int) int

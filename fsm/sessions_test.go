@@ -185,6 +185,9 @@ func TestSessionsAreLimited(t *testing.T) {
 
 // The test uses sequence numbers in any order, and invalid values of AnsweredBelow.
 func TestSessionsSurviveARestart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		g := rand.New(rand.NewPCG(seed, 5))
 		r := newReplica(t)

@@ -81,6 +81,9 @@ func TestAppendWritesNoStreamState(t *testing.T) {
 
 // A machine with empty caches must return the same results as one with filled caches.
 func TestStoredStatesEqualCachedStates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		commands, times := script(t, seed, 60)
 		n, uncached := newNode(t), openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 1})

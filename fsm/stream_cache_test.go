@@ -229,6 +229,9 @@ func TestCacheNeverReturnsReplacedStates(t *testing.T) {
 
 // Data that does not fit into the cache can still be read.
 func TestStreamCacheIsLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const bytes = cacheShards * 20_000
 	r := newReplica(t)
 	r.machine.cache = newStreamCache(r.engine, 100, bytes)

@@ -198,6 +198,9 @@ func (n *node) checkCounts() (pending int) {
 // The same log is applied in groups of different sizes, with small caches, and with restarts. The
 // subscriptions of the first entries have no queue.
 func TestSubscriptionsDoNotDependOnCommitGrouping(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(6) {
 		one, passes := newNode(t), 0
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, 9)), n: one, ids: 5 + 25*int(seed%2)}
@@ -493,6 +496,9 @@ func unrelatedSubscriptions(t testing.TB, count int) (apply func()) {
 // The test compares the number of allocations. It only logs the times, because they depend on the
 // load of the machine.
 func TestSubscriptionsOfOtherStreamsDoNotSlowAppends(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	without, with := unrelatedSubscriptions(t, 0), unrelatedSubscriptions(t, 10_000)
 	for range 50 { // fills caches and pools
 		without()

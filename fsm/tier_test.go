@@ -159,6 +159,9 @@ func (m *tierModel) wantState(objects, archived uint64) {
 }
 
 func TestReadersAndReplicasAgreeUnderRandomArchiving(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	loaded, retries := 0, 0
 	for seed := range uint64(12) {
 		m := newTierModel(t, seed)

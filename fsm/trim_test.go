@@ -118,6 +118,9 @@ func TestTrimKeepsInheritedData(t *testing.T) {
 }
 
 func TestSweepAppliesRetention(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	sweeping(t, func(t *testing.T, l *leader) {
 		byAge, bySize := create("age", ""), create("size", "")
 		byAge.Retention, bySize.Retention = stream.Retention{Age: 10}, stream.Retention{Bytes: 25}
@@ -153,6 +156,9 @@ func TestSweepAppliesRetention(t *testing.T) {
 
 // One large append remains complete and does not cause repeated commands.
 func TestRetentionRemovesCompleteAppends(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	sweeping(t, func(t *testing.T, l *leader) {
 		c := create("s", strings.Repeat("a", 1000))
 		c.Retention.Bytes = 10

@@ -162,6 +162,9 @@ func TestLeftoversOfEarlierLevelsAreCleared(t *testing.T) {
 }
 
 func TestLeftoversOfALargeEntryAreCleared(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	var trims []stream.Command
 	for _, size := range []int{64 << 20, 1} {

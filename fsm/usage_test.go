@@ -125,6 +125,9 @@ func (n *node) recount() (u stream.Usage, deletes []stream.Command) {
 // Commands change the state before and behind the census. One replica commits each entry and restarts after
 // it, and the other one commits all entries together.
 func TestStateOfAnOldDatabaseIsCounted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	g := rand.New(rand.NewPCG(1, 2))
 	logs := []*raft.Log{entryOfLevel(1, stream.BoundsFeatureLevel-1, stream.CountLimits{}, crowd()...)}
 	for i := range uint64(12) {
@@ -174,6 +177,9 @@ func TestStateOfAnOldDatabaseIsCounted(t *testing.T) {
 }
 
 func TestSweepCompletesTheCensusOfAnIdleCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	n.apply(crowd()...)
 	n.applyCounted(stream.OpenSession{})

@@ -132,6 +132,9 @@ func (anonymousAuthenticator) Revision() uint64 { return 0 }
 
 // The client that was inactive for longest is removed first.
 func TestTheNumberOfLimitedClientsIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	now := time.Unix(1_900_000_000, 0)
 	n.now = func() time.Time { return now }

@@ -16,6 +16,9 @@ import (
 )
 
 func TestStreamsOfOtherUsersDoNotAffectAListing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	authenticator, login := loginProvider(t)
 	n := newNode(t)
 	n.apply(true, create("users/4", text, ""), create("users/4/a", text, "x"))

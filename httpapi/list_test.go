@@ -135,6 +135,9 @@ func TestListingContainsOnlyReadableStreams(t *testing.T) {
 
 // Behind a wildcard, streams that the client cannot read are scanned too, so a page may be empty.
 func TestListingScansALimitedNumberOfStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	for i := range 10_005 {
 		n.apply(true, create(stream.Name(fmt.Sprintf("a/%05d", i)), text, ""))
@@ -290,6 +293,9 @@ func TestListingReturnsEachFolderOnce(t *testing.T) {
 }
 
 func TestListingHidesFoldersAndSourcesWithoutPermission(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	commands := []stream.Command{create("hidden/1", "text/plain", "")}
 	for i := range 10_010 { // more than one request reads

@@ -20,6 +20,9 @@ import (
 // With HTTP/2, only the stream of the slow reader ends. The connection stays open for other
 // requests.
 func TestSlowReadersAreDisconnectedOverTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for proto, http2 := range map[string]bool{"HTTP/1.1": false, "HTTP/2.0": true} {
 		t.Run(proto, func(t *testing.T) {
 			n := newNode(t)

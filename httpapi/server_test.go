@@ -291,6 +291,9 @@ func TestTheSizeOfBodiesIsLimited(t *testing.T) {
 // The test sends bodies with and without Content-Length through a real connection and reads them
 // back.
 func TestBodiesOfAllLengthsAreStored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n := newNode(t)
 	web := httptest.NewServer(n.serve(httpapi.Config{}))
 	defer web.Close()

@@ -347,6 +347,9 @@ func testSSEEndsWhenTheStreamIsDeleted(t *testing.T, newNode newNodeFunc) {
 // A text is appended in pieces that end within characters. Each event must be valid UTF-8, and no
 // data may be missing.
 func TestSSEDoesNotSplitCharacters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	withAllEventWriters(t, testSSEDoesNotSplitCharacters)
 }
 

@@ -49,6 +49,9 @@ func TestSubscriptionPermissions(t *testing.T) {
 }
 
 func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const (
 		wide       = `{"type":"webhook","pattern":"**","webhook":{"url":"https://h.example/x"}}`
 		rooms      = `{"type":"webhook","pattern":"room/*","webhook":{"url":"https://h.example/x"}}`

@@ -131,6 +131,9 @@ func TestAHangingLoadOfALargeAppendIsEndedToFreeMemory(t *testing.T) {
 }
 
 func TestAForkWithArchivedBytesMustFitIntoTheLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n, store := newNode(t), &textTier{data: strings.Repeat("x", 32<<20)}
 	store.archive(n, n.apply(true, create("s", text, store.data)))
 	do(n.serve(httpapi.Config{Tier: store}), http.MethodPut, "/v1/stream/f", "body",

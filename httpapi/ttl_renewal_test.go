@@ -193,6 +193,9 @@ func TestFailedRenewalsAreRepeated(t *testing.T) {
 // 20 readers wait for data that never arrives. One TTL is shorter than TTLRenewalInterval and one
 // is longer.
 func TestLiveReadsRenewTheTTL(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	withAllEventWriters(t, testLiveReadsRenewTheTTL)
 }
 

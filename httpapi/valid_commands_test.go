@@ -163,6 +163,9 @@ func (in inputs) subscription(token string) (method, target, body string, header
 // TestRequestsAtTheLimitsMakeValidCommands sends requests with random values at the limits. The
 // node of these tests fails if a command is invalid, and the server then responds with 503.
 func TestRequestsAtTheLimitsMakeValidCommands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	n, s, token, _, _ := newClaimedSubscription(t)
 	in := inputs{rand.New(rand.NewPCG(1, 2))}
 	for range 3000 {

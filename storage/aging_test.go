@@ -45,6 +45,9 @@ func (c *chats) erase(t *testing.T, i int) (incarnation uint64) {
 }
 
 func TestTheNumberOfTablesDoesNotGrowWithTheErases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, victim := range map[string]func(live int) int{
 		"oldest": func(int) int { return 0 },
 		"newest": func(live int) int { return live - 1 },
@@ -129,6 +132,9 @@ func TestSlicesAndRunsFollowTheLastLevel(t *testing.T) {
 }
 
 func TestTheOtherFilesOfPebbleDoNotGrow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	fs := vfs.NewMem()
 	c := chats{Engine: must1[*Engine](t)(Open(testConfig(fs)))}
 	defer func() { c.Close() }()

@@ -36,6 +36,9 @@ func appendAndFlush(t *testing.T, e *Engine, count int, value []byte, incarnatio
 
 // Without tables of their own, these streams need 3.1 bytes, and the number grows with the data.
 func TestTheDataOfBusyStreamsIsRewrittenAtMostOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	fs := &weighingFS{FS: vfs.NewMem()}
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	value := slices.Concat(noise(8<<10), make([]byte, 56<<10)) // The zeros save memory.

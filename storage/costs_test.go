@@ -96,6 +96,9 @@ func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
 // A flush must create tables with few streams each, so that a compaction does not rewrite the data
 // of all streams.
 func TestFlushCreatesTablesWithFewStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	e := openWithMemTables(t, vfs.NewMem(), defaultMemTableBytes)
 	const streams, flushes = 8, 6
 	value, seen := noise(64<<10), map[string]bool{}
@@ -155,6 +158,9 @@ func TestMemTablesAreSmall(t *testing.T) {
 // Large appends to streams that are not busy are written by one flush and by about one compaction, in addition to
 // the Raft log.
 func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	fs := &weighingFS{FS: vfs.NewMem()}
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	const streams, commits, commitsPerFlush = 8, 700, 14

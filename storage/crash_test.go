@@ -81,6 +81,9 @@ func wantHistory(t testing.TB, e *Engine) uint64 {
 // After a power cut, the database has all flushed entries and possibly later ones, without gaps and
 // with matching globals.
 func TestPowerCutLeavesPrefixWithItsGlobals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	points := faultfs.NewCrashPoints()
 	cfg := testConfig(points.FS())
 	cfg.MemTableBytes = memTableBytesMin // results in many automatic flushes
@@ -135,6 +138,9 @@ func TestPersistedChangesOnlyWithFlush(t *testing.T) {
 }
 
 func TestReplaceCrashLeavesOldOrNew(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	points := faultfs.NewCrashPoints()
 	fs := points.FS()
 	source := openTest(t, fs)
@@ -301,6 +307,9 @@ func TestMissingPointerIsCorrupt(t *testing.T) {
 
 // A read of a damaged table returns the correct data or an error that names the file.
 func TestDamagedTableIsNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	fs := vfs.NewMem()
 	e := openTest(t, fs)
 	history(t, e, 1, 60)

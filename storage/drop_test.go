@@ -17,6 +17,9 @@ func drop(t testing.TB, b *Batch, incarnation uint64) {
 
 // The data can be in tables, in memory and in the same batch.
 func TestDropIncarnationRemovesAllItsData(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	sizes := []int{0, 1, 2, singleDeletesMax - 1, singleDeletesMax, singleDeletesMax + 1, 3 * singleDeletesMax}
 	for _, flushed := range sizes {
 		for _, committed := range sizes {

@@ -35,6 +35,9 @@ func filesWithSecretID(t *testing.T, fs vfs.FS, dir string) (found []string) {
 
 // With many tables, the changes of a round are too few for a new MANIFEST.
 func TestAnEraseRemovesItsKeysFromTheManifest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, tables := range []uint64{0, 40, 5 * fillersMax} {
 		for _, restarts := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d tables, restart %v", tables, restarts), func(t *testing.T) {
@@ -98,6 +101,9 @@ func wantNoFillers(t *testing.T, e *Engine) {
 }
 
 func TestPowerCutsWhileTheManifestIsReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	points := faultfs.NewCrashPoints()
 	e := openWithMemTables(t, points.FS(), defaultMemTableBytes)
 	storeSecretBound(t, e)

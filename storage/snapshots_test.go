@@ -204,6 +204,9 @@ func TestCancelRemovesAllFiles(t *testing.T) {
 
 // After a crash at any point, there is one complete snapshot.
 func TestSnapshotCrashLeavesCompleteOnes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	points := faultfs.NewCrashPoints()
 	fs := points.FS()
 	e := openTest(t, fs)

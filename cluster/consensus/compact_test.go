@@ -39,6 +39,9 @@ func TestARequestedSnapshotIsTakenSoon(t *testing.T) {
 // A log with few large entries is truncated because of its size. A member that was away receives
 // the snapshot and the entries after it.
 func TestTheLogIsLimitedByBytes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		stores := map[string]cluster.Stores{}
 		opts := options()

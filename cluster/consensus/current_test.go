@@ -38,6 +38,9 @@ func TestReadsDoNotChangeTheKnownLeader(t *testing.T) {
 }
 
 func TestReadsWorkOnAnIdleCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, event := range map[string]func(t *testing.T, c *clustertest.Cluster){
 		"after the bootstrap": func(*testing.T, *clustertest.Cluster) {},
 		"after an election and its barrier": func(t *testing.T, c *clustertest.Cluster) {

@@ -47,6 +47,9 @@ func (c slowConn) Read(b []byte) (int, error) {
 
 // Raft allows only 5 s for a request.
 func TestAFollowerOnASlowLinkCatchesUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const rate = 1 << 20
 	for name, missed := range map[string][]int{
 		"several large appends": {2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20, 2 << 20},

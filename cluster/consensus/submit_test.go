@@ -61,6 +61,9 @@ func TestBatchLimits(t *testing.T) {
 }
 
 func TestLargeCommandPassesThroughFollower(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		m := c.Follower()

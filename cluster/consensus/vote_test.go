@@ -11,6 +11,9 @@ import (
 
 // A node has voted for itself. After a restart, another node with its address is a candidate in the same term.
 func TestAVoteDoesNotPassToTheNextOwnerOfAnAddress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		stores := map[string]cluster.Stores{
 			"n1": clustertest.NewStores(), "n2": clustertest.NewStores(), "n3": clustertest.NewStores(),

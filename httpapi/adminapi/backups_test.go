@@ -131,6 +131,9 @@ func TestBackupIsRejectedWithAReason(t *testing.T) {
 }
 
 func TestBackupWithATooLargeTableIsRejected(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, b := newBackupNode(t)
 	w := post(b.create, wire.BackupPath+"?base_cluster=c1&base_index=7", strings.Repeat("x", backup.BaseRecordsBytesMax+1))
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "full backup") {

@@ -69,6 +69,9 @@ func wantAllPages(t *testing.T, reached map[string]string, suffix string) {
 }
 
 func TestEachLinkForBrowsersHasATarget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	wantAllPages(t, crawl(t, "/"+contents, func(path string) (string, bool) {
 		w := get("GET", path, "text/html")
 		if !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") {
@@ -79,6 +82,9 @@ func TestEachLinkForBrowsersHasATarget(t *testing.T) {
 }
 
 func TestEachLinkInMarkdownHasATarget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	load := func(path string) (string, bool) {
 		w := get("GET", path, "*/*")
 		if !isPage(path) && !strings.HasPrefix(path, "/llms") {
@@ -139,6 +145,9 @@ func TestTheSidebarShowsEachGroupOnceAboveItsPages(t *testing.T) {
 }
 
 func TestEachLinkOfTheStaticSiteHasATarget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	dir := t.TempDir()
 	if err := WriteSite(dir); err != nil {
 		t.Fatal(err)

@@ -57,6 +57,9 @@ func checkConverted(t *testing.T, path, name string) *storage.Engine {
 
 // Each node has applied another part of the log with the old rules.
 func TestReplicasGetTheOldResultsAndEqualBytes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	sums := map[storage.Sum][]string{}
 	for _, name := range []string{"applied", "unapplied", "wal", "boltdb", "received"} {
 		dir := unpack(t, name)
@@ -108,6 +111,9 @@ func convertOn(disk vfs.FS, dir string) error {
 }
 
 func TestCrashAtEachStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	dir := unpack(t, "wal")
 	before := fingerprint(dir)
@@ -142,6 +148,9 @@ func TestCrashAtEachStep(t *testing.T) {
 }
 
 func TestFullDiskAtEachStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	dir, refusals, interruptions := unpack(t, "wal"), 0, 0
 	before := fingerprint(dir)

@@ -570,6 +570,9 @@ func TestABusyDomainDoesNotDelayOthersIfScansAreSlow(t *testing.T) {
 
 // One append causes a delivery for each of the 1,000 subscriptions of its stream.
 func TestAllSubscriptionsOfAStreamAreDelivered(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const all = 1000
 		b, r := newFakeLog(), newReceiver(finish)

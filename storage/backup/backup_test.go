@@ -16,6 +16,9 @@ import (
 )
 
 func TestChainRestoresDatabaseOfEachBackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	f := newFixture(t)
 	large := strings.Repeat("0123456789abcdef", 4096)
 	for i := range 400 {

@@ -50,6 +50,9 @@ func (s slowStore) Put(ctx context.Context, name string, content []byte) error {
 }
 
 func TestASlowStoreDoesNotEndABackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	f, part := newFixture(t), make([]byte, 256<<10)
 	for range objectBytes/len(part) + 8 {
 		copy(part, rand.Text())

@@ -34,6 +34,9 @@ func diskUsage(t *testing.T, dir string) (bytes int64) {
 // Each deletion of conflicting entries, which happens after a change of leader, starts a new
 // segment.
 func TestDeletedEndsUseLittleSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const segment, rounds = 8 << 20, 100
 	for name, restart := range map[string]bool{"without restarts": false, "with a restart after each": true} {
 		t.Run(name, func(t *testing.T) {

@@ -153,6 +153,9 @@ func (n *node) count(t *testing.T, name, label string) (sum float64) {
 }
 
 func TestPassComparesWholeDatabaseAtLimitedRate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, "a", "b", "c")
 		defer g.close()
@@ -181,6 +184,9 @@ func TestPassComparesWholeDatabaseAtLimitedRate(t *testing.T) {
 }
 
 func TestPassStartsOncePerInterval(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, "a", "b", "c")
 		defer g.close()
@@ -203,6 +209,9 @@ func TestPassStartsOncePerInterval(t *testing.T) {
 }
 
 func TestDamagedNodeIsFoundWithinOnePass(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, damaged := range []int{0, 2} { // the leader, and a follower
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, "a", "b", "c")
@@ -225,6 +234,9 @@ func TestDamagedNodeIsFoundWithinOnePass(t *testing.T) {
 }
 
 func TestDifferenceWithoutMajorityIsCounted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, prepare := range map[string]func(g *group){
 		"two nodes":              func(g *group) { g.nodes = g.nodes[:2] },
 		"the third node is down": func(g *group) { g.nodes[2].down = true },

@@ -152,6 +152,9 @@ func (s *fakeServer) prolong(step string, done float64) {
 }
 
 func TestRunDetectsErrorsOfServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for scenario, set := range map[string]func(*Config){
 		"append":              func(c *Config) { c.Connections, c.Streams = 3, 2 },
 		"batch":               func(c *Config) { c.Connections, c.Streams, c.Batch = 2, 5, 3 },

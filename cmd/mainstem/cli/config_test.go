@@ -80,6 +80,9 @@ func TestUsualSpellingsOfSettings(t *testing.T) {
 }
 
 func TestConfigCheckLoadsTheFilesOfANode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	authority := harness.NewAuthority(t)
 	cert, key := authority.Issue(nil, "127.0.0.1")
 	_, entry, err := auth.NewAPIKey("a", []string{"read"}, []string{"**"})

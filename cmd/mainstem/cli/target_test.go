@@ -47,6 +47,9 @@ func mustRun(t *testing.T, environ []string, line string) string {
 }
 
 func TestAllCommandsSelectAServerInTheSameWay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const dead = "127.0.0.1:1"
 	for _, command := range []string{"stream read x", "list", "export", "cluster status", "subscription list", "health",
 		"doctor", "backup create " + t.TempDir(), "bench append --streams 1 --connections 1"} {

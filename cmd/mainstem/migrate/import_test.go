@@ -8,6 +8,9 @@ import (
 )
 
 func TestImportReadsOneMessageAtATime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const messages, size, readAheadMax = 20_000, 1000, 1 << 20
 	data := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", size)))
 	var file strings.Builder
