@@ -200,6 +200,7 @@ func (p *memoryPool) grantBlocks() {
 // tryBlock gives a body its next block if it may grow.
 func (p *memoryPool) tryBlock(b *body) bool {
 	m, now := b.memory, time.Now()
+	p.comparisons += len(p.growing)
 	if !p.mayGrow(b, now) {
 		return false
 	}

@@ -147,6 +147,10 @@ func TestHundredsOfBodiesWithoutALengthAllArrive(t *testing.T) {
 			}
 		}
 		<-flood
+		// The count is about 3.8 million, and twice that without the bounds.
+		if got := l.requestMemory.comparisons; got > 5_000_000 {
+			t.Errorf("the pool compared %d pairs of bodies under its lock", got)
+		}
 	})
 }
 

@@ -32,6 +32,8 @@ type memoryPool struct {
 	// See body.go.
 	growing []*body // that have their first block
 	blocked []*body // that wait for a block, sorted by their rank
+	// comparisons counts the work of all tries for a block, so that a test can bound it.
+	comparisons int
 }
 
 // Memory is the memory of one request. Only one goroutine at a time uses it.
