@@ -7,6 +7,11 @@ GO      ?= go
 FUZZTIME ?= 5s
 # Further flags for go test, such as -v, -update or -seed=7.
 FLAGS :=
+# A suite's target runs all its tests. TIER=ci runs only those of CI, and TIER=release at least all others.
+TIER :=
+$(if $(filter-out ci release,$(TIER)),$(error TIER is $(TIER); use ci or release, or omit it))
+ONLY_CI := $(filter ci,$(TIER))
+RELEASE_FLAG := $(if $(ONLY_CI),,-release)
 
 # All targets, and the tests that build programs, use the same flags. Each package is then compiled once.
 # make check runs vet.
@@ -14,15 +19,16 @@ BUILD_FLAGS := -trimpath -vet=off
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-.PHONY: help build dev cluster chat docs check test test-all test-tools promises newest chaos soak mutants fuzz
+.PHONY: help help-all build dev cluster chat docs check test test-ci release-check test-tools promises newest chaos soak mutants fuzz
 .PHONY: image release bench bench-limits bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
-help: ## list the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-	@echo
-	@echo "The durations are for two cores, after the first run."
-	@echo ".ci/run runs make test-tools, make test and make test-all. The last two skip each suite whose inputs have passed,"
-	@echo "unless you set RERUN=1. test/suites.txt lists the suites, and each is a target too."
+EVERYDAY := build dev cluster chat test check docs test-tools test-ci release-check clean help-all
+describe = awk -F':.*\#\# ' '/^$(1):.*\#\# /{printf "  make %-20s %s\n", $$1, $$2}' Makefile
+help:
+	@$(foreach target,$(EVERYDAY),$(call describe,$(target));)
+help-all: ## list all targets: single suites, soak tests, benchmarks and releases
+	@$(call describe,[a-z0-9-]+)
+	@echo "Durations are for two cores. TIER=ci limits a suite to the tests that CI runs."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -37,14 +43,14 @@ build: ## build the program bin/mainstem
 dev: build ## run one node on http://127.0.0.1:4437; its data is deleted at the end
 	@exec bin/mainstem dev
 
-cluster: build ## run three nodes on http://127.0.0.1:4437, :4447 and :4457 with data in .data; Ctrl-C stops them
+cluster: build ## run three nodes on ports 4437, 4447 and 4457, with data in .data
 	@exec deploy/cluster.sh
 
-chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a node; installs its npm packages
+chat: build ## run examples/chat on http://127.0.0.1:3000, with a node
 	@examples/setup.sh chat
 	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec env -u DS_URL -u STREAMS_URL npm start --silent
 
-docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.md, the references of the packages, the tables of docs/errors.md and docs/chat-routes.md, the differences in docs/releases.md and the pages of the Helm chart
+docs: ## regenerate the reference pages and the Helm values from the code
 	@for page in command-line configuration errors; do \
 	  $(GO) run ./cmd/mainstem docs $$page > docs/$$page.md.new && mv docs/$$page.md.new docs/$$page.md || exit 1; \
 	done
@@ -57,7 +63,7 @@ docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.m
 
 VULNERABILITIES := https://vuln.go.dev
 .PHONY: check-go check-js check-python
-check: check-go check-js check-python ## check the format and the types of the code, run the linters, and search for known vulnerabilities (two minutes)
+check: check-go check-js check-python ## run the formatters, linters, type checkers and govulncheck
 check-js:
 	sdk/js/check.sh
 check-python:
@@ -82,7 +88,6 @@ suite = $(TEST) -C $(1) $(2) $(FLAGS)
 # The folders of make test-e2e.
 E2E := test test/clients test/fsyncs test/subscriptions
 # Runs some of them at the same time: $(call suites,DIRECTORIES,FLAGS). They share the slots of harness.Parallel.
-# With +, make --dry-run prints their commands, which test/passed.sh needs.
 suites = +$(MAKE) --no-print-directory --keep-going -j $(addprefix suite@,$(subst /,@,$(1))) SUITE_FLAGS='$(2)'
 suite@%:
 	@$(call suite,$(subst @,/,$*),$(SUITE_FLAGS))
@@ -90,34 +95,29 @@ suite@%:
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
-# go test prints its results in the order of the packages. The parts that mostly wait therefore run beside it.
-STARTED := $(shell date +%s)
-.PHONY: basic-packages basic-commands basic-nodes basic-pages basic-inputs
-test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (up to eight minutes, and ten at first)
+.PHONY: quick-go quick-nodes quick-manual
+test: build ## run the quick tests, without root (about four minutes)
 	@test/conformance/setup.sh
-	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
-	@test/each.sh --together basic-packages basic-commands basic-nodes basic-pages basic-inputs
-	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
-basic-packages:
-	@$(PACKAGE_TEST) -short -timeout 20m -skip '^TestInputs' $$($(GO) list ./... | grep -v '/cmd/mainstem$$') $(FLAGS)
-basic-commands:
-	@$(PACKAGE_TEST) -timeout 20m ./cmd/mainstem $(FLAGS)
-basic-nodes:
+	@echo "Testing all packages, a short simulation, the conformance suite, a failover and the README."
+	@test/run.sh quick
+# The other two targets also run the unit tests of their packages.
+quick-go:
+	@$(PACKAGE_TEST) -short -timeout 20m $$($(GO) list ./... | grep -vE '/test(/clients|/manual)?$$') $(FLAGS)
+quick-nodes:
 	@$(call suites,test test/clients,-e2e -short -timeout 20m)
-basic-pages:
-	@$(PACKAGE_TEST) -short -timeout 20m $$(test/pages.sh) $(FLAGS)
+quick-manual:
 	@$(call suite,test/manual,-e2e -short -timeout 20m)
-# This target has no inputs, so it also runs after a change that concerns no suite.
-basic-inputs:
-	@$(TEST) -count=1 -run '^TestInputs' ./test/source
 
-test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
-	@test/tools.sh
+test-tools: ## install what the other suites need; uses apt-get and sudo
+	@test/tools.sh $(TIER)
 
-.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos
-.PHONY: test-manual test-promises test-previous test-chart test-monitor test-release
-test-all: build npm-packages ## run make check and the following suites, which make test omits (most of the time of .ci/run); some need root
-	@test/all.sh
+.PHONY: npm-packages test-go test-source test-e2e test-sim test-race test-apps test-sdk test-python test-python-versions test-s3
+.PHONY: test-attack test-chaos test-manual test-promises test-previous test-chart test-monitor test-release
+test-ci: build npm-packages ## run what CI runs after make test (about 25 minutes)
+	@test/run.sh ci
+
+release-check: build npm-packages ## run the slow suites that CI omits (about an hour)
+	@test/run.sh release
 
 npm-packages:
 	@test/setup.sh
@@ -126,14 +126,19 @@ npm-packages:
 SHARED_TIMEOUT := -timeout 70m
 
 # Runs some tests of a folder, beside other suites: $(call shared,DIRECTORY,FLAGS).
-shared = $(call suite,$(1),-e2e $(SHARED_TIMEOUT) $(2))
+shared = $(call suite,$(1),-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT) $(2))
 
-# A target without a description runs one part of the target above it. The parts have different inputs.
+test-go: ##   all Go unit tests, including the slow ones
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $$($(GO) list ./... | grep -v '/test/sim$$') $(FLAGS)
+
+test-source: ##   that the code compiles for macOS, under another module path, and with each mutant
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) ./test/source ./test/mutants $(RELEASE_FLAG) $(FLAGS)
+
 test-e2e: build npm-packages ##   the program with kills, full disks and other clients
-	@$(call suites,$(E2E),-e2e=rest $(SHARED_TIMEOUT))
+	@$(call suites,$(E2E),-e2e=rest $(RELEASE_FLAG) $(SHARED_TIMEOUT))
 
 test-manual: build npm-packages ##   the commands and names in the manual
-	@$(call suite,test/manual,-e2e=rest $(SHARED_TIMEOUT))
+	@$(call suite,test/manual,-e2e=rest $(RELEASE_FLAG) $(SHARED_TIMEOUT))
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
@@ -143,58 +148,27 @@ RACE := -race -tags pebblegozstd
 # The packages that start goroutines or synchronise them, and the public tests of client and embed.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
-SLOW_RACES = ^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$
-race = CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -timeout 40m -skip "$(SLOW_RACES)" $(1) $(FLAGS)
-test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
-	@$(call race,$(CONCURRENT))
-test-race-cluster test-race-fsm test-race-storage: test-race-%:
-	@$(call race,$(filter ./$*/%,$(CONCURRENT)))
-test-race-other:
-	@$(call race,$(filter-out ./cluster/% ./fsm/% ./storage/%,$(CONCURRENT)))
+CI_RACES := ./cluster/consensus ./fsm ./httpapi ./httpapi/live ./client ./test/public
+test-race: ##   the quick tests of concurrent packages under the race detector; needs a C compiler
+	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(if $(ONLY_CI),$(CI_RACES),$(CONCURRENT)) $(FLAGS)
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@$(call shared,test/apps)
-test-apps-%: build npm-packages
-	@flag=$$(test/apps/part.sh $*) && $(call shared,test/apps,"$$flag")
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
-SDK_TEST = node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
 test-sdk: build ##   the npm package and its adapters against three nodes
-	@$(SDK_TEST)
-test-sdk-%: build
-	@$(SDK_TEST) $*
+	@node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts $(TIER)
 
-test-python: build test-python-versions ##   the Python package against three nodes, and a few tests with the oldest and the newest Python
-	@sdk/python/run.sh pytest -q $(FLAGS)
-test-python-%: build
-	@sdk/python/run.sh pytest -q -p parts --part=$* $(FLAGS)
-test-python-versions: build
+test-python: build ##   the Python package against three nodes
+	@sdk/python/run.sh pytest -q $(if $(TIER),-p tiers --tier=$(TIER)) $(FLAGS)
+test-python-versions: build ##   a few of these tests with the oldest and the newest Python
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
 test-promises: build npm-packages ##   the names, the stored data and whole applications of all releases
-	@$(call suites,test/promises test/applications,-e2e $(SHARED_TIMEOUT))
-test-promises-data: build npm-packages
-	@$(call shared,test/promises,-skip 'JavaScript|Python|OfNames|NextRelease')
-	@$(call shared,test/applications,-run '^TestToday$$/^go$$')
-test-promises-names: build
-	@$(call shared,test/promises,-run 'OfNames|NextRelease')
-test-promises-javascript: build npm-packages
-	@$(call shared,test/promises,-run JavaScript)
-	@$(call shared,test/applications,-run '^TestToday$$/^javascript$$')
-test-promises-python: build npm-packages
-	@$(call shared,test/promises,-run Python)
-	@$(call shared,test/applications,-run '^TestToday$$/^python$$')
-test-promises-controls: build npm-packages
-	@$(call shared,test/applications,-skip '^TestToday$$')
+	@$(call suites,test/promises test/applications,-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT))
 
 test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
 	@$(call shared,test/previous)
-test-previous-server: build npm-packages
-	@$(call shared,test/previous,-skip 'JavaScript|Python|Examples|Manual')
-test-previous-samples: build npm-packages
-	@$(call shared,test/previous,-run 'JavaScript|Python|Manual')
-test-previous-examples: build npm-packages
-	@$(call shared,test/previous,-run Examples)
 
 test-s3: build ##   tiered storage and backups with four S3 servers, which it installs; SERVERS=all also runs the faults with each
 	@test/s3/setup.sh
@@ -209,14 +183,16 @@ test-attack: build ##   attacks by clients with few rights, each for a short tim
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
 test-chaos: build ##   faults of disks, networks and machines, each for a short time
-	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e $(SHARED_TIMEOUT))
+	@$(call shared,test/chaos,$(OWN_MOUNTS))
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
 test-chart: build ##   the Helm chart with the controllers of Kubernetes
+ifndef ONLY_CI
 	@$(TEST) -C test/deploy -timeout 30m -run TestEarlierReleaseBuilds -build-earlier
+endif
 	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
-	  -skip TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
+	  -skip TestMakeRelease $(RELEASE_FLAG) -tools "$$(test/deploy/setup.sh path)")
 
 OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
 test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the compose file and the image
@@ -237,8 +213,8 @@ chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a r
 
 SOAKS := $(addprefix soak-,e2e steady promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
-soak: ## list the long tests; CONTRIBUTING.md says which ones a change needs
-	@echo "Run one of these targets:"; $(MAKE) --no-print-directory help | grep ' make soak-'
+soak: ## list the long tests; docs/design/testing.md says which ones a change needs
+	@echo "Run one of these targets:"; $(call describe,soak-[a-z0-9]+)
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
@@ -276,9 +252,10 @@ soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
 soak-erases: ##   2,000 erases (3 minutes)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
 # docs/design/testing.md explains -cpu 1.
-soak-race: ##   the race detector on what make test-race omits (about 30 minutes)
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -run "$(SLOW_RACES)" $(CONCURRENT)
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -short -cpu 1 $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT))")
+soak-race: ##   all unit tests under the race detector (about 45 minutes)
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -cpu 1 $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT) ./test/sim)")
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -cpu 1 -short ./test/sim
 soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (about 20 minutes)
 	$(call soak,./test/s3 -parallel 8)
 

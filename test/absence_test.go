@@ -28,6 +28,7 @@ const (
 // TestAMemberReturnsFromTheLogAfterTenMinutes stops a voter during 100 paced answers. With -soak, it misses ten minutes, and
 // returns while the answers continue and each fsync takes 10 ms longer. With -speed, it must return within a minute.
 func TestAMemberReturnsFromTheLogAfterTenMinutes(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	c, missed := harness.NewCluster(t, 3), int64(20*absenceAnswers)
 	if harness.Soak() {

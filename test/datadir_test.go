@@ -23,6 +23,7 @@ var (
 )
 
 func TestEachFileOfTheDataDirectoryHasATest(t *testing.T) {
+	harness.ReleaseTier(t)
 	source, err := os.ReadFile("../storage/datadir/dir.go")
 	names := regexp.MustCompile(`string\(d\), "(.*)"\)`).FindAllSubmatch(source, -1)
 	if len(names) == 0 {
@@ -41,6 +42,7 @@ func wantLossTest(t *testing.T, name string) {
 }
 
 func TestEachSmallFileCanBeLost(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	for _, nodes := range []int{1, 3} {
 		a := &tieredCluster{t: t, folder: t.TempDir(), want: map[string]string{}}
@@ -80,6 +82,7 @@ func TestEachSmallFileCanBeLost(t *testing.T) {
 }
 
 func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1)
 	n, plain := c.Nodes[0], harness.Headers("Content-Type", text)
@@ -113,6 +116,7 @@ func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
 }
 
 func TestSingleNodeWithOnlyItsIdentityNamesARemedy(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1)
 	n, away := c.Nodes[0], t.TempDir()

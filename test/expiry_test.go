@@ -70,6 +70,7 @@ func answerOf(bytes int) string {
 }
 
 func TestExpiredRunsLeaveNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	runs, writers, answerBytes := 300, 8, 32<<10
 	args := []string{"--raft-segment-bytes", "1MiB", "--mem-table-bytes", "1MiB"}

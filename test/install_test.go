@@ -44,6 +44,7 @@ var installArgs = []string{"--raft-snapshot-bytes", "32MiB", "--raft-trailing-by
 // limits. Then it repeats this with faults during the transfer of the snapshot: it kills the
 // sender, pauses the sender, or kills the receiver.
 func TestInstallSnapshot(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	size := int64(installBytes)

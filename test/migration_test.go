@@ -19,11 +19,13 @@ import (
 )
 
 func TestMigrationFromMainstem(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	migrateWithKills(t, harness.StartCluster(t, 1).Leader().URL())
 }
 
 func TestMigrationFromTheReferenceServer(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	harness.Need(t, "test/bench/rival/node_modules")
 	addr, log := harness.FreeAddr(t), filepath.Join(t.TempDir(), "log")

@@ -17,6 +17,7 @@ var longElectionTimeouts = []string{"--raft-heartbeat-timeout", "3s", "--raft-el
 // TestNormalOperationLogsNoWarnings checks that no node logs a warning when nodes start, restart,
 // join and stop.
 func TestNormalOperationLogsNoWarnings(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, waitForQuorum)...)
 	if a, err := c.Nodes[0].Client().Create("quiet", harness.Headers("Content-Type", text), "x"); err != nil ||

@@ -11,6 +11,7 @@ import (
 
 // TestReadReplica adds a read replica to a single voter, uses it, and removes it after it has died.
 func TestReadReplica(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	voter := harness.StartCluster(t, 1).Nodes[0]
 	replica := harness.NewNode(t, harness.Dir(t), "read-0")

@@ -112,6 +112,7 @@ func startWithDisks(t *testing.T, nodes int, megabytes int64) (*harness.Cluster,
 
 // The disk has less room than the tables, so neither an erase nor Pebble may rewrite them at once.
 func TestCompactionsOnATightDiskRefuseNoAppend(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	const users = 125
 	cluster, _ := startWithDisks(t, 1, 256)
@@ -144,6 +145,7 @@ func TestCompactionsOnATightDiskRefuseNoAppend(t *testing.T) {
 }
 
 func TestSpaceReturnsBesideASlowWriter(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]
 	storeInTables(t, n.Client(), "heartbeat", "")
@@ -214,6 +216,7 @@ func TestAnEraseCompletesAfterKills(t *testing.T) {
 }
 
 func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Require(t)
 	harness.NeedHistory(t)
 	_, earlier := harness.BuildRelease(t, "d9fb790")
@@ -257,6 +260,7 @@ func interruptErase(t *testing.T, n *harness.Node, secrets []string) bool {
 }
 
 func TestTheCostOfAnEraseAtTenTimesTheSize(t *testing.T) {
+	harness.ReleaseTier(t)
 	if harness.Require(t); !harness.Soak() || runtime.GOOS != "linux" {
 		t.Skip("needs -soak and Linux")
 	}
@@ -317,6 +321,7 @@ func steadyLoad(ctx context.Context, t *testing.T, c *harness.Cluster, users int
 
 // Each refused request fails the test, so also a 507.
 func TestErasesBesideASteadyLoad(t *testing.T) {
+	harness.ReleaseTier(t)
 	if harness.Require(t); !harness.Soak() {
 		t.Skip("needs -soak")
 	}

@@ -131,6 +131,7 @@ func (a *tieredCluster) restore(where string, args ...string) *tieredCluster {
 }
 
 func TestABackupKeepsAndRestoresArchivedData(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, where, other := startArchive(t, 3), t.TempDir(), t.TempDir()
 	a.run("tier", "pause")
 	a.grow() // The base has these records with data, and the earlier ones without.
@@ -185,6 +186,7 @@ func TestABackupKeepsAndRestoresArchivedData(t *testing.T) {
 }
 
 func TestARecoveredClusterKeepsArchivedData(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, where := startArchive(t, 3), t.TempDir()
 	n, plan := a.Nodes[0], filepath.Join(t.TempDir(), "plan.json")
 	mustFail(t, "not a directory", "backup", "create", "--full", "--url", n.URL(), filepath.Join(os.DevNull, "x"))
@@ -212,6 +214,7 @@ func TestARecoveredClusterKeepsArchivedData(t *testing.T) {
 }
 
 func TestTheTierIsTurnedOffAndOnAgain(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, where := startArchive(t, 3), t.TempDir()
 	old := createBackup(t, a.Nodes[0], where)
 	a.run("tier", "off")
@@ -244,6 +247,7 @@ func TestTheTierIsTurnedOffAndOnAgain(t *testing.T) {
 }
 
 func TestTheTierMovesToAnotherBucket(t *testing.T) {
+	harness.ReleaseTier(t)
 	other := t.TempDir()
 	a, where := startArchive(t, 3), t.TempDir()
 	createBackup(t, a.Nodes[0], where)

@@ -29,6 +29,7 @@ func (a *tieredCluster) readFile(name string) []byte {
 }
 
 func TestBackupDeleteKeepsBasesAndOtherFiles(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, where, far := startArchive(t, 1), t.TempDir(), filepath.Join(t.TempDir(), "far")
 	base, child := createBackup(t, a.Nodes[0], where), createBackup(t, a.Nodes[0], where)
 	a.must(os.Rename(filepath.Join(where, child.ID), far+".unmounted"))
@@ -59,6 +60,7 @@ func TestBackupDeleteKeepsBasesAndOtherFiles(t *testing.T) {
 }
 
 func TestATarBackupKeepsItsHoldUntilItIsDeleted(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, file := startArchive(t, 1), filepath.Join(t.TempDir(), "backup.tar")
 	id := createBackup(t, a.Nodes[0], file).ID
 	padded := append(a.readFile(file), make([]byte, 8192)...)
@@ -75,6 +77,7 @@ func TestATarBackupKeepsItsHoldUntilItIsDeleted(t *testing.T) {
 }
 
 func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, other := startArchive(t, 1), t.TempDir()
 	createBackup(t, a.Nodes[0], t.TempDir())
 	for name := range a.want {
@@ -104,6 +107,7 @@ func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
 }
 
 func TestARestoredClusterDoesNotClaimAWrongStore(t *testing.T) {
+	harness.ReleaseTier(t)
 	a, where, wrong := startArchive(t, 1), t.TempDir(), t.TempDir()
 	createBackup(t, a.Nodes[0], where)
 	a.Cluster = harness.NewCluster(t, 1, archiveArgs(wrong)...)

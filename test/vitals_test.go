@@ -19,6 +19,7 @@ import (
 const vitalsTimeout = 30 * time.Second
 
 func TestOperatorsSeeLimits(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	config := filepath.Join(harness.Dir(t), "quota.toml")
 	if err := os.WriteFile(config, []byte("[[streams.quotas]]\nfolders = \"users/*/\"\nmax_streams = 1\n"), 0o600); err != nil {

@@ -1,4 +1,4 @@
-# Tests a tag, builds the release, pushes the image and publishes the files and the packages. See CONTRIBUTING.md.
+# Tests a tag, builds the release, pushes the image and publishes the files and the packages. See docs/design/releasing.md.
 name: release
 
 on:
@@ -9,13 +9,12 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  version:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # a test builds all earlier releases
           persist-credentials: false
       - name: Compare the tag with VERSION and CHANGELOG.md
         run: |
@@ -23,14 +22,10 @@ jobs:
             echo "VERSION or CHANGELOG.md does not match $GITHUB_REF_NAME. Update them, and create the tag again."
             exit 1
           fi
-      - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true, cache: false}
-      - uses: actions/setup-node@v5
-        with: {node-version: "24"}
-      - uses: mamba-org/setup-micromamba@v2 # for make test-tools
-        with: {init-shell: none}
-      - name: Run all tests as root, because they mount disks and create networks
-        run: sudo env "PATH=$PATH" .ci/run
+
+  test:
+    needs: version
+    uses: ./.github/workflows/release-check.yml
 
   release:
     needs: test
@@ -50,7 +45,7 @@ jobs:
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
-          : "${REGISTRY:?set this variable of the repository; see CONTRIBUTING.md}"
+          : "${REGISTRY:?set this variable of the repository; see docs/design/releasing.md}"
           buildah login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_PASSWORD"
       - name: Follow the README with the packaged program
         run: make release && test/tour.sh dist

@@ -1,4 +1,4 @@
-# Checks each pull request, and each push to main, on Linux and macOS. See CONTRIBUTING.md.
+# Runs the first test tier for each pull request and each push to main. See docs/design/testing.md.
 name: test
 
 on:
@@ -14,13 +14,29 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  test:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the tests build the last release
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true, cache: false}
+      - uses: actions/setup-node@v5
+        with: {node-version: "24"}
+      - uses: mamba-org/setup-micromamba@v2 # for make test-tools
+        with: {init-shell: none}
+      - name: Run the tests as root, because they mount disks and create networks
+        run: sudo env "PATH=$PATH" .ci/run
+
+  macos:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-24.04, macos-15]
         target: [check, test, test-sdk, test-python]
-    runs-on: ${{ matrix.os }}
+    runs-on: macos-15
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
@@ -33,10 +49,7 @@ jobs:
       - uses: actions/setup-python@v6
         with: {python-version: "3.10"}
       - if: matrix.target == 'test-python'
-        uses: mamba-org/setup-micromamba@v2
-        with: {init-shell: none}
-      - if: matrix.target == 'test-python'
-        run: sdk/python/versions.sh install
+        run: brew install postgresql@17 && echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
       - if: matrix.target == 'test-sdk'
         run: sdk/js/setup.sh runtimes
-      - run: make ${{ matrix.target }}
+      - run: make ${{ matrix.target }} TIER=ci

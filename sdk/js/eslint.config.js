@@ -41,6 +41,8 @@ export default defineConfig(
       ],
     },
   },
+  // Type-aware rules take minutes on the tests.
+  { files: ["sdk/js/test/**"], extends: [ts.configs.disableTypeChecked] },
   // These scripts use the globals of Node.js, and their tests run each line.
   { files: ["test/applications/**/*.mjs"], rules: { "no-undef": "off" } },
   {

@@ -14,6 +14,7 @@ import (
 
 // TestChat starts examples/chat as its README says, and uses it in Chromium. With -update, it writes the screenshots.
 func TestChat(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	bin, data := t.TempDir(), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "mainstem")); err != nil {

@@ -15,6 +15,7 @@ import (
 
 // TestAProxySpreadsUsersOverClusters runs the configuration and the scripts of docs/guides/several-clusters.md.
 func TestAProxySpreadsUsersOverClusters(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "haproxy")
 	var nodes []*harness.Node

@@ -30,6 +30,7 @@ func startCompacting(t *testing.T, args ...string) *harness.Cluster {
 }
 
 func TestStreamDBAfterALongSleep(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := startCompacting(t)
 	startProgram(t, nil, "node", "compaction.mjs", c.Nodes[0].URL()).waitOutput(t, "all checks passed")
@@ -74,6 +75,7 @@ func expectRows(t *testing.T, client *harness.Client, name string, version int) 
 
 // The soak test has a million updates with 135 MB.
 func TestACompactedStreamStaysSmall(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	const databaseBytesMax = 16 << 20
 	versions := 20

@@ -40,6 +40,7 @@ func (p program) waitPassed(t *testing.T) {
 }
 
 func TestConsoleCreatesAndTailsStreams(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "streams.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
@@ -50,16 +51,19 @@ func TestConsoleShowsChatsAnswersAndLabels(t *testing.T) {
 }
 
 func TestConsoleListsAndStopsRuns(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "runs.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleOpensTheManual(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "manual.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	const token = "DS_CLUSTER__ADMIN_TOKEN=the-admin-token-of-this-test"
 	c := harness.NewCluster(t, 3, "--webhooks-allow", "127.0.0.0/8")
@@ -79,6 +83,7 @@ func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
 }
 
 func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	operator, path := harness.FreeAddr(t), filepath.Join(t.TempDir(), "keys.toml")
 	env := []string{"OPERATOR=http://" + operator}
@@ -103,6 +108,7 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 }
 
 func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 1)
 	replica := harness.NewNode(t, harness.Dir(t), "read-0")
@@ -112,6 +118,7 @@ func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
 }
 
 func TestConsoleSeparatesUsers(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	const secret = "the secret of the login provider in this test"
 	key, config := filepath.Join(t.TempDir(), "key.pem"), filepath.Join(t.TempDir(), "grants.toml")
@@ -134,6 +141,7 @@ scopes = ["read", "create", "append", "delete"]
 // With the flag -soak, the test has a million streams, follows 10,000 messages per second for one minute, and
 // checks times.
 func TestConsoleUnderLoad(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	const folders, writers = 10, 200
 	streams, seconds := 2000, 2
@@ -162,6 +170,7 @@ func TestConsoleUnderLoad(t *testing.T) {
 }
 
 func TestANodeServesTheManualUnlessStreamsUseItsPath(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	keyPath, _ := newServerToken(t)
 	guarded := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath).Nodes[0].Client()
@@ -177,6 +186,7 @@ func TestANodeServesTheManualUnlessStreamsUseItsPath(t *testing.T) {
 }
 
 func TestConsoleIsOptionalAndHostsAreChecked(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	operator := harness.FreeAddr(t)
 	clients := harness.StartCluster(t, 1, "--console=false", "--allowed-hosts", "a.example", "--admin-addr", operator,

@@ -9,6 +9,7 @@ import (
 )
 
 func TestAPageFollowsManyStreamsWhileItsNodeIsKilled(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	// The reads are parts of one request, which is a live reader too.

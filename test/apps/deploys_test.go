@@ -44,6 +44,7 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 
 // TestRunsSurviveTheirSurroundings runs Celery, and with -soak also Hono and uvicorn. TestNextjs has the other hosts.
 func TestRunsSurviveTheirSurroundings(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	t.Run("celery", func(t *testing.T) {
 		harness.Need(t, "redis-server")
@@ -78,6 +79,7 @@ func disturbSurroundings(t *testing.T, kinds string, env ...string) {
 
 // TestRunsContinueInFunctions also uses the key and the subscription of the guide.
 func TestRunsContinueInFunctions(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "examples/chat/node_modules")
 	guide := fileText(t, filepath.Join(harness.Root(t), "docs", "guides", "deploys.md"))

@@ -58,6 +58,7 @@ func TestExamplesRun(t *testing.T) {
 }
 
 func TestRecordedFrameworksWork(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	agents := harness.FreeAddr(t)
 	s := startBehindHAProxy(t, "--webhooks-allow="+agents)

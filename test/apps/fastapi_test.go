@@ -10,6 +10,7 @@ import (
 
 // TestFastAPI starts examples/fastapi with two workers, and uses it in Chromium.
 func TestFastAPI(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	python := harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.NeedChromium(t)

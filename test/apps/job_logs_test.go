@@ -20,6 +20,7 @@ const noisyJob = `{
 
 // TestLogsOfJobsAreWholeAndEnd runs examples/job-logs while the leader and one job are killed.
 func TestLogsOfJobsAreWholeAndEnd(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	harness.NeedChromium(t)
 	c, dir, addr := harness.StartCluster(t, 3), t.TempDir(), harness.FreeAddr(t)

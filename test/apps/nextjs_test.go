@@ -13,6 +13,7 @@ import (
 
 // TestNextjs has one build for examples/nextjs and for the server of docs/guides/deploys.md.
 func TestNextjs(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedChromium(t) // before the build, which is expensive
 	build := buildNextjs(t)

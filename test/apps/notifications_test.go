@@ -10,6 +10,7 @@ import (
 
 // TestNotificationsArriveOnce uses examples/notifications in Chromium. One tab is offline for 90 s.
 func TestNotificationsArriveOnce(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	harness.NeedChromium(t)
 	harness.Need(t, "openssl")

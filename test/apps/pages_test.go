@@ -15,6 +15,7 @@ import (
 )
 
 func TestPagesSurviveARestartAndA502(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	addr := harness.FreeAddr(t)
 	keyPath, token := newServerToken(t)

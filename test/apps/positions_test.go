@@ -7,6 +7,7 @@ import (
 )
 
 func TestPagesOfOtherOriginsFollowPositions(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	c := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath)

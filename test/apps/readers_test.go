@@ -15,6 +15,7 @@ import (
 const keepConnections = "--sse-reconnect-interval=1h"
 
 func TestReadersSurviveKillsBehindHAProxy(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	rounds := 2
 	if harness.Soak() {
@@ -24,6 +25,7 @@ func TestReadersSurviveKillsBehindHAProxy(t *testing.T) {
 }
 
 func TestReadersSurviveKillsBehindNginx(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	killNodesOfReaders(t, startBehindNginx(t, keepConnections), 1)
 }
@@ -92,6 +94,7 @@ func waitSSEReaders(t *testing.T, s site, want int) map[*harness.Node]int {
 
 // TestHTTP2ReaderNeedsHelperOnlyAfterKill checks the reason why HTTP/2 is not the default; see docs/design/http.md.
 func TestHTTP2ReaderNeedsHelperOnlyAfterKill(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	pem := writeCertificateAndKey(t)
 	n := harness.NewCluster(t, 1, keepConnections,
@@ -109,12 +112,14 @@ func TestHTTP2ReaderNeedsHelperOnlyAfterKill(t *testing.T) {
 }
 
 func TestFetchOfThePackageDeliversOnceAfterEveryByte(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	startProgram(t, nil, "node", "resuming.mjs", n.URL()).waitOutput(t, "all checks passed")
 }
 
 func TestWebExampleSurvivesReloadAndKill(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	s, addr := startBehindHAProxy(t, keepConnections), harness.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)

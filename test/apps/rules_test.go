@@ -7,6 +7,7 @@ import (
 )
 
 func TestOfficialClientStartsBeforeItsStream(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "n1")
 	n.Args = []string{"--long-poll-timeout", "200ms"}

@@ -7,6 +7,7 @@ import (
 )
 
 func TestOfficialPackagesWorkPastTheirThresholds(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 1, "--sse-reconnect-interval=1300ms", "--sse-keep-alive=100ms", "--long-poll-timeout=300ms").Leader()
 	var programs []program

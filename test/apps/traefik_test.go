@@ -36,6 +36,7 @@ func startBehindTraefik(t *testing.T) (n *harness.Node, origin string) {
 }
 
 func TestTraefikPassesNamesAndEventsUnchanged(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	n, origin := startBehindTraefik(t)
 	client, direct, text := harness.NewClient(origin), n.Client(), harness.Headers("Content-Type", "text/plain")

@@ -29,6 +29,7 @@ const (
 // damage must have no effect. If the node refuses to start, the test removes its data, as an
 // operator would. Clients must not notice any of this.
 func TestDamagedAndOldDisksLoseNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	cluster := newCluster(t)
 	cluster.Start()

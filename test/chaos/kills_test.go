@@ -24,6 +24,7 @@ const (
 // so the faults are faster than power failures. They find errors in elections, retries, sessions,
 // read indexes and live reads.
 func TestKillsAndFreezesLoseNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	cluster := newCluster(t)
 	cluster.Start()

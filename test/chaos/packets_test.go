@@ -19,6 +19,7 @@ const (
 // TestUnreliableNetworkLosesNothing delays, reorders, duplicates and drops packets between all
 // nodes and clients, or only packets to and from one node.
 func TestUnreliableNetworkLosesNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	needSwitch(t)
 	cluster := newCluster(t)

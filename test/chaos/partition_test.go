@@ -21,6 +21,7 @@ const (
 // TestPartitionsLoseNothing blocks links between the nodes in all combinations. Clients can reach
 // all nodes. A node in a minority must not return stale data as current.
 func TestPartitionsLoseNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	needNamespaces(t)
 	cluster := newCluster(t)

@@ -53,6 +53,7 @@ func hasRestored(n *harness.Node, before dataFiles) bool {
 // no room for two databases. The power fails after each step of its return. Nothing may be lost, the voter needs no command,
 // and no request may get 507.
 func TestAnAbsentMemberReturnsToATightDisk(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	// A member that starts again continues with the next step.
 	t.Run("all steps", func(t *testing.T) { checkReturn(t, p, returnSteps) })

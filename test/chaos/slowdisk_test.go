@@ -25,6 +25,7 @@ const (
 // must continue with a slow follower. If the disk of the leader hangs, appends must continue at the
 // latest when the disk works again.
 func TestSlowAndHungDisksLoseNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	harness.NeedLinux(t)
 	harness.Need(t, "strace")

@@ -71,6 +71,7 @@ func summaryOf(n *harness.Node) (summary, error) {
 // TestFailedTransfersAndOutagesLoseNothing repeats a transfer of the leadership to a follower whose disk hangs. It also stops
 // all writes until each node reports it.
 func TestFailedTransfersAndOutagesLoseNothing(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	rig := newPowerRig(t, p, 3, diskMegabytes)
 	rig.suite.round(0, func(c *clients) {

@@ -13,6 +13,7 @@ import (
 
 // TestFullDiskOfAStoreStopsNewData fills the disk of one store. The disk of the data directory has room.
 func TestFullDiskOfAStoreStopsNewData(t *testing.T) {
+	harness.ReleaseTier(t)
 	require(t)
 	for _, store := range []string{"log", "database", "snapshots", "stable"} {
 		t.Run(store, func(t *testing.T) {

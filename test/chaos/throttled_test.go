@@ -20,6 +20,7 @@ const (
 // TestAClusterWorksOnThrottledDisks delays each fsync of all nodes from their first start on. With the default settings, they
 // must create a cluster, and replace a leader that is killed, one that is frozen and one that stops.
 func TestAClusterWorksOnThrottledDisks(t *testing.T) {
+	harness.ReleaseTier(t)
 	if !require(t).all {
 		t.Skip("needs -soak; package consensus has these cases in virtual time")
 	}

@@ -69,6 +69,7 @@ func TestRestartAfterAFailedWriteLosesNothing(t *testing.T) {
 
 // TestStoresCanBeMountPoints gives each store its own file system, and re-syncs a member, which cannot move these folders.
 func TestStoresCanBeMountPoints(t *testing.T) {
+	harness.ReleaseTier(t)
 	require(t)
 	c := harness.NewCluster(t, 3)
 	n, stores := c.Nodes[2], []string{"database", "log", "snapshots", "stable"}

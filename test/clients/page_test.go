@@ -34,6 +34,7 @@ type pageResult struct {
 // another origin than the server. A page with an origin that the server does not allow must get no
 // access.
 func TestTypeScriptClientWithAPIKey(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	pages := startPageServer(t)
 	c, key := startWithAPIKey(t, 3, "create,append,read,delete,admin",

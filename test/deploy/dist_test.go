@@ -12,7 +12,7 @@ import (
 )
 
 // TestMakeRelease builds a release for this machine and reads each file with the program for its format.
-// make test-all runs it with access to the network, because the release downloads its tools.
+// make test-release runs it with access to the network, because the release downloads its tools.
 func TestMakeRelease(t *testing.T) {
 	helm, root, dist := tool(t, "helm"), harness.Root(t), t.TempDir()
 	harness.NeedLinux(t)

@@ -5,6 +5,6 @@
 //   - it installs and upgrades a release with the controllers of Kubernetes. Its own small kubelet runs
 //     the pods as processes of the binary.
 //
-// The tests need the programs that setup.sh installs for `make test-tools`. `make test-all` sets
+// The tests need the programs that setup.sh installs for `make test-tools`. `make test-chart` sets
 // the flag -tools to their directory. Without this flag, all tests are skipped.
 package deploy

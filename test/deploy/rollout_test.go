@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mainstem/test/harness"
 )
 
 const (
@@ -21,6 +23,7 @@ const (
 // TestRelease installs the chart with helm, and upgrades, scales and restarts the release under
 // load. During this, a quorum of nodes must always be active, and no append can fail.
 func TestRelease(t *testing.T) {
+	harness.ReleaseTier(t)
 	c := startControlPlane(t)
 	binary, err := filepath.Abs("../../bin/mainstem")
 	if err != nil {

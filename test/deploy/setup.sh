@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the programs that test the chart, monitoring and the compose file, unless they exist. Their directory is
-# outside of the repository. With the argument path, the script only prints this directory.
+# outside of the repository. With the argument path, the script only prints this directory. With ci, it installs only Helm.
 set -uo pipefail
 
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/deploy-tools/$(cksum <"$0" | tr ' ' -)
@@ -28,10 +28,11 @@ from_source() { GOBIN=$PWD/bin CGO_ENABLED=0 go install -trimpath -ldflags '-s -
 # The installation of the package would start a service. apt reads the directory as another user.
 from_debian() { chmod 755 . && apt-get download -qq "$1" && dpkg-deb -x "$1"_*.deb .; }
 
+provide helm from_conda kubernetes-helm=3.19.0
+[ "${1:-}" != ci ] || exit 0
 provide "kube-apiserver kube-controller-manager kubectl" from_conda kubernetes-server=1.34.3 kubernetes-client=1.34.3
 provide older-kube-apiserver older_server
 provide etcd from_conda etcd=3.4.16
-provide helm from_conda kubernetes-helm=3.19.0
 provide docker-compose from_conda docker-compose=2.40.1
 provide "prometheus promtool" from_debian prometheus
 provide kube-score from_source github.com/zegl/kube-score/cmd/kube-score@v1.20.0

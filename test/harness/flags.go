@@ -44,15 +44,6 @@ func Require(t testing.TB) {
 	}
 }
 
-// Plain marks a slow test that needs no node. A run of a part of the end-to-end tests does not repeat it.
-func Plain(t *testing.T) {
-	t.Helper()
-	if EndToEnd() && (onlyRest || testing.Short()) {
-		t.Skip("this test runs without the flag -e2e")
-	}
-	t.Parallel()
-}
-
 // Limit returns the time limit for a step that takes less than usual on an idle machine. Only a run with -soak
 // checks this time. In other end-to-end runs, the limit only ends a test that hangs.
 func Limit(usual time.Duration) time.Duration {

@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mainstem/test/harness"
 )
 
 // mutantsMin is the minimum number of mutants.
@@ -23,6 +25,7 @@ const mutantsMin = 60
 
 // TestMutantsCompile checks that each mutant matches the code and compiles.
 func TestMutantsCompile(t *testing.T) {
+	harness.ReleaseTier(t)
 	top, seen := root(t), map[string]bool{}
 	check := newTypeChecker(t, top)
 	for _, m := range allMutants() {

@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	// A listed name follows a quote, or has a line of its own.
-	listedTest  = regexp.MustCompile("(?m)[`\"](Test[A-Za-z0-9]+)|^(Test[A-Za-z0-9]+)$")
+	// A listed name follows a quote.
+	listedTest  = regexp.MustCompile("[`\"](Test[A-Za-z0-9]+)")
 	definedTest = regexp.MustCompile(`(?m)^func (Test[A-Za-z0-9]+)\(`)
 )
 
@@ -39,7 +39,7 @@ func TestPagesListExistingTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, testsMin := range map[string]int{
-		"docs/reliability.md": 20, "docs/design/testing.md": 20, "test/sim/main_test.go": 1, "test/slow-races.txt": 1,
+		"docs/reliability.md": 20, "docs/design/testing.md": 20, "test/sim/main_test.go": 1,
 	} {
 		page, err := os.ReadFile(filepath.Join(top, name))
 		if err != nil {
@@ -50,7 +50,7 @@ func TestPagesListExistingTests(t *testing.T) {
 			t.Fatalf("found only %d tests in %s", len(listed), name)
 		}
 		for _, m := range listed {
-			if test := string(m[1]) + string(m[2]); !defined[test] {
+			if test := string(m[1]); !defined[test] {
 				t.Errorf("%s contains test %s, which does not exist", name, test)
 			}
 		}

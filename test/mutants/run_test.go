@@ -186,7 +186,7 @@ func (r *runner) compile(dir, pkg string, command ...string) (string, error) {
 func (r *runner) runTest(tests string, c catcher, args ...string) outcome {
 	args = append(args, "-test.v", "-test.failfast", "-test.timeout", timeout, "-test.run", c.run)
 	if c.kind != unit {
-		args = append(args, "-e2e")
+		args = append(args, "-e2e", "-release")
 	}
 	if c.seed != "" {
 		args = append(args, "-seed", c.seed)

@@ -62,7 +62,7 @@ var pureImports = strings.Fields(`bytes cmp crypto/sha256 encoding/binary encodi
 var clockFunctions = []string{"Now", "Since", "Until"}
 
 func TestArchitecture(t *testing.T) {
-	harness.Plain(t)
+	t.Parallel()
 	root, module := harness.Root(t), harness.Module(t)
 	listed := harness.Output(t, root, "go", "list", "-f", `{{.ImportPath}};{{join .Imports " "}};{{join .GoFiles " "}}`, "./...")
 	folders, missing := map[string]bool{}, maps.Clone(httpLayers)

@@ -14,7 +14,8 @@ const goGuide = "docs/guides/go.md"
 
 // TestRenameModule renames a copy of the module and checks that all imports can be resolved.
 func TestRenameModule(t *testing.T) {
-	harness.Plain(t)
+	harness.ReleaseTier(t)
+	t.Parallel()
 	const renamed = "example.org/streams/mainstem"
 	dir, old := t.TempDir(), harness.Module(t)
 	copySources(t, dir)

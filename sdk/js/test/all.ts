@@ -1,12 +1,31 @@
-// Runs the tests in one process, with one cluster. Arguments select some of the parts in parts.ts.
+// Runs the tests in one process, with one cluster. The argument ci or release selects one tier.
 import "./public/untracked.ts"
-import { files, partOf } from "./parts.ts"
+import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 
-const [wanted, known] = [process.argv.slice(2), new Set(files.map(partOf))]
-for (const part of wanted) {
-  if (!known.has(part)) throw new Error(`The part ${part} does not exist. Pass one of ${[...known].join(", ")}.`)
+/** The packed package, the manual's samples and the framework matrix. CI runs all other files. */
+const releaseTier = [
+  "package.test.ts",
+  "references.test.ts",
+  "public/sessions.test.ts",
+  "public/manual.test.ts",
+  "public/examples.test.ts",
+  "public/versions.test.ts",
+  "public/alone.test.ts",
+  "public/frameworks.test.ts",
+]
+
+function listedIn(folder: string): string[] {
+  const list = readFileSync(join(import.meta.dirname, folder, "files.ts"), "utf8")
+  return [...list.matchAll(/^import "(.+\.test\.ts)"/gm)].map((match) => join(folder, match[1]!))
 }
-const selected = files.filter((file) => !wanted.length || wanted.includes(partOf(file)))
+
+const files = [...listedIn("."), ...listedIn("public")]
+for (const file of releaseTier) assert.ok(files.includes(file), `${file} does not exist. Correct it in all.ts.`)
+const tier = process.argv[2]
+const selected = files.filter((file) => !tier || tier === (releaseTier.includes(file) ? "release" : "ci"))
+assert.ok(selected.length, `There is no tier ${tier}. Pass ci or release.`)
 
 // Node.js ends as soon as the tests that it knows have ended. So the nodes start first, and one module then imports all
 // files at once. Otherwise the process could end successfully after its first file.

@@ -4,7 +4,6 @@ import { readdirSync, readFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
 import { describe, it } from "node:test"
 import ts from "typescript"
-import { files, partOf, parts } from "./parts.ts"
 import { root, sources } from "./public/examples.ts"
 import { defaults, type Times, usual } from "./times.ts"
 
@@ -36,20 +35,6 @@ describe("the files of the tests", () => {
         [],
       )
     }
-  })
-
-  it("include each file that a part names, and no file has two parts", () => {
-    const named = Object.values(parts).flat()
-    assert.deepEqual(named.sort(), files.filter((file) => partOf(file) !== "main").sort())
-  })
-
-  it("are in the part manual or package if they read a page or an example", () => {
-    const form = /\.md["`]|[/"`]examples(\/|\.ts")/
-    const readers = files.filter((file) => form.test(withoutComments(join(import.meta.dirname, file))))
-    assert.deepEqual(
-      readers.filter((file) => !["manual", "package"].includes(partOf(file))),
-      ["layout.test.ts"],
-    )
   })
 
   it("have no describe with an async function, for the reason in untracked.ts", () => {

@@ -17,7 +17,7 @@ var tools = flag.String("tools", "", "directory of the programs, which ../setup.
 func toolsDir(t *testing.T) string {
 	t.Helper()
 	if *tools == "" {
-		t.Skip("this test runs with the flag -tools; run make test-all")
+		t.Skip("this test runs with the flag -tools; run make test-monitor")
 	}
 	return *tools
 }
