@@ -138,9 +138,10 @@ func (p goPackage) hasChanged(test string) bool {
 // changedTests returns those of some tests that must run.
 func (p goPackage) changedTests(tests []string) (changed []string) {
 	all, running := map[string]bool{}, map[string]bool{}
+	isInTier := p.tierFilter()
 	for _, test := range tests {
 		all[p.fileOf(test)] = true
-		if p.hasChanged(test) {
+		if isInTier(test) && p.hasChanged(test) {
 			changed, running[p.fileOf(test)] = append(changed, test), true
 		}
 	}

@@ -1,7 +1,6 @@
 package previous
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -25,7 +24,7 @@ var (
 )
 
 // neverHelpers are names of files that the tests of the release get from today's version, or that decide only when a test runs.
-var neverHelpers = regexp.MustCompile(`/package(-lock)?\.json$|^sdk/js/test/(times|public/files)\.ts$|^test/harness/parallel\.go$`)
+var neverHelpers = regexp.MustCompile(`/package(-lock)?\.json$|^sdk/js/test/(times|public/files)\.ts$|^test/harness/(flags|need|parallel|tiers)\.go$`)
 
 // comparison compares the files of the release's tests with today's. A test that depends only on identical files need not
 // run, because today's suites have it. A file that only today's version has changes nothing.
@@ -75,7 +74,7 @@ func (c *comparison) differs(file string) bool {
 		})
 	}
 	today, err := os.ReadFile(filepath.Join(c.current.source, file))
-	return err != nil || !bytes.Equal(today, []byte(c.read(file)))
+	return err != nil || withoutTierMarks(string(today)) != withoutTierMarks(c.read(file))
 }
 
 // blocksOf returns the code blocks of a page, or nothing if the page is missing.
@@ -152,7 +151,7 @@ func (c *comparison) withHelpers(files ...string) []string {
 
 // changedScripts returns the files with tests in a folder that must run. A file of the folder that no test names is a helper
 // of all, such as the script that starts them.
-func (c *comparison) changedScripts(folder, pattern string) (changed []string) {
+func (c *comparison) changedScripts(folder, pattern, tierList string) (changed []string) {
 	tests := slices.DeleteFunc(c.below(folder), func(file string) bool {
 		isTest, _ := path.Match(pattern, path.Base(file))
 		return !isTest
@@ -160,7 +159,7 @@ func (c *comparison) changedScripts(folder, pattern string) (changed []string) {
 	used := c.withHelpers(tests...)
 	shared := slices.DeleteFunc(c.below(folder), func(file string) bool { return slices.Contains(used, file) })
 	for _, test := range tests {
-		if c.mustRun(test, c.withHelpers(append(shared, test)...)) {
+		if c.isScriptInTier(test, tierList) && c.mustRun(test, c.withHelpers(append(shared, test)...)) {
 			changed = append(changed, test)
 		}
 	}
@@ -183,6 +182,6 @@ func report(t *testing.T, unit string, changed, all int) {
 		t.Fatalf("the release has no %s with tests; adapt the suite to its layout", unit)
 	}
 	if strings.HasPrefix(t.Name(), "TestPrevious") { // The tests of the selection stay silent.
-		fmt.Printf("%s: %d %s run, and %d are identical today\n", t.Name(), changed, unit, all-changed)
+		fmt.Printf("%s: %d %s run, and %d are identical today or in the release tier\n", t.Name(), changed, unit, all-changed)
 	}
 }

@@ -33,12 +33,12 @@ func (p pair) stagePackages(t *testing.T) string {
 var sharedFiles = []string{"README.md", "docs", "examples", "sdk/*.json", "sdk/*/README.md", "sdk/js/test"}
 
 func changedJavaScript(t *testing.T, p pair) []string {
-	return p.changesIn(t, "python", sharedFiles...).changedScripts("sdk/js/test/public", "*.test.ts")
+	return p.changesIn(t, "python", sharedFiles...).changedScripts("sdk/js/test/public", "*.test.ts", javaScriptTiers)
 }
 
 func changedPython(t *testing.T, p pair) []string {
 	const folder = "sdk/python/tests/public"
-	return p.changesIn(t, "tsx?|jsx?|sh|console", append(sharedFiles, folder)...).changedScripts(folder, "test_*.py")
+	return p.changesIn(t, "tsx?|jsx?|sh|console", append(sharedFiles, folder)...).changedScripts(folder, "test_*.py", pythonTiers)
 }
 
 // javaScriptTests runs the release's public tests of the JavaScript package that have changed.

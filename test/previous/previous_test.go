@@ -29,6 +29,7 @@ type version struct{ source, program string }
 type pair struct {
 	previous, current version
 	notes             []note // about their differences
+	withReleaseTier   bool
 }
 
 // suite finds differences. prepare returns a function for one attempt.
@@ -63,7 +64,7 @@ var suites = []suite{
 	{"Server", "cluster", harness.Waiting, replay(clusterOfThree)},
 }
 
-// The parts have different inputs, so make runs them separately. Only the last one needs the program of the release.
+// Only the last part needs the program of the release.
 func TestPreviousJavaScript(t *testing.T) { compare(t, extract) }
 func TestPreviousPython(t *testing.T)     { compare(t, extract) }
 func TestPreviousExamples(t *testing.T)   { compare(t, extract) }
@@ -81,7 +82,7 @@ func compare(t *testing.T, release func(t *testing.T, commit string) version) {
 	if commit == "" {
 		commit = lastRelease(t)
 	}
-	p := pair{previous: release(t, commit), current: build(t, *currentCommit)}
+	p := pair{previous: release(t, commit), current: build(t, *currentCommit), withReleaseTier: harness.WithReleaseTier()}
 	if *currentCommit == "" {
 		p.notes = readDifferences(t)[commit]
 	}

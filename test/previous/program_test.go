@@ -135,6 +135,7 @@ func (p pair) endToEnd(t *testing.T, folder string, tests []string, installed ..
 		dir, program := p.stageExamples(t, installed...), compileTests(t, p.previous.source, "./"+folder)
 		return func() *exec.Cmd {
 			cmd := command(filepath.Join(dir, folder), program, "-e2e", "-program", p.current.program)
+			cmd.Args = append(cmd.Args, p.tierFlags()...)
 			cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "sdk/python/src"))
 			return cmd
 		}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -136,4 +137,29 @@ func TestSelectionInGo(t *testing.T) {
 		pkg := p.goChanges(t).goPackage("test")
 		return pkg.changedTests(pkg.tests())
 	})
+}
+
+func TestSelectionFollowsTheTiers(t *testing.T) {
+	const goFile, script, module = "test/a_test.go", "sdk/js/test/public/a.test.ts", "sdk/python/tests/public/test_a.py"
+	code := func(first string) string {
+		return "package test\nfunc TestA(t *testing.T) {\n" + first + "}\nfunc TestB(t *testing.T) {}"
+	}
+	release := map[string]string{
+		goFile: code(""), script: "test", module: "test",
+		javaScriptTiers: `["public/a.test.ts"]`, pythonTiers: `{"public/test_a.py"}`,
+	}
+	const mark = "\tharness.ReleaseTier(t)\n"
+	for withReleaseTier, want := range map[bool][3]string{false: {"TestB"}, true: {"TestA TestB", "a.test.ts", "test_a.py"}} {
+		checkSelection(t, release, []edit{
+			{goFile, code(mark), ""},
+			{goFile, code("\tif testing.Short() {\n\t\tt.Skip(\"slow\")\n\t}\n"), ""},
+			{goFile, code(mark + "\tother()\n"), want[0]},
+			{script, "other", want[1]},
+			{module, "other", want[2]},
+		}, func(t *testing.T, p pair) []string {
+			p.withReleaseTier = withReleaseTier
+			pkg := p.goChanges(t).goPackage("test")
+			return slices.Concat(pkg.changedTests(pkg.tests()), changedJavaScript(t, p), changedPython(t, p))
+		})
+	}
 }
