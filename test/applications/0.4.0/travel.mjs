@@ -1,5 +1,6 @@
 // A travel agent, written for 0.4.0. Its answers survive a deploy. One tool returns a map as an image, and another one
 // pays after an approval. Users upload photos, and keep their tickets in the application's bucket.
+import { setTimeout as sleep } from "node:timers/promises"
 import { path } from "@mainstem/sdk"
 import { createChats, createRuns, Mainstem, SharedChat } from "@mainstem/sdk/ai-sdk"
 import { stepCountIs, streamText, tool } from "ai"
@@ -96,3 +97,29 @@ const upload = async (bytes) =>
 check("the quota admits 2 MB, but not 3 MB more", [await upload(2_000_000), await upload(3_000_000)], [200, 413])
 close()
 await server.handOver()
+
+// A second agent writes travel guides. Its runs outlast an outage of the model, and a timeout caps the cost of a guide.
+async function* endlessGuide(signal) {
+  yield { type: "text-start", id: "t" }
+  for (;;) {
+    signal.throwIfAborted()
+    yield { type: "text-delta", id: "t", delta: "And then " }
+    await sleep(50)
+  }
+}
+const author = new MockLanguageModelV3({
+  doStream: async ({ abortSignal }) => ({ stream: ReadableStream.from(endlessGuide(abortSignal)) }),
+})
+let guideCalls = 0
+async function writeGuide(_signal, _messages, run) {
+  guideCalls++
+  return streamText({ model: author, timeout: 300, ...(await run.prepare()) })
+}
+const guides = createChats(mainstem, { prefix: "users/bob/chats/", history: true, context: "store", onError() {} })
+const guideRuns = createRuns(guides, writeGuide, { folder: "runs/guides/", modelRetrySeconds: 300 })
+await guideRuns.start()
+const question = { id: "q", role: "user", parts: [{ type: "text", text: "Describe Norway." }] }
+await guides.start({ id: "norway", messages: [question] }, guideRuns)
+await until(async () => guideCalls > 1 || (guideCalls && !(await guides.history("norway")).isAnswering))
+check("a timeout ends the answer after one call of the model", guideCalls, 1)
+await guideRuns.handOver()

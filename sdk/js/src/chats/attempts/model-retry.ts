@@ -22,7 +22,7 @@ import { noop, readableOf, valuesOf } from "../../streams.ts"
 import type { Puller } from "../../writer.ts"
 import { callIdOf } from "../format/progress.ts"
 import type { PauseRecord } from "../format/records.ts"
-import { timeoutOf } from "../format/timeouts.ts"
+import { isSilence, timeoutOf } from "../format/timeouts.ts"
 import type { ModelSource } from "../run/attempt-interface.ts"
 import { sourceOf } from "../run/sources.ts"
 import { type Finish, type Model, withStream } from "./model-end.ts"
@@ -45,6 +45,8 @@ export class ModelRetry {
   #noted: unknown
   // The last call has reached its end, so the AI SDK does not repeat it, and the chunk for its error will come.
   #isCallWhole = false
+  // The signal of the last call, which the option `timeout` aborts.
+  #signal: AbortSignal | undefined
   // The events after a failure that becomes a pause.
   #rest: AsyncGenerator<UIMessageChunk, void> | undefined
   readonly #callsOfProvider = new Set<string>()
@@ -88,6 +90,7 @@ export class ModelRetry {
     return withStream(model as Model, async (options) => {
       if (!this.#isCallWhole) this.#noted = undefined
       this.#isCallWhole = false
+      this.#signal = options.abortSignal
       try {
         const { stream, ...rest } = await (model as Model).doStream(options)
         const signals = options.abortSignal ? [options.abortSignal] : []
@@ -118,7 +121,7 @@ export class ModelRetry {
       this.#callsOfProvider[event.providerExecuted ? "add" : "delete"](event.toolCallId)
     // A timeout while a tool runs can be that of the tool, so it starts no pause.
     const timeout = this.#running.length ? undefined : timeoutOf(event)
-    if (event.type !== "error" && !timeout) return result
+    if (event.type !== "error" && !isSilence(timeout)) return result
     const error = timeout ?? this.#noted
     const record = await this.#plan(error)
     if (!record) return result
@@ -149,6 +152,8 @@ export class ModelRetry {
   }
 
   async #plan(error: unknown): Promise<PauseRecord | undefined> {
+    // A function that awaits the result of `streamText` gets an exhausted budget as an exception.
+    if (error === this.#signal?.reason && !isSilence(error)) return undefined
     const askedSeconds = waitAfter(error)
     return askedSeconds === undefined ? undefined : this.#owner.plan(askedSeconds)
   }

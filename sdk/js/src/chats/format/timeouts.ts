@@ -11,3 +11,11 @@ export function timeoutOf(chunk: UIMessageChunk): Error | undefined {
   if (chunk.type !== "abort" || !/timeout|timed out/i.test(chunk.reason ?? "")) return undefined
   return Object.assign(new Error(`The answer has timed out: ${chunk.reason}`), { name: "TimeoutError" })
 }
+
+/**
+ * Reports whether a timeout is `chunkMs` or `firstChunkMs`, which detect a silent provider. Any other one is a budget of
+ * the application, and a retry would spend it again.
+ */
+export function isSilence(timeout: unknown): boolean {
+  return /\bchunk timeout of /i.test(String(timeout))
+}
