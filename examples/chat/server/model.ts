@@ -45,7 +45,7 @@ function replyTo(question: string, step: number) {
   if (step) return chunksOf("text", "That is settled.")
   if (/\bstory/i.test(question)) return chunksOf("text", "Once upon a time, a model had so much to tell that")
   // The package adds this request when the user continues an answer that was cut.
-  if (/limit of tokens/.test(question)) return chunksOf("text", "it needed a second response.")
+  if (/limit of tokens/.test(question)) return chunksOf("text", " it needed a second response.")
   if (/e-?mail/i.test(question)) return [callOf("sendEmail", { subject: "Hello", text: "This email has waited for your approval." })]
   return [...chunksOf("reasoning", reasoning), ...chunksOf("text", script)]
 }

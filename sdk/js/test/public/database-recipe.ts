@@ -86,9 +86,9 @@ export async function testReceiver(
   await until("the continuation", async () => (await odd.history("cut")).isAnswering)
   await copyChat("users/odd/chats/cut").finally(goOn.resolve)
   await continued
-  await tab.rests("q", "part1 part2")
+  await tab.rests("q", "part1part2")
   await copyChat("users/odd/chats/cut")
-  assert.deepEqual([...db.rows.values()].slice(62), ["q: part1 part2"])
+  assert.deepEqual([...db.rows.values()].slice(62), ["q: part1part2"])
   tab.close()
   await mainstem.deletePrefix("users/odd/")
   db.rows.clear()

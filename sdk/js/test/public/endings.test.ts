@@ -1,7 +1,7 @@
 // What the tabs and the history show of the end of an answer, and of a short outage of their server.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
-import { streamText, type UIMessage, type UIMessageChunk } from "ai"
+import { convertToModelMessages, streamText, type UIMessage, type UIMessageChunk } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { ChatList, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
 import { setTimes } from "../times.ts"
@@ -9,6 +9,8 @@ import { type Site, withSite } from "./attempts.ts"
 import { Device, handlerOf } from "./devices.ts"
 import { message, say, summary } from "./pages.ts"
 import { aborted, deferred, streamOf, timeout, until } from "./support.ts"
+
+type Timeout = NonNullable<Parameters<typeof streamText>[0]["timeout"]>
 
 const goOn = "Your answer was cut at the limit of tokens. Continue exactly where it ends, and repeat nothing."
 const atLimit: UIMessageChunk = { type: "finish", finishReason: "length" }
@@ -21,13 +23,22 @@ function withTabs(test: (site: Site, open: (send?: typeof fetch) => Device) => P
   })
 }
 
-/** Returns a function whose model is silent in its first call, until the option `timeout` of the AI SDK ends it. */
-function timingOut(): GenerateRun {
+/** Returns a function whose model stalls after these chunks in the first attempt, until its `timeout` ends it. */
+function timingOut(timeout: Timeout, chunks: unknown[] = [], awaits = false): GenerateRun {
   const model = new MockLanguageModelV3({
-    doStream: ({ abortSignal }) => aborted(abortSignal!).then(() => Promise.reject(abortSignal!.reason as Error)),
+    doStream: ({ abortSignal }) => {
+      const stream = new ReadableStream({
+        start: (queue) => chunks.forEach((chunk) => queue.enqueue(chunk)),
+        pull: (queue) => aborted(abortSignal!).then(() => queue.error(abortSignal!.reason)),
+      })
+      return Promise.resolve({ stream })
+    },
   })
-  return async (_, __, run) =>
-    run.attempt > 1 ? streamOf(...say("a")) : streamText({ model, timeout: { stepMs: 1 }, ...(await run.prepare()) })
+  return async (_, __, run) => {
+    if (run.attempt > 1) return streamOf(...say("a"))
+    const result = streamText({ model, timeout, ...(await run.prepare()) })
+    return awaits ? streamOf(...say(await result.text)) : result
+  }
 }
 
 describe("the end of an answer", { concurrency: 2, timeout }, () => {
@@ -63,7 +74,7 @@ describe("the end of an answer", { concurrency: 2, timeout }, () => {
     it(
       `after a timeout of the model is ${modelRetrySeconds ? "that of another attempt" : "a failure"}`,
       withTabs(async (site, open) => {
-        const server = await site.start(timingOut(), {}, { modelRetrySeconds })
+        const server = await site.start(timingOut({ firstChunkMs: 1 }), {}, { modelRetrySeconds })
         const tab = open()
         await tab.chat.send({ text: "q" })
         await tab.rests("q", modelRetrySeconds ? "a" : "")
@@ -75,6 +86,68 @@ describe("the end of an answer", { concurrency: 2, timeout }, () => {
     )
   }
 
+  for (const limit of [20, { totalMs: 20 }, { stepMs: 20 }, { chunkMs: 20 }]) {
+    for (const awaits of [false, true]) {
+      const retries = typeof limit === "object" && "chunkMs" in limit
+      it(
+        `after the ${awaits ? "awaited " : ""}timeout ${JSON.stringify(limit)} is ${retries ? "a retry" : "final"}`,
+        withSite(async (site) => {
+          await site.ask(await site.start(timingOut(limit, say("half"), awaits), {}, { modelRetrySeconds: 3000 }))
+          const { texts } = await site.ended()
+          const { outcomes = {} } = await site.chats.history(site.id)
+          assert.deepEqual([Object.values(outcomes), texts[1] === "a"], [retries ? [] : ["failed"], retries])
+        }),
+      )
+    }
+  }
+
+  it(
+    "at the limit of tokens leaves one text in each tab, and one message for a later attempt and the next turn",
+    withTabs(async (site, open) => {
+      const source = { type: "source", sourceType: "url", id: "s", url: "https://example.com" } as const
+      const step = (id: string): UIMessageChunk[] => [
+        { type: "start-step" },
+        { type: "reasoning-start", id, providerMetadata: { openai: { itemId: "stored" } } },
+        { type: "reasoning-delta", id, delta: "hm" },
+        { type: "reasoning-end", id },
+        { type: "text-start", id, providerMetadata: { openai: { itemId: "stored" } } },
+        { type: "text-delta", id, delta: id },
+        { type: "text-end", id, citations: [{ source, startIndex: 0, endIndex: 2 }] },
+      ]
+      const prompts: UIMessage[][] = []
+      const generate: GenerateRun = async function* (signal, messages) {
+        if (prompts.push(messages) === 1) return yield* [...step("it"), atLimit]
+        if (prompts.length > 2) return yield* [{ type: "start-step" }, ...say("ok")]
+        yield* step("ems")
+        yield { type: "tool-input-available", toolCallId: "c", toolName: "look", input: {} }
+        yield { type: "tool-output-available", toolCallId: "c", output: "seen" }
+        await aborted(signal)
+      }
+      const [first, tab, joined] = [site.add(generate), open(), "hm hm items output-available"]
+      await tab.chat.send({ text: "q" })
+      await tab.rests("q", "hm it")
+      await tab.chat.continueAnswer()
+      await site.stores("seen")
+      for (const one of [tab, open()]) await one.shows("q", joined)
+      await site.crash(first)
+      await site.start(generate)
+      await tab.rests("q", `${joined} ok`)
+      await tab.chat.send({ text: "q2" })
+      await tab.rests("q", `${joined} ok`, "q2", "ok")
+
+      assert.deepEqual(tab.state.messages[1]!.parts.find((part) => part.type === "text")!.citations, [
+        { source, startIndex: 0, endIndex: 2 },
+        { source, startIndex: 2, endIndex: 4 },
+      ])
+      const later = await Promise.all(prompts.slice(2).map((prompt) => convertToModelMessages(prompt)))
+      assert.deepEqual(
+        later.map((prompt) => prompt.map(({ role }) => role).join()),
+        ["user,assistant,tool", "user,assistant,tool,assistant,user"],
+      )
+      assert.doesNotMatch(JSON.stringify(later), /stored/)
+    }),
+  )
+
   it(
     "at the limit of tokens lets the user continue, more than once and after a failure",
     withTabs(async (site, open) => {
@@ -84,7 +157,7 @@ describe("the end of an answer", { concurrency: 2, timeout }, () => {
       site.add((_, messages) => streamOf(...answers[prompts.push(summary(messages)) - 1]!))
       const tab = open()
       await tab.chat.send({ text: "q" })
-      for (const text of ["one", "one two"]) {
+      for (const text of ["one", "onetwo"]) {
         for (const one of [tab, open()]) {
           await one.rests("q", text)
           const { outcomes, endings, error } = one.state
@@ -94,9 +167,9 @@ describe("the end of an answer", { concurrency: 2, timeout }, () => {
       }
       await until("the failure", () => tab.state.error?.message === "overloaded" && !tab.state.pending.length)
       await tab.chat.continueAnswer()
-      await tab.rests("q", "one two three")
+      await tab.rests("q", "onetwothree")
       assert.deepEqual([tab.state.endings, tab.state.versions], [{}, {}])
-      assert.deepEqual(prompts, [["q"], ["q", "one", goOn], ["q", "one two", goOn], ["q", "one two", goOn]])
+      assert.deepEqual(prompts, [["q"], ["q", "one", goOn], ["q", "onetwo", goOn], ["q", "onetwo", goOn]])
     }),
   )
 

@@ -4,6 +4,7 @@
 // An event replaces only the part that it changes. One of an unknown type shows when the stored message arrives.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { type Fields, isFields } from "../format/fields.ts"
+import { hasSeam, joinSeams } from "../format/seams.ts"
 import { PartialJson } from "./partial-json.ts"
 
 type Event<Prefix extends string> = Extract<UIMessageChunk, { type: `${Prefix}${string}` }>
@@ -31,10 +32,12 @@ export class LiveMessage {
   #shown: number | undefined
   #message: UIMessage | undefined
   #hasFailed = false
+  readonly #continuesText: boolean
 
   /** It changes neither this message nor its parts. */
   constructor({ parts, ...head }: UIMessage) {
     this.#head = head
+    this.#continuesText = parts.some((part) => hasSeam(part, "open"))
     for (const part of parts) this.#push(part)
   }
 
@@ -45,7 +48,10 @@ export class LiveMessage {
   /** It is `undefined` before the first change, and then the same object until the next one. */
   get message(): UIMessage | undefined {
     if (this.#shown === undefined) return undefined
-    return (this.#message ??= { ...this.#head, parts: this.#parts.slice(0, this.#shown) as UIMessage["parts"] })
+    if (this.#message) return this.#message
+    const message = { ...this.#head, parts: this.#parts.slice(0, this.#shown) as UIMessage["parts"] }
+    this.#message = this.#continuesText ? joinSeams(message) : message
+    return this.#message
   }
 
   /** Reports whether the message has changed. It ignores all events from the first error or invalid one on. */

@@ -3,6 +3,7 @@
 import type { UIMessage } from "ai"
 import { isFields } from "./fields.ts"
 import { interruptedText, unstartedText } from "./results.ts"
+import { hasSeam } from "./seams.ts"
 
 type Part = UIMessage["parts"][number]
 
@@ -13,7 +14,8 @@ type Part = UIMessage["parts"][number]
 export function withEndedTexts(message: UIMessage): UIMessage {
   const end = (part: Part): Part => {
     if ((part.type !== "text" && part.type !== "reasoning") || part.state !== "streaming") return part
-    const providerMetadata = part.providerMetadata && { ...part.providerMetadata, mainstem: { cut: true } }
+    const mainstem = { ...part.providerMetadata?.mainstem, cut: true }
+    const providerMetadata = part.providerMetadata && { ...part.providerMetadata, mainstem }
     return { ...part, state: "done", ...(providerMetadata && { providerMetadata }) }
   }
   return message.parts.some(isCutText) ? { ...message, parts: message.parts.map(end) } : message
@@ -24,22 +26,34 @@ export function withEndedTexts(message: UIMessage): UIMessage {
  * text that has not ended shows this for the last step. In a continued answer, an interrupted call shows it.
  */
 export function withoutCutReferences<M extends UIMessage>(message: M, isCut = false): M {
-  const steps: Part[][] = [[]]
-  for (const part of message.parts) {
-    if (part.type === "step-start") steps.push([])
-    steps.at(-1)!.push(part)
-  }
+  const steps = stepsOf(message)
   const isCutStep = (step: Part[]) =>
     step === steps.at(-1)
       ? isCut || step.some(isCutText)
       : step.some((part) => "errorText" in part && part.errorText === interruptedText)
   if (!steps.some(isCutStep)) return message
-  return { ...message, parts: steps.flatMap((step) => (isCutStep(step) ? withoutReferences(step) : step)) }
+  // A tool of the application runs only after a whole response.
+  const isWhole = (step: Part[]) => !isCutStep(step) || step.some((part) => !isOfProvider(part) && hasResult(part))
+  return { ...message, parts: steps.flatMap((step) => (isWhole(step) ? step : withoutReferences(step))) }
+}
+
+/** Removes the references from each step with a seam. A stored response has only one piece of a joined text. */
+export function withoutSeamReferences<M extends UIMessage>(message: M): M {
+  const isJoined = (parts: Part[]) => parts.some((part) => hasSeam(part))
+  if (!isJoined(message.parts)) return message
+  return { ...message, parts: stepsOf(message).flatMap((step) => (isJoined(step) ? withoutReferences(step) : step)) }
+}
+
+function stepsOf({ parts }: UIMessage): Part[][] {
+  const steps: Part[][] = [[]]
+  for (const part of parts) {
+    if (part.type === "step-start") steps.push([])
+    steps.at(-1)!.push(part)
+  }
+  return steps
 }
 
 function withoutReferences(step: Part[]): Part[] {
-  // A tool of the application runs only after a whole response.
-  if (step.some((part) => !isOfProvider(part) && hasResult(part))) return step
   const hasReferences = step.some((part) => withoutReference(part) !== part)
   return step.flatMap((part) => {
     if (isOfProvider(part)) return hasResult(part) && !hasReferences ? [part] : []

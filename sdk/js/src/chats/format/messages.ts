@@ -1,9 +1,11 @@
 // Builds messages from entries with the code of the AI SDK, so that they equal those of the tab.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { Draft } from "./draft.ts"
+import { endingOf } from "./endings.ts"
 import type { Step } from "./entries.ts"
 import { callIdsOf, chunksOfEvents, formats } from "./formats.ts"
 import { isOpen, type ToolPart, toolsOf } from "./results.ts"
+import { joinSeams, withOpenSeam } from "./seams.ts"
 
 type Part = UIMessage["parts"][number]
 
@@ -21,8 +23,9 @@ export async function build(id: string, steps: Step[], onError: (error: unknown)
     const next = draft ?? new Draft({ id, role: "assistant", parts: [] })
     if (await next.addEvents(chunks, onError)) draft = next
     if (step.outcome !== "finished") draft &&= new Draft(settleTools(draft.message))
+    if (endingOf([step])?.finishReason === "length") draft &&= new Draft(withOpenSeam(draft.message))
   }
-  return draft?.message
+  return draft && joinSeams(draft.message)
 }
 
 /** Returns the message after some events. */

@@ -6,12 +6,13 @@ import { guarded, isOutage, report, throwToHandler } from "../../adapters/shared
 import type { Mainstem } from "../../mainstem.ts"
 import { noop } from "../../streams.ts"
 import { type Puller, pullerOf, type Source } from "../../writer.ts"
-import { withoutCutReferences } from "../format/cut-step.ts"
+import { withoutCutReferences, withoutSeamReferences } from "../format/cut-step.ts"
 import { requestToGoOn } from "../format/endings.ts"
 import { denyEarlierApprovals, omitEmptySteps, settleEarlierTools } from "../format/messages.ts"
 import { readableMessage } from "../format/input/readable.ts"
 import { type InterruptedCall, interruptedOf } from "../format/progress.ts"
 import { approvedOf, withUnknownOutcomes } from "../format/results.ts"
+import { joinSeams } from "../format/seams.ts"
 import type { Chat } from "../store/chat.ts"
 import { Context } from "../store/context.ts"
 import type { Attempt, ModelCall } from "./attempt-interface.ts"
@@ -199,6 +200,7 @@ async function argumentsOf(parts: Parts): Promise<[UIMessage[], ModelRun]> {
     const stored = context.messages
     let messages = (await attempt?.messagesAfter(stored)) ?? stored
     if (context.endsAtLimit && messages === stored) messages = settleEarlierTools([...stored, requestToGoOn])
+    messages = messages.map(joinSeams).map(withoutSeamReferences)
     const whole = messages.map((message, i) => (i < messages.length - 1 ? withoutCutReferences(message) : message))
     const repaired = omitEmptySteps(denyEarlierApprovals(whole)).map(withUnknownOutcomes)
     return (await files.inline(repaired, files.room(), recording.signal)).map((one) => readableMessage(one, options))

@@ -18,6 +18,7 @@ from typing import Any
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage, messages_from_dict
 
 from .. import ModelRun
+from .._chats.format.endings import request_to_go_on
 from .._chats.format.fields import Json, present
 from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
@@ -111,6 +112,9 @@ class History:
 
     async def _edit(self, state: list[BaseMessage]) -> None:
         known = self.messages
+        # A checkpoint has the two pieces of a continued text, which the chat has joined. The graph has removed nothing.
+        if request_to_go_on()["id"] in {one.id for one in state} - {one.id for one in known}:
+            return
         count = _common_length(known, state)
         # The chat has the user messages that the answer has taken.
         taken = self._run._call.run.steering.taken - self._steered

@@ -4,6 +4,7 @@ from bisect import insort
 from collections.abc import Iterable
 from typing import Any, get_args
 
+from .endings import ending_of
 from .fields import Json, pick, present, type_of
 from .formats import call_ids_of, chunks_of_events
 from .records import Format
@@ -14,6 +15,7 @@ from .results import (
     tools_of,
     with_results,
 )
+from .seams import join_seams, with_open_seam
 
 # The fields of the chunks that become a part as they are.
 _PLAIN_PARTS = {
@@ -54,7 +56,9 @@ def build(id: str, steps: list[Json]) -> tuple[Json | None, bool]:
             builder = draft if draft.is_shown else builder
             if builder and step["outcome"] != "finished":
                 builder = _Builder(settle_tools(builder.message))
-    return builder.message if builder else None, is_valid
+            if builder and ending_of([step]).get("finishReason") == "length":
+                builder = _Builder(with_open_seam(builder.message))
+    return join_seams(builder.message) if builder else None, is_valid
 
 
 def settle_earlier_tools(messages: list[Json]) -> list[Json]:

@@ -20,6 +20,7 @@ from .formats import chunks_of_events
 from .kept_events import KeptEvents
 from .messages import build
 from .records import Format, control_of
+from .seams import seam_of
 
 _RESULT_TYPES = ("tool-output-available", "tool-output-error", "tool-output-denied", "TOOL_CALL_RESULT")
 _CALL_TYPES = ("tool-input-start", "tool-input-delta", "tool-input-available", "tool-input-error")
@@ -111,7 +112,12 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
 
     The answer had `old_count` texts and calls before the run.
     """
+    contents = [part for piece in pieces for part in piece["parts"] if _digest_of(part)]
     digests = [digest for piece in pieces for digest in digests_of(piece)]
+    # The notes would divide a joined step into its two responses again. The step belongs to the later run.
+    for i in (i for i, part in enumerate(contents[:-1]) if seam_of(part) == "joined"):
+        digests[i : i + 2] = "", ""
+        old_count = i if old_count == i + 1 else old_count
     first, responses = _place(digests, [note for note in notes if "parts" in note])
     results: dict[str, deque[Json]] = defaultdict(deque)
     for note in notes:

@@ -31,6 +31,7 @@ from ..._chats.format.formats import json_or_text
 from ..._chats.format.input.readable import content_of
 from ..._chats.format.prompts import steps_of
 from ..._chats.format.results import approved_of
+from ..._chats.format.seams import seam_of
 from ...errors import InvalidRequestError
 from .._content import calls_of, text_of
 from .._loop import Step
@@ -267,8 +268,8 @@ def _agents_from(first: Agent[Any]) -> list[Agent[Any]]:
 
 def _converted(step: list[Json]) -> Response:
     output: list[Json] = [*(reasoning_of(step, FRAMEWORK) or ())]
-    # At the short form of a message, the SDK drops the reasoning before it.
-    if (text := text_of(step)) and output:
+    # At the short form of a message, the SDK drops the reasoning before it, and sends the calls in a second one.
+    if (text := text_of(step)) and (output or (any(map(seam_of, step)) and any(calls_of(step)))):
         content = [{"type": "output_text", "text": text, "annotations": []}]
         output.append({"type": "message", "role": "assistant", "status": "completed", "content": content})
     elif text:

@@ -1,0 +1,75 @@
+"""Joins a text that was cut at the token limit with its continuation.
+
+A page then renders one Markdown document, and a model gets one message. The log keeps the events of both runs. The mark
+`seam` in the text's metadata lets a tab or a later attempt join them from the message alone.
+"""
+
+from .fields import Json
+
+
+def with_open_seam(message: Json) -> Json:
+    """Marks the text with which a message ends, if there is one."""
+    parts = [*message["parts"]]
+    if (last := _last_text(parts)) is not None:
+        parts[last] = _with_seam(parts[last], "open")
+    return {**message, "parts": parts}
+
+
+def join_seams(message: Json) -> Json:
+    """Puts each cut text into one step with the content that follows it, and into one part with a text."""
+    if "open" not in map(seam_of, message["parts"]):
+        return message
+    parts: list[Json] = []
+    for part in message["parts"]:
+        last = _last_text(parts) if _is_content(part) and part["type"] != "steering-message" else None
+        if last is None or seam_of(cut := parts[last]) != "open":
+            parts.append(part)
+            continue
+        # The reasoning of the continuation moves in front of the text.
+        parts[last:] = [one for one in parts[last + 1 :] if one["type"] != "step-start"]
+        parts += [_join_texts(cut, part)] if part["type"] == "text" else [_with_seam(cut, "joined"), part]
+    return {**message, "parts": parts}
+
+
+def seam_of(part: Json) -> object:
+    """Returns "open" or "joined" for a marked text, and otherwise None."""
+    return _fields(_fields(part.get("providerMetadata")).get("mainstem")).get("seam")
+
+
+def _join_texts(cut: Json, rest: Json) -> Json:
+    # A page counts in UTF-16.
+    shift = len(cut["text"].encode("utf-16-le", "surrogatepass")) // 2
+    citations = _citations_of(cut, 0) + _citations_of(rest, shift)
+    text = {**rest, "text": cut["text"] + rest["text"], **({"citations": citations} if citations else {})}
+    return text if seam_of(rest) else _with_seam(text, "joined")
+
+
+def _citations_of(part: Json, shift: int) -> list[Json]:
+    citations = part["citations"] if isinstance(part.get("citations"), list) else []
+    return [
+        one | {key: one[key] + shift for key in ("startIndex", "endIndex") if isinstance(one.get(key), int)}
+        for one in map(_fields, citations)
+    ]
+
+
+def _with_seam(part: Json, seam: str) -> Json:
+    return {**part, "providerMetadata": {**_fields(part.get("providerMetadata")), "mainstem": {"seam": seam}}}
+
+
+# Returns the position of the last content, if this is a text.
+def _last_text(parts: list[Json]) -> int | None:
+    last = next((i for i in reversed(range(len(parts))) if _is_content(parts[i])), None)
+    return last if last is not None and parts[last]["type"] == "text" else None
+
+
+def _is_content(part: Json) -> bool:
+    if part["type"] == "text":
+        return isinstance(part.get("text"), str) and bool(part["text"])
+    if "toolCallId" in part:
+        return part.get("state") != "input-streaming"
+    return part["type"] in ("file", "steering-message")
+
+
+# A browser can send any value.
+def _fields(value: object) -> Json:
+    return value if isinstance(value, dict) else {}
