@@ -448,9 +448,8 @@ interface Linked {
  * })
  * ```
  *
- * At SIGTERM or SIGINT, the handler first [hands over](#runshandover) its runs. The listeners of your server or
- * of Next.js get the signal after that, and can finish their requests as usual. Without a listener, the process
- * exits. In Bun and Deno, listeners get the signal at once, so let yours await `handler.handOver()`.
+ * At SIGTERM or SIGINT, the handler first [hands over](#runshandover) its runs, and
+ * [your listeners get the signal after that](guides/deploys.md#signals-in-javascript).
  *
  * With `NODE_ENV=development`, a reloaded module replaces the handler, but a change of the option `runs` needs
  * a restart.

@@ -4,8 +4,11 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import { fork } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync, symlinkSync } from "node:fs"
+import { createServer, type RequestListener } from "node:http"
+import { createRequire } from "node:module"
 import { join } from "node:path"
 import { describe, it, type TestContext } from "node:test"
+import { getRequestListener } from "@hono/node-server"
 import * as ai from "ai"
 import { build } from "esbuild"
 import * as adapter from "../../src/adapters/ai-sdk.ts"
@@ -121,6 +124,29 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
     await ask(handler, said("Hi"))
     assert.deepEqual(seen, ["ann", "pro", ["Hi"]])
   })
+
+  for (const version of [5, 6, 7]) {
+    it(`marks and joins an answer at the token limit, with version ${version}`, async (t) => {
+      const [site, sdk] = [siteOf(t), version === 7 ? { ...adapter, ai } : await copyWith(version)]
+      const model = scriptedModel(version, undefined, "length")
+      const merged = (options: Parameters<typeof ai.streamText>[0]) =>
+        sdk.ai.createUIMessageStream({
+          execute: ({ writer }) => writer.merge(sdk.ai.streamText(options).toUIMessageStream()),
+        })
+      const agents = [{ model }, { model, call: merged }, ...(version > 5 ? [new sdk.ai.ToolLoopAgent({ model })] : [])]
+      const handler = site.add(() => agents.shift()!, {}, sdk)
+      await ask(handler, said("Hi"))
+      for (let text = "done"; ; text += "done") {
+        const answer = (await site.ended())[1]!
+        const { endings } = await handler.chatsOf("ann").history("c")
+        assert.deepEqual([summary([answer]), endings], [[text], { [answer.id]: { finishReason: "length" } }])
+        if (!agents.length) break
+        const mainstem = { continues: true, answerId: crypto.randomUUID() }
+        const body = JSON.stringify({ id: "c", messages: [{ ...answer, parts: [] }], mainstem })
+        await (await handler(new Request(requestOf("ann", []), { body }))).text()
+      }
+    })
+  }
 
   it("pauses after an error of the model that may pass", async (t) => {
     const site = siteOf(t)
@@ -324,11 +350,40 @@ describe("createChatHandler in an environment", { timeout }, () => {
 })
 
 describe("a server with createChatHandler", { concurrency: true, timeout }, () => {
-  for (const listener of ["earlier", "later", "no"]) {
-    it(`finishes its tool at SIGTERM, with ${listener} listener`, async (t) => {
+  it("streams through the compression of Express, also to a tab that resumes", async (t) => {
+    const [site, gate] = [siteOf(t), deferred()]
+    t.after(() => gate.resolve())
+    const handler = site.add(() => ({ ...plain(), tools: { pay: toolOf(() => gate.promise) } }), { user: () => "ann" })
+    const create = (name: string) => (createRequire(import.meta.url)(name) as () => unknown)()
+    const app = create("express") as { use: (...middleware: unknown[]) => RequestListener }
+    const route = getRequestListener((request) => handler(request), { overrideGlobalObjects: false })
+    const server = createServer(app.use(create("compression"), route)).listen(0, "127.0.0.1")
+    t.after(() => server.close().closeAllConnections())
+    await once(server, "listening")
+    const url = `http://127.0.0.1:${(server.address() as { port: number }).port}/api/chat`
+    const body = JSON.stringify({ id: "c", messages: [said("pay")] })
+    const post = new Request(url, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+    for (const request of [post, `${url}/c/stream`]) {
+      const response = await fetch(request)
+      assert.equal(response.headers.get("Content-Encoding"), null)
+      const reader = response.body!.getReader()
+      for (let text = ""; !text.includes("tool-input-available");)
+        text += Buffer.from((await reader.read()).value!).toString()
+      await reader.cancel()
+    }
+    gate.resolve()
+    await site.ended()
+  })
+
+  for (const [listener, hasTsx] of [["earlier"], ["later"], ["no"], ["later", true], ["no", true]] as [
+    string,
+    true?,
+  ][]) {
+    it(`finishes its tool at SIGTERM, with ${listener} listener${hasTsx ? ", under tsx" : ""}`, async (t) => {
       const [site, messages] = [siteOf(t), [] as string[]]
       const args = [urls[0]!, apiKey, site.folder, listener]
-      const child = fork(join(import.meta.dirname, "handler-server.ts"), args, { execArgv: [] })
+      const execArgv = hasTsx ? [join(import.meta.dirname, "patient-tsx.ts")] : []
+      const child = fork(join(import.meta.dirname, "handler-server.ts"), args, { execArgv })
       t.after(() => child.kill("SIGKILL"))
       const exited = once(child, "exit")
       child.on("message", (message) => messages.push(message as string))
@@ -338,7 +393,8 @@ describe("a server with createChatHandler", { concurrency: true, timeout }, () =
         String,
       )
       await Promise.all([sent("pay"), sent("slow")])
-      for (const signal of ["SIGTERM", "SIGTERM", "SIGWINCH"] as const) child.kill(signal)
+      if (hasTsx) child.kill("SIGTERM")
+      else for (const signal of ["SIGTERM", "SIGTERM", "SIGWINCH"] as const) child.kill(signal)
       await sent("signalled")
       assert.ok(!messages.includes("draining"))
       child.send("pay")

@@ -25,6 +25,7 @@ const handler = createChatHandler(new Mainstem({ url, token }), {
 })
 await handler.start()
 if (listener === "later") drain()
+process.on("disconnect", () => process.exit(1))
 // Signals arrive in their order, so this one shows that the one before it has arrived.
 process.on("SIGWINCH", () => process.send!("signalled"))
 

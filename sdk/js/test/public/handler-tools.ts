@@ -4,7 +4,11 @@ import { jsonSchema, type UIMessage } from "ai"
 type Prompt = { role: string; content: string | { type: string; text?: string }[] }[]
 
 /** A model for the versions 5 to 7 of the AI SDK. It calls the tools that the last user message names, one in each step. */
-export function scriptedModel(version = 7, onCall: (prompt: Prompt, signal: AbortSignal) => unknown = () => {}) {
+export function scriptedModel(
+  version = 7,
+  onCall: (prompt: Prompt, signal: AbortSignal) => unknown = () => {},
+  finishReason = "stop",
+) {
   const tokens = version === 5 ? 1 : { total: 1 }
   async function doStream({ prompt, abortSignal }: { prompt: Prompt; abortSignal: AbortSignal }) {
     await onCall(prompt, abortSignal)
@@ -15,7 +19,7 @@ export function scriptedModel(version = 7, onCall: (prompt: Prompt, signal: Abor
       parts[0]!.text?.match(/\b(pay|look|delegate)\b/g)?.[parts.filter(({ type }) => type === "tool-result").length]
     const call = { type: "tool-call", toolCallId: crypto.randomUUID(), toolName, input: '{"task":"work"}' }
     const text = ["start", "delta", "end"].map((type) => ({ type: `text-${type}`, id: "t", delta: "done" }))
-    const unified = toolName ? "tool-calls" : "stop"
+    const unified = toolName ? "tool-calls" : finishReason
     const usage = { inputTokens: tokens, outputTokens: tokens }
     const chunks = [
       ...(toolName ? [call] : text),

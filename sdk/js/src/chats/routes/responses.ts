@@ -147,7 +147,8 @@ export function responseOf(
     },
     { highWaterMark: 0 },
   )
-  return new Response(body, { headers: UI_MESSAGE_STREAM_HEADERS })
+  // Without no-transform, compression middleware buffers the events until the answer ends.
+  return new Response(body, { headers: { ...UI_MESSAGE_STREAM_HEADERS, "cache-control": "no-cache, no-transform" } })
 }
 
 // A failure of the store becomes an error chunk. The tab would otherwise see only a broken connection.
