@@ -72,7 +72,7 @@ func awaitData(t *testing.T, base, name, want string) {
 
 func TestAPipeSendsLinesAndProgressBarsAtOnce(t *testing.T) {
 	_, base := dev(t)
-	p, want := startPipe(t, base, "text", "--create", "--content-type=text/plain", "--lines"), ""
+	p, want := startPipe(t, base, "text", "--create", "--content-type=text/plain", "--lines", "--lease=1h"), ""
 	for _, step := range [][2]string{
 		{"one\ntw", "one\n"}, {"o\n10%\r", "two\n10%\r"}, {"20% \xe2\x96", "20% "}, {"\x88\r\nZo\xeb\r\nx\r", "█\r\nZo\xeb\r\n"},
 		{"\n\r1/2", "x\r\n\r1/2"}, {"\nlast", "\n"},
@@ -89,6 +89,15 @@ func TestAPipeSendsLinesAndProgressBarsAtOnce(t *testing.T) {
 	p.write("]\n{\n").wantExit(1, "appended 3 lines before line 4")
 }
 
+func TestTwoPipesDoNotSplitEachOthersLines(t *testing.T) {
+	_, base := dev(t)
+	first := startPipe(t, base, "log", "--create", "--content-type=text/plain", "--lines").write("one\n10%\r20%")
+	awaitData(t, base, "log", "one\n")
+	startPipe(t, base, "log", "--lines").write("two\n").end(0, "appended")
+	first.write("\r100%\n").end(0, "appended")
+	wantData(t, base, "log", "one\ntwo\n10%\r20%\r100%\n")
+}
+
 func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
 	_, base := dev(t, "--max-body-bytes=24MiB")
 	long := "a\n" + strings.Repeat("x", 20<<20) + "\n"
@@ -100,7 +109,9 @@ func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
 func TestASignalDeliversWhatAPipeHasRead(t *testing.T) {
 	_, base := dev(t)
 	for name, c := range map[string]struct{ flags, want, state string }{
-		"text":  {"--content-type=text/plain --lines --close", "1\n2\n3", `"closed":false`},
+		"text":  {"--content-type=text/plain --lines --close", "1\n2\n", `"closed":false`},
+		"plain": {"--lines", "1\n2\n", `"closed":false`},
+		"jsonl": {"--content-type=application/x-ndjson --lines --lease=1h", "1\n2\n", `"close_cause":"failure"`},
 		"bytes": {"--content-type=text/plain", "1\n2\n3", `"closed":false`},
 		"json":  {"--content-type=json --lines", "1\n2\n", `"closed":false`},
 		"lease": {"--content-type=text/plain --lines --lease=1h", "1\n2\n3", `"close_cause":"failure"`},

@@ -49,8 +49,9 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"an array that exceeds the limit of the server. Each element of an array is a message.\n\n" +
 			"The command stores lines and bytes from a pipe or a file exactly once, also if it has to repeat a request. " +
 			"In a pipe, it outlasts an outage as long as the input is open and less than 16 MiB waits. After a signal, " +
-			"it appends what it has read, and exits with 1. In a pipe, --lines also sends the parts of a progress bar, " +
-			"which is a line of text with a carriage return.\n\n" +
+			"it appends what it has read, and exits with 1; --lines drops an unfinished last line. The exception is " +
+			"text with --lease, which is meant for a stream with one writer: the command stores that line too, and sends " +
+			"a progress bar (a line with a carriage return) as it is drawn.\n\n" +
 			"Data on the command line, and JSON without --lines, are repeated only with --producer. Otherwise, the " +
 			"exit code is 6 if the node may have received the append.\n\n" +
 			"With --producer, you can repeat the whole command with the same file. It skips as many appends as an earlier " +
@@ -131,7 +132,7 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	}
 	if fromPipe {
 		var stop func()
-		u.pipe, ctx, stop = openPipe(ctx, in)
+		u.pipe, ctx, stop = openPipe(ctx, in, a.lines)
 		defer stop()
 		in = u.pipe
 	}
@@ -245,7 +246,10 @@ func (u *upload) batchesOf(in io.Reader) batches {
 	// The server checks the epoch and the number of an append in one step, but knows nothing about its lines. So
 	// --producer needs the same batches in each run.
 	if u.pipe != nil && !b.full && u.producer == "" {
-		b.live = &liveSplitter{isText: strings.HasPrefix(u.contentType, "text/"), showsBars: !isJSON(u.contentType)}
+		// Another writer, or the next run, would append to an unfinished line. A lease ends the stream with this run.
+		// Part of a record is never useful, so NDJSON and its relatives are excluded as well as JSON.
+		showsBars := u.lease > 0 && !strings.Contains(strings.ToLower(u.contentType), "json")
+		b.live = &liveSplitter{isText: strings.HasPrefix(u.contentType, "text/"), showsBars: showsBars}
 	}
 	return b
 }

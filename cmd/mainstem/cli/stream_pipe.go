@@ -20,6 +20,9 @@ const (
 	// A signal usually reaches the whole pipeline. For lastWordsTimeout, the command still reads what the other
 	// programs have written, or write as they end.
 	lastWordsTimeout = 250 * time.Millisecond
+	// The signal can also end the other program first. If the input ends inside a line, the command waits for
+	// signalLag before it accepts that line as the last one.
+	signalLag = 100 * time.Millisecond
 	// deliveryTimeout is how long the command waits for the next stored append after a signal.
 	deliveryTimeout = 10 * time.Second
 )
@@ -53,7 +56,7 @@ func isPipe(in io.Reader) bool {
 
 // openPipe begins to read in. The end of ctx ends the input with errInterrupted. The requests use the returned
 // context, which lasts as long as they make progress. The caller must call stop.
-func openPipe(ctx context.Context, in io.Reader) (p *pipe, requests context.Context, stop func()) {
+func openPipe(ctx context.Context, in io.Reader, hasLines bool) (p *pipe, requests context.Context, stop func()) {
 	p = &pipe{hasSignal: func() bool { return ctx.Err() != nil }}
 	p.changed = sync.NewCond(&p.mu)
 	requests, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -63,7 +66,13 @@ func openPipe(ctx context.Context, in io.Reader) (p *pipe, requests context.Cont
 		defer p.mu.Unlock()
 		p.overdue = time.AfterFunc(deliveryTimeout, func() { cancel(errNotDelivered) })
 	})
-	go func() { p.finish(p.fill(in)) }() // Nothing waits for it, because a read of the standard input cannot be cancelled.
+	go func() { // Nothing waits for it, because a read of the standard input cannot be cancelled.
+		endsInLine, err := p.fill(in)
+		if hasLines && endsInLine {
+			_ = tasks.Sleep(ctx, signalLag) // Read reports the signal.
+		}
+		p.finish(err)
+	}()
 	return p, requests, func() {
 		stopWaiting()
 		p.finish(io.ErrClosedPipe)
@@ -97,7 +106,7 @@ func (p *pipe) Read(to []byte) (n int, err error) {
 }
 
 // fill reads until the input ends. It waits for room before a read, so all data that it has read is in the buffer.
-func (p *pipe) fill(in io.Reader) (err error) {
+func (p *pipe) fill(in io.Reader) (endsInLine bool, err error) {
 	block := make([]byte, inputBufferSize)
 	for err == nil {
 		var n int
@@ -105,6 +114,7 @@ func (p *pipe) fill(in io.Reader) (err error) {
 		p.mu.Lock()
 		if p.end == nil && n > 0 {
 			p.blocks, p.size = append(p.blocks, bytes.Clone(block[:n])), p.size+n
+			endsInLine = block[n-1] != '\n'
 			p.changed.Broadcast()
 		}
 		for err == nil && p.end == nil && p.isFull() {
@@ -115,7 +125,7 @@ func (p *pipe) fill(in io.Reader) (err error) {
 		}
 		p.mu.Unlock()
 	}
-	return err
+	return endsInLine, err
 }
 
 func (p *pipe) isFull() bool { return p.size >= pipeBytesMax }

@@ -1,16 +1,22 @@
 // Builds is an application for 0.4.0 that stores the logs of builds with the package client. A user can cancel a build,
-// and a team can delete its account.
+// and a team can delete its account. The build machines pipe their own output into one shared log.
 package main
 
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
+	"os/exec"
+	"strings"
+	"syscall"
 	"time"
 
 	"mainstem/client"
 	"mainstem/test/applications/scenario"
 )
+
+const machineLog = "teams/ops/machines"
 
 // build logs the numbers of 5,000 steps, and then calls finish.
 func build(ctx context.Context, c *client.Client, name string, finish func(context.Context) error) error {
@@ -39,6 +45,40 @@ func logFrom(ctx context.Context, c *client.Client, name string, line uint64) (l
 		lines = append(lines, scenario.Value(message, err))
 	}
 	return lines
+}
+
+// startMachine pipes output into the shared log, and returns when its first line is stored. The pipe stays open.
+func startMachine(output string) (*exec.Cmd, io.WriteCloser) {
+	cmd := exec.Command("mainstem", "stream", "append", machineLog, "--lines")
+	pipe := scenario.Value(cmd.StdinPipe())
+	scenario.Must(cmd.Start())
+	first, rest, _ := strings.Cut(output, "\n")
+	scenario.Value(io.WriteString(pipe, first+"\n"))
+	for !strings.Contains(readMachineLog(), first) {
+		time.Sleep(50 * time.Millisecond)
+	}
+	scenario.Value(io.WriteString(pipe, rest))
+	return cmd, pipe
+}
+
+func readMachineLog() string {
+	return string(scenario.Value(exec.Command("mainstem", "stream", "read", machineLog).Output()))
+}
+
+func checkMachineLog() {
+	scenario.Must(exec.Command("mainstem", "stream", "create", machineLog, "--content-type", "text/plain").Run())
+	a, pipe := startMachine("a starts\na pulls 10%\r")
+	b, _ := startMachine("b starts\nb is half")
+	scenario.Value(io.WriteString(pipe, "a pulls 100%\n"))
+	scenario.Must(errors.Join(pipe.Close(), a.Wait()))
+	before := readMachineLog()
+	scenario.Check("two pipes keep their lines whole", before, "a starts\nb starts\na pulls 10%\ra pulls 100%\n")
+
+	scenario.Must(b.Process.Signal(syscall.SIGTERM))
+	_ = b.Wait() // An interrupted command exits with 1.
+	b, pipe = startMachine("b restarts\n")
+	scenario.Must(errors.Join(pipe.Close(), b.Wait()))
+	scenario.Check("a restart leaves no half line", readMachineLog(), before+"b restarts\n")
 }
 
 func main() {
@@ -71,4 +111,6 @@ func main() {
 	}
 	scenario.Check("an erase removes all logs", deleted, 3)
 	scenario.Check("a late build is refused", errors.Is(build(ctx, c, "late", pass), client.ErrConflict), true)
+
+	checkMachineLog()
 }
