@@ -20,6 +20,7 @@ from django.core.handlers.wsgi import WSGIHandler
 from django.test import Client, override_settings
 from django.utils.asyncio import async_unsafe
 from fastapi import Body, FastAPI, Request
+from starlette.middleware.gzip import GZipMiddleware
 from werkzeug.serving import make_server
 from workers import Reading, Worker, eventually
 
@@ -65,6 +66,8 @@ class Views:
 
 def fastapi_app(views: Views) -> FastAPI:
     app = FastAPI()
+    # Older versions of Starlette exclude no type.
+    app.add_middleware(GZipMiddleware, exclude_content_types=())
 
     def ask(body: Annotated[dict[str, Any], Body()]) -> Any:
         return views.ask(body)
@@ -183,6 +186,9 @@ async def test_chat(
         assert await writing == "stopped"
         assert (await session.get(f"/{id}", headers={"Last-Event-ID": events.leave()})).status == 204
         reloaded.leave()
+        for live in asked, reloaded, events:
+            assert live.response.headers["Content-Encoding"] == "identity"
+            assert "no-transform" in live.response.headers["Cache-Control"]
 
 
 @pytest.mark.usefixtures("django_settings")

@@ -51,6 +51,11 @@ class AnswerResponse:
 
 def response_of(reply: Reply, work: Collection[asyncio.Task[None]] = ()) -> AnswerResponse:
     headers = {name.decode(): value.decode("latin-1") for name, value in reply.headers}
+    if not isinstance(reply.body, bytes) and headers.get("content-type", "").startswith("text/event-stream"):
+        # Compression would hold events back. Python's middlewares skip a response that has an encoding. Proxies,
+        # including those of Express and Next.js, skip one with no-transform.
+        headers.setdefault("content-encoding", "identity")
+        headers["cache-control"] += ", no-transform"
     response = AnswerResponse(reply.status, headers, _chunks_of(reply))
     response._whole, response._work = reply.body if isinstance(reply.body, bytes) else None, work
     return response
