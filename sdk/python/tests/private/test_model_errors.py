@@ -1,12 +1,16 @@
 """The errors that the packages of providers and frameworks raise, and whether a run waits after them."""
 
+import asyncio
+import errno
 import json
+import socket
 import ssl
 import time
 from collections.abc import Callable
 from email.utils import formatdate
 from typing import Any
 
+import anyio
 import httpx
 import pytest
 from aiohttp import web
@@ -88,6 +92,33 @@ def test_errors_of_httpx_and_of_python() -> None:
     ]
     assert [wait_after(error) for error, _ in cases] == [want for _, want in cases]
     assert 7200 < wait_after(status_error(429, retry_after=formatdate(time.time() + 10_000))) <= 10_000
+
+
+async def test_only_the_timeout_of_a_silent_provider_is_retried() -> None:
+    import agents.exceptions
+    from langchain_openai import StreamChunkTimeoutError
+    from pydantic_ai.exceptions import ModelRequestTimeout, ModelTimeoutError
+
+    with pytest.raises(asyncio.TimeoutError) as of_asyncio:
+        await asyncio.wait_for(asyncio.Event().wait(), 0.001)
+    with pytest.raises(TimeoutError) as of_anyio, anyio.fail_after(0):
+        await asyncio.Event().wait()
+    near, far = socket.socketpair()
+    with near, far, pytest.raises(TimeoutError) as of_socket:
+        near.settimeout(0.001)
+        near.recv(1)
+    budgets = [of_asyncio.value, of_anyio.value, ModelRequestTimeout("m", 30), agents.exceptions.ModelTimeoutError(30)]
+    silences = [
+        of_socket.value,
+        OSError(errno.ETIMEDOUT, "Connection timed out"),
+        caused(httpx.ReadTimeout(""), of_anyio.value),
+        ModelRequestTimeout("m", 30, setting="first_event_timeout"),
+        ModelTimeoutError("m", "silent"),
+        StreamChunkTimeoutError(30),
+    ]
+    for errors, want in (budgets, None), (silences, 0):
+        for error in errors:
+            assert wait_after(error) == wait_after(caused(RuntimeError(), error)) == want, repr(error)
 
 
 def test_errors_of_pydantic_ai_and_groups() -> None:

@@ -15,7 +15,7 @@ _LAYERS_MAX = 16
 _TEXT_LENGTH_MAX = 10_000
 
 _PASSING_CLASSES = {
-    *("ConnectionError", "TimeoutError"),
+    "ConnectionError",
     # openai and anthropic
     *("APIConnectionError", "RetryableError", "WebSocketConnectionClosedError"),
     # httpx, aiohttp and requests
@@ -24,6 +24,7 @@ _PASSING_CLASSES = {
     # Pydantic AI, LangChain and the OpenAI Agents SDK
     *("ModelRateLimitError", "ModelUnavailableError", "ModelServerError", "ModelConnectionError"),
     *("ModelTimeoutError", "ModelRequestTimeout", "ModelEmptyResponseError", "IncompleteStreamError"),
+    "StreamChunkTimeoutError",
 }
 # These can have a status or a cause that looks as if it passed.
 _LASTING_CLASSES = {
@@ -50,14 +51,14 @@ def wait_after(error: BaseException) -> float | None:
     layers = _layers_of(error)
     classes = {kind.__name__ for layer in layers for kind in type(layer).__mro__}
     texts = [text for layer in layers for text in _texts_of(layer)]
-    if classes & _LASTING_CLASSES or any(map(_EXHAUSTED.search, texts)):
+    if classes & _LASTING_CLASSES or any(map(_EXHAUSTED.search, texts)) or any(map(_is_total_timeout, layers)):
         return None
     if "BaseExceptionGroup" in classes:
         return _wait_after_group(next(layer for layer in layers if _field(layer, "exceptions")))
     if status := next(filter(None, map(_status_of, layers)), None):
         may_pass = status in (408, 429) or status >= 500
     else:
-        is_marked = any(_field(layer, "is_retryable") is True for layer in layers)
+        is_marked = any(_field(layer, "is_retryable") is True or _is_connection_timeout(layer) for layer in layers)
         may_pass = is_marked or bool(classes & _PASSING_CLASSES) or any(map(_PASSING_TEXT.search, texts))
     if not may_pass or _is_of_other_node(layers):
         return None
@@ -72,6 +73,19 @@ def _wait_after_group(group: Any) -> float | None:
     if type(group).__name__ == "FallbackExceptionGroup":
         return min(passing, default=None)
     return max(passing) if len(passing) == len(waits) else None
+
+
+# These settings also end a healthy response that is too long, so a retry would multiply the cost that they limit.
+def _is_total_timeout(layer: object) -> bool:
+    kind = type(layer)
+    if kind.__name__ == "ModelRequestTimeout":
+        return bool(_field(layer, "setting") != "first_event_timeout")
+    return kind.__name__ == "ModelTimeoutError" and kind.__module__.startswith("agents.")
+
+
+# A deadline of the application, such as `asyncio.timeout`, raises the same class as a socket, but without its details.
+def _is_connection_timeout(layer: object) -> bool:
+    return isinstance(layer, TimeoutError) and bool(layer.errno or re.fullmatch("(.*operation )?timed out", str(layer)))
 
 
 def _layers_of(error: BaseException) -> list[Any]:
