@@ -90,7 +90,12 @@ class Answer:
     def of_message(self, namespace: Path, message: object, metadata: Json) -> Iterator[parts.AnswerPart]:
         if isinstance(message, AIMessage) and message.id not in self.earlier:
             self._is_new.setdefault(message.id, True)
-            for block in message.content_blocks if self._is_shown(namespace, metadata.get("langgraph_node")) else ():
+            if not self._is_shown(namespace, metadata.get("langgraph_node")):
+                return
+            # A node need not return the model's message. Further output of a model cancels an earlier reason.
+            if (reason := _finish_reason_of(message)) or (message.content and message.response_metadata):
+                self._run.finish_reason = reason
+            for block in message.content_blocks:
                 if block["type"] == "text":
                     yield block["text"]
                 elif block["type"] == "reasoning":
@@ -110,7 +115,6 @@ class Answer:
                 elif isinstance(message, AIMessage) and message.id not in self.earlier:
                     yield from self.of_calls(message, namespace, node)
                     if self._is_shown(namespace, node):
-                        self._run.finish_reason = _finish_reason_of(message)
                         yield message
 
     def ask(self, thread: str) -> Iterator[parts.AnswerPart]:

@@ -34,10 +34,11 @@ def prompt_of(messages: Sequence[Mapping[str, Any]]) -> tuple[str, list[Any]]:
         while True:
             response = await client.messages.create(
                 system=system, messages=messages, **OPTIONS)
+            run.finish_reason = response.stop_reason
             blocks = [block.to_dict() for block in response.content]
             yield "".join(block["text"] for block in blocks if block["type"] == "text")
             calls = [block for block in blocks if block["type"] == "tool_use"]
-            if not calls:
+            if not calls or response.stop_reason == "max_tokens":
                 return
             thinking = [block for block in blocks if block["type"].endswith("thinking")]
             for call in calls:

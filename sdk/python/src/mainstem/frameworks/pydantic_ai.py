@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_ai import DeferredToolResults, ModelMessage, ModelRequest
+from pydantic_ai import AgentRunResultEvent, DeferredToolResults, ModelMessage, ModelRequest
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.messages import sanitize_messages
 from pydantic_ai.ui import UIAdapter
@@ -20,6 +20,7 @@ from .. import ModelRun
 from .._chats.format.fields import Json
 from .._chats.format.input.readable import content_of
 from .._chats.format.prompts import denial_of, inline_data_of, prompt_of, result_parts_of
+from .._chats.format.seams import seam_of
 from .._chats.routes import ag_ui
 from .._chats.routes.ag_ui import is_ag_ui
 from .._messages import encode
@@ -144,7 +145,7 @@ async def _events_of(
     steps.value_of_result = partial(_result_of, adapter)
     options["capabilities"] = [*(options.get("capabilities") or ()), *steps.hooks()]
     native, announced = steps.events(adapter.run_stream_native(**options)), {*repeated}
-    async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
+    async with aclosing(adapter.transform_stream(_noting_end(native, run, errors))) as events:
         async for event in events:
             id, is_call = getattr(event, "tool_call_id", ""), event.type == "tool-input-available"
             # The answer has a repeated or an announced call already. A later call can have the same ID.
@@ -212,10 +213,12 @@ def _result_of(adapter: UIAdapter, call_id: str, output: object) -> Json:
     return {"type": "TOOL_CALL_RESULT", "messageId": f"{call_id}-result", "toolCallId": call_id, "content": content}
 
 
-async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) -> AsyncGenerator[Any, None]:
+async def _noting_end(events: AsyncIterator[Any], run: ModelRun, errors: list[Exception]) -> AsyncGenerator[Any, None]:
     try:
         async with aclosing(events):  # type: ignore[type-var]
             async for event in events:
+                if isinstance(event, AgentRunResultEvent):
+                    run.finish_reason = event.result.response.finish_reason
                 yield event
     except Exception as error:
         errors.append(error)
@@ -225,7 +228,7 @@ async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) ->
 # Pydantic AI rejects the fields and parts that it does not know, such as those of a later version of the AI SDK.
 def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
-    for message in _with_decisions_apart(prompt_of([dict(one) for one in messages])):
+    for message in _with_decisions_apart([*map(_without_item_ids, prompt_of([dict(one) for one in messages]))]):
         parts = []
         is_user = message["role"] == "user"
         for part in [{**one, "state": None} for one in content_of(message["parts"])] if is_user else message["parts"]:
@@ -235,6 +238,16 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
             UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts)
         )
     return converted
+
+
+# The Responses API accepts reasoning only together with the item that followed it, which a joined text has replaced.
+def _without_item_ids(message: Json) -> Json:
+    parts = message["parts"]
+    reasoning = (part.get("providerMetadata") for part in parts if part["type"] == "reasoning")
+    if "joined" not in map(seam_of, parts) or not any(b'"id":"rs_' in encode(one) for one in reasoning):
+        return message
+    plain = dict.fromkeys(("providerMetadata", "callProviderMetadata"))
+    return {**message, "parts": [part | plain for part in parts if part["type"] != "reasoning"]}
 
 
 # Pydantic AI knows only its own form of a file in a result, and would give a model any other as a text.

@@ -17,6 +17,9 @@ from test_runs import Site, site
 from workers import eventually
 
 from mainstem import ModelRun, blocking, parts
+from mainstem.frameworks.anthropic import prompt_of
+
+from manual import blocks_of
 
 __all__ = ["site"]
 
@@ -47,23 +50,32 @@ async def model_of(framework: str, api: str, url: str, stack: AsyncExitStack) ->
     import openai
 
     client = await stack.enter_async_context(openai.AsyncOpenAI(base_url=f"{url}/v1", api_key="dummy"))
+    if framework.endswith(".md"):
+        from anthropic import AsyncAnthropic
+
+        claude = await stack.enter_async_context(AsyncAnthropic(base_url=url, api_key="dummy"))
+        names = {"openai": client, "anthropic": claude, "client": claude, "prompt_of": prompt_of}
+        [sample] = [block for block in blocks_of(framework) if api in block]
+        exec(sample, names := {**names, "OPTIONS": {"model": "mock", "max_tokens": 2}})
+        return names["model"]
     if framework == "pydantic-ai":
         from pydantic_ai import Agent
-        from pydantic_ai.models.openai import OpenAIChatModel
+        from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
         from pydantic_ai.providers.openai import OpenAIProvider
 
         from mainstem.frameworks import pydantic_ai
 
-        return partial(
-            pydantic_ai.stream, Agent(OpenAIChatModel("mock", provider=OpenAIProvider(openai_client=client)))
-        )
+        kind = OpenAIResponsesModel if api == "responses" else OpenAIChatModel
+        agent = Agent(kind("mock", provider=OpenAIProvider(openai_client=client)))
+        return partial(pydantic_ai.stream_ag_ui if api == "ag-ui" else pydantic_ai.stream, agent)
     if framework == "openai-agents":
         import agents
 
         from mainstem.frameworks import openai_agents
 
         kind = agents.OpenAIResponsesModel if api == "responses" else agents.OpenAIChatCompletionsModel
-        agent = agents.Agent("a", model=kind("mock", client), model_settings=agents.ModelSettings(max_tokens=2))
+        settings = agents.ModelSettings(max_tokens=None if api == "limit of the server" else 2)
+        agent = agents.Agent("a", model=kind("mock", client), model_settings=settings)
         return partial(openai_agents.stream, agent, run_config=agents.RunConfig(tracing_disabled=True))
 
     from langchain.agents import create_agent
@@ -73,34 +85,88 @@ async def model_of(framework: str, api: str, url: str, stack: AsyncExitStack) ->
 
     clients = {"root_async_client": client, "async_client": client.chat.completions}
     model = ChatOpenAI(model="mock", api_key="dummy", base_url=f"{url}/v1", use_responses_api=api != "chat", **clients)
+    if framework == "langgraph-node":
+        from langchain_core.runnables import RunnableConfig
+        from langgraph.graph import START, MessagesState, StateGraph
+
+        async def node(state: MessagesState, config: RunnableConfig) -> None:
+            await model.ainvoke(state["messages"], config)
+
+        return partial(langgraph.stream, StateGraph(MessagesState).add_node(node).add_edge(START, "node").compile())
     return partial(langgraph.stream, create_agent(model))
+
+
+@pytest.fixture
+def provider(monkeypatch: pytest.MonkeyPatch) -> Provider:
+    """Its first response ends at the token limit."""
+    provider, write = Provider([[Step(says="One"), Step(says="Two")]]), web.StreamResponse.write
+
+    def cut(text: str) -> str:
+        for usual, other in {**CUTS, '"completion_tokens": 1': '"completion_tokens": 2'}.items():
+            text = text.replace(usual, other) if len(provider.prompts) == 1 else text
+        return text
+
+    monkeypatch.setattr(web.StreamResponse, "write", lambda self, data: write(self, cut(data.decode()).encode()))
+    monkeypatch.setattr(web, "json_response", partial(web.json_response, dumps=lambda body: cut(json.dumps(body))))
+    return provider
 
 
 @pytest.mark.parametrize(
     ("framework", "api"),
-    [("pydantic-ai", "chat"), *((one, api) for one in ("openai-agents", "langgraph") for api in ("chat", "responses"))],
+    [
+        *((one, api) for one in ("pydantic-ai", "openai-agents", "langgraph") for api in ("chat", "responses")),
+        ("openai-agents", "limit of the server"),
+        ("langgraph-node", "chat"),
+        ("docs/guides/fastapi.md", "completions.create"),
+        ("docs/guides/fastapi.md", "messages.stream"),
+        ("docs/python-chats.md", "messages.create"),
+    ],
 )
 async def test_framework_reports_a_cut_answer_and_continues_it(
-    site: Site, framework: str, api: str, monkeypatch: pytest.MonkeyPatch
+    site: Site, framework: str, api: str, provider: Provider
 ) -> None:
-    provider, plain = Provider([[Step(says="One"), Step(says="Two")]]), web.StreamResponse.write
-
-    async def write_cut(response: web.StreamResponse, data: bytes) -> None:
-        text = data.decode()
-        for usual, other in {**CUTS, '"completion_tokens": 1': '"completion_tokens": 2'}.items():
-            text = text.replace(usual, other) if len(provider.prompts) == 1 else text
-        await plain(response, text.encode())
-
-    monkeypatch.setattr(web.StreamResponse, "write", write_cut)
     async with provider, AsyncExitStack() as stack:
         model = await model_of(framework, api, provider.url, stack)
         runs = site.server(model, format="ai-sdk" if framework == "pydantic-ai" else "parts")
         await site.ask(runs, f"q={question(0)}")
         assert await endings(site) == [{"finishReason": "length"}]
         await go_on(site, runs)
-        assert await site.settled() == ([question(0), "One [0_0] Two [0_1]"], [])
+        assert await site.settled() == ([question(0), "One [0_0]Two [0_1]"], [])
     assert (await endings(site), provider.refusals) == ([], [])
     assert GO_ON in json.dumps((provider.prompts[1].get("input") or provider.prompts[1]["messages"])[-1])
+
+
+async def test_cut_answer_of_ag_ui_is_marked(site: Site, provider: Provider) -> None:
+    fields = {"threadId": "c", "runId": "r", "state": {}, "tools": [], "context": [], "forwardedProps": {}}
+    async with provider, AsyncExitStack() as stack:
+        runs = site.server(await model_of("pydantic-ai", "ag-ui", provider.url, stack), format="ag-ui")
+        await site.ask(runs, fields={**fields, "messages": [{"id": "q", "role": "user", "content": question(0)}]})
+        assert await endings(site) == [{"finishReason": "length"}]
+
+
+async def test_own_finish_event_gets_the_stated_reason(site: Site) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[dict[str, str]]:
+        yield {"type": "data-note", "data": "one"}
+        run.finish_reason = "length"
+        yield {"type": "finish"}
+
+    await site.ask(site.server(model, format="ai-sdk"))
+    assert await endings(site) == [{"finishReason": "length"}]
+
+
+async def test_exhausted_time_limit_is_not_retried(site: Site, errors: list[Any]) -> None:
+    attempts = []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        attempts.append(run.attempt)
+        yield "one"
+        if len(attempts) == 1:
+            await asyncio.wait_for(asyncio.Event().wait(), 0.01)
+
+    await (runs := site.server(model, model_retry_seconds=3000)).start()
+    await site.ask(runs)
+    assert (await site.settled(), attempts) == ((["q", "one"], ["failed"]), [1])
+    assert errors.pop().exc_info[0] is asyncio.TimeoutError
 
 
 async def test_own_loop_states_its_reason_and_a_later_attempt_gets_the_request_to_go_on(site: Site) -> None:
@@ -120,7 +186,7 @@ async def test_own_loop_states_its_reason_and_a_later_attempt_gets_the_request_t
     assert await endings(site) == [{"finishReason": "length"}]
     await (runs := site.server(second, model_retry_seconds=3000)).start()
     await go_on(site, runs)
-    assert await site.settled() == (["q", "one two"], [])
+    assert await site.settled() == (["q", "onetwo"], [])
     assert prompts == [["q", "one", GO_ON]] * 2
 
 

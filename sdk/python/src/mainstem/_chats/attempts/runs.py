@@ -22,7 +22,7 @@ from ..format.request import ChatRequest
 from ..routes import frameworks, shutdown
 from ..routes.answering import Answering, reply_to_delay
 from ..routes.responses import Reply, Request, header, json_reply, text_reply
-from ..run.databases import call_and_close, own_databases
+from ..run.databases import call_and_close, managed_databases
 from ..run.declared import DeclaredFormat, check_format
 from ..run.model_call import Model, check_model
 from ..store.chat import Chat
@@ -126,6 +126,10 @@ class Runs:
             Let the exception leave your model. The package recognises those of `openai`, `anthropic`,
             `google-genai`, `httpx`, Pydantic AI, LangChain and the OpenAI Agents SDK, also as the `__cause__` of
             your own exception.
+
+            A total time limit of your own fails the run, because a retry would spend it again: `asyncio.timeout`,
+            `asyncio.wait_for`, `request_timeout` of Pydantic AI, or `timeout` of the OpenAI Agents SDK. To retry a
+            silent provider, set the timeout of its HTTP client, or raise `ConnectionError`.
 
             An error fails the run while a tool is running, because it can be that of the tool. In your own loop, a tool
             runs from its `ToolCall` to its result. So yield the calls only when the response of the model is whole.
@@ -384,7 +388,7 @@ class Runs:
         start = AttemptStart(turn.chat.name, turn.id, call.number, cause, unknown)
         try:
             if self._on_attempt and inspect.isawaitable(result := self._on_attempt(start)):
-                async with own_databases():
+                async with managed_databases():
                     await result
         except Exception:
             logger.exception("on_attempt has failed for %s.", turn.chat.name)
@@ -393,7 +397,7 @@ class Runs:
 async def call_outside_loop(function: Callable[[T], object], value: T) -> None:
     """Calls a function of the application that can block or be async."""
     if inspect.isawaitable(result := await asyncio.to_thread(call_and_close, partial(function, value))):
-        async with own_databases():
+        async with managed_databases():
             await result
 
 

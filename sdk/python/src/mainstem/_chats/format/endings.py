@@ -1,7 +1,8 @@
 """How an answer has ended, beyond its outcome. The events of its end say it, so the chats of each release have it."""
 
-from .fields import Json, type_of
+from .fields import Json, present, type_of
 from .records import WILL
+from .seams import seam_of
 
 # The finish reasons of the AI SDK, by the words of OpenAI, Anthropic, Gemini and Bedrock.
 _REASONS = {
@@ -18,9 +19,15 @@ def request_to_go_on() -> Json:
     return {"id": "mainstem-continue", "role": "user", "parts": [{"type": "text", "text": text}]}
 
 
-def finish_reason_of(word: object) -> str | None:
-    """Returns the finish reason for the word of a provider, if it is known."""
-    return _REASONS.get(word.lower().replace("-", "_")) if isinstance(word, str) else None
+def with_finish_reason(event: Json, word: object) -> Json:
+    """Adds the finish reason for the word of a provider to a final event that states none."""
+    reason = _REASONS.get(word.lower().replace("-", "_")) if isinstance(word, str) else None
+    if reason and type_of(event) == "finish":
+        return {**event, "finishReason": event.get("finishReason") or reason}
+    # AG-UI has no field for it.
+    if reason == "length" and type_of(event) == "RUN_FINISHED":
+        return {**event, "metadata": {"finishReason": reason, **(event.get("metadata") or {})}}
+    return event
 
 
 def ending_of(steps: list[Json]) -> Json:
@@ -32,7 +39,9 @@ def ending_of(steps: list[Json]) -> Json:
         error = next((event for event in end["events"] if type_of(event) in ("error", "RUN_ERROR")), WILL)
         text = error.get("errorText", error.get("message"))
         return {"errorText": text if isinstance(text, str) and text else WILL["errorText"]}
-    reason = next((event.get("finishReason") for event in reversed(end["events"]) if type_of(event) == "finish"), None)
+    last: Json = next((one for one in reversed(end["events"]) if type_of(one) in ("finish", "RUN_FINISHED")), {})
+    fields = last if type_of(last) == "finish" else last.get("metadata")
+    reason = fields.get("finishReason") if isinstance(fields, dict) else None
     is_unusual = isinstance(reason, str) and reason not in ("stop", "tool-calls")
     return {"finishReason": reason} if is_unusual and end["outcome"] == "finished" else {}
 
@@ -56,7 +65,8 @@ def with_ended_texts(message: Json) -> Json:
         if type_of(part) not in ("text", "reasoning") or part.get("state") != "streaming":
             return part
         metadata = part.get("providerMetadata")
-        note = {"providerMetadata": {**metadata, "mainstem": {"cut": True}}} if isinstance(metadata, dict) else {}
+        marks = present({"seam": seam_of(part), "cut": True})
+        note = {"providerMetadata": {**metadata, "mainstem": marks}} if isinstance(metadata, dict) else {}
         return {**part, "state": "done", **note}
 
     return {**message, "parts": [*map(end, message["parts"])]}

@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl
 
 from ..._tasks import keep
 from ...errors import InvalidRequestError
-from ..run.databases import close_databases, has_django
+from ..run.databases import close_databases, has_django, has_own_thread
 from .applications import AnswerResponse
 from .responses import Headers, Receive, Request, Scope, Send, reader_of
 
@@ -117,7 +117,9 @@ async def prepare(framework: Framework) -> None:
 def start_model(framework: Framework | None, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     """The variables of a request of Django lead to its thread, which a model outlives. None means no request."""
     is_django = framework == "django" if framework else has_django()
-    return keep(contextvars.Context().run(asyncio.create_task, work) if is_django else asyncio.create_task(work))
+    context = contextvars.Context() if is_django else contextvars.copy_context()
+    context.run(has_own_thread.set, is_django)
+    return keep(context.run(asyncio.create_task, work))
 
 
 def model_context(framework: Framework) -> AbstractContextManager[object]:

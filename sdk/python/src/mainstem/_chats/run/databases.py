@@ -1,16 +1,53 @@
-"""Closes the connections that Django opens for the functions of an application.
+"""Limits and closes the connections that Django opens for the functions of an application.
 
-Django closes or replaces a connection only around a request. A model outlives its request, or has none. A thread that
-later models share would thus keep a dead connection for ever.
+Django has a connection for each thread, and closes or replaces it only around a request. A model outlives its request,
+or has none. Async models therefore share a few threads, which drop a broken connection before each call.
 """
 
+import asyncio
+import os
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from contextvars import ContextVar
+from functools import cache
 from importlib import import_module
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
+
+# With one thread, a slow query would delay all answers. With many, a few processes would exhaust the database.
+_SHARED_THREADS = 4
+
+has_own_thread = ContextVar("mainstem_has_own_thread", default=False)
+"""True for the models of an ASGI server, where applications rely on a thread and a connection for each request."""
+
+
+class _SharedThread(ThreadPoolExecutor):
+    """An answer stays on one thread, because its cursors belong to that thread's connection."""
+
+    def __init__(self) -> None:
+        super().__init__(1, "mainstem-django")
+        self.users: set[object] = set()
+        self._has_started = False
+        asgiref = import_module("asgiref.sync")
+        self.context = asgiref.ThreadSensitiveContext()
+        asgiref.SyncToAsync.context_to_thread_executor[self.context] = self
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **options: Any) -> Future[T]:
+        self._has_started = True
+        super().submit(_close_broken)
+        return super().submit(function, *args, **options)
+
+    async def leave(self, user: object) -> None:
+        self.users.remove(user)
+        if self._has_started and not self.users:
+            await asyncio.shield(asyncio.wrap_future(super().submit(self._close_if_unused)))
+
+    def _close_if_unused(self) -> None:
+        if not self.users:
+            close_databases()
 
 
 def has_django() -> bool:
@@ -34,17 +71,47 @@ def call_and_close(function: Callable[[], T]) -> T:
         close_databases()
 
 
+def managed_databases() -> AbstractAsyncContextManager[None]:
+    """Chooses the thread for the async queries of the block. Within a request, they use the thread of the request."""
+    if not has_django() or import_module("asgiref.sync").SyncToAsync.thread_sensitive_context.get(None):
+        return nullcontext()
+    return _own_thread() if has_own_thread.get() else _shared_thread()
+
+
 @asynccontextmanager
-async def own_databases() -> AsyncIterator[None]:
-    """Gives the async queries of the block a thread of their own, as Django does for a request."""
-    if not has_django():
-        yield
-        return
+async def _own_thread() -> AsyncIterator[None]:
     asgiref = import_module("asgiref.sync")
     async with asgiref.ThreadSensitiveContext() as context:
         try:
             yield
         finally:
-            # The thread begins with the first query. Within a request, the queries use the thread of the request.
-            if context in getattr(asgiref.SyncToAsync, "context_to_thread_executor", [context]):
+            # The thread begins with the first query.
+            if context in asgiref.SyncToAsync.context_to_thread_executor:
                 await asgiref.sync_to_async(close_databases)()
+
+
+@asynccontextmanager
+async def _shared_thread() -> AsyncIterator[None]:
+    thread = min(_threads_of(os.getpid()), key=lambda one: len(one.users))
+    thread.users.add(user := object())
+    current = import_module("asgiref.sync").SyncToAsync.thread_sensitive_context
+    token = current.set(thread.context)
+    try:
+        yield
+    finally:
+        current.reset(token)
+        await thread.leave(user)
+
+
+# Threads do not survive a fork.
+@cache
+def _threads_of(_process: int) -> list[_SharedThread]:
+    return [_SharedThread() for _ in range(_SHARED_THREADS)]
+
+
+def _close_broken() -> None:
+    for connection in import_module("django.db").connections.all(initialized_only=True):
+        can_close = connection.connection is not None and not connection.in_atomic_block
+        # After a failover, a connection can pass the check and still refuse each write.
+        if can_close and (connection.errors_occurred or not connection.is_usable()):
+            connection.close()

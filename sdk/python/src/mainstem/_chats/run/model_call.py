@@ -25,13 +25,13 @@ from ..._sources import close, pull, values_of
 from ..._tasks import is_set_within
 from ...errors import ClosedError, InvalidRequestError, MainstemError
 from ...parts import Decision, InterruptedCall, Message, decisions_of
-from ..format.endings import finish_reason_of
+from ..format.endings import with_finish_reason
 from ..format.fields import Json
 from ..format.file_parts import FILE_TYPES
 from ..format.previews import Previews
 from ..format.records import COMPLETE, SAVED
 from ..store.logger import logger
-from .databases import call_and_close, own_databases
+from .databases import call_and_close, managed_databases
 from .declared import Encoder
 from .memory import CanTake, HasSecret, Memory, Messages, Step
 from .run import Run
@@ -476,9 +476,7 @@ class ModelCall:
     def _finish(self) -> None:
         if self.run.is_active:
             self._add_previews(math.inf)
-            reason = finish_reason_of(self._argument and self._argument.finish_reason)
-            stated = {"finishReason": reason} if reason else {}
-            self._add_all([{**one, **stated} if one["type"] == "finish" else one for one in self._encoder.finish()])
+            self._add_all(self._encoder.finish())
             self._complete()
 
     def _leave(self) -> None:
@@ -498,6 +496,7 @@ class ModelCall:
         for record in records:
             if self.run.is_active:
                 self._has_events = True
+                record = with_finish_reason(record, self._argument and self._argument.finish_reason)
                 self._add_records(self.run.tools.add(record))
             else:
                 self.run.tools.add_late(record)
@@ -590,7 +589,7 @@ class ModelCall:
 
         try:
             values = source if isinstance(source, AsyncIterable) else _awaited(source)
-            async with own_databases():
+            async with managed_databases():
                 await pull(values, take, self.ended, lambda: self._is_due, waits_for_tools)
         finally:
             # After an early stop, nothing has awaited it.

@@ -43,6 +43,7 @@ from .history import (
     without_contents,
 )
 from .running import RunningTools
+from .truncation import marking_truncation
 
 Parts = AsyncGenerator[parts.AnswerPart, None]
 
@@ -87,7 +88,8 @@ class Answer(RunHooks[Any]):
     async def parts_of(self, agent: Agent[Any], input: Any, config: RunConfig, options: Json) -> Parts:
         self._agent, self._next_filter = agent, config.call_model_input_filter
         self.config = replace(config, call_model_input_filter=self._filter)
-        self.result = Runner.run_streamed(agent, input, run_config=self.config, **{**options, "hooks": self})
+        with marking_truncation():
+            self.result = Runner.run_streamed(agent, input, run_config=self.config, **{**options, "hooks": self})
         reading = asyncio.create_task(self._read())
         reading.add_done_callback(lambda _: self._queue.put_nowait(None))
         try:
@@ -115,10 +117,11 @@ class Answer(RunHooks[Any]):
         if not self._is_repetition:
             if self._own:
                 await self._own.on_llm_end(context, agent, response)
-            # The SDK drops the finish reason of Chat Completions, so only the number of tokens shows a cut.
-            limit = agent.model_settings.resolve(self.config.model_settings).max_tokens
-            self._run.finish_reason = "length" if limit and response.usage.output_tokens >= limit else None
             await self._in_order(self._respond(agent))
+            # With a custom model, only the number of tokens may show a cut.
+            limit = agent.model_settings.resolve(self.config.model_settings).max_tokens
+            if limit and response.usage.output_tokens >= limit:
+                self._run.finish_reason = "length"
 
     async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
         if id := self._open_id(context):
@@ -194,6 +197,7 @@ class Answer(RunHooks[Any]):
         elif event.type in _REASONING_EVENTS:
             values = [parts.Reasoning(event.delta)]
         elif event.type == "response.completed":
+            self._run.finish_reason = getattr(getattr(event.response, "incomplete_details", None), "reason", None)
             # Some models send only their whole response.
             messages = [item for item in event.response.output if item.type == "message" and not self._has_text]
             values = [one.text for item in messages for one in item.content if one.type == "output_text"]
