@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { describe, it } from "node:test"
 import type { UIMessage } from "ai"
+import { endingOf } from "../src/chats/format/endings.ts"
 import { KeptEvents } from "../src/chats/format/kept-events.ts"
 import type { Step } from "../src/chats/format/entries.ts"
 import { build } from "../src/chats/format/messages.ts"
@@ -42,4 +43,10 @@ describe("the history has the content of", () => {
       assert.equal(got.map((part) => (part.type === "text" ? part.text : part.type)).join(""), text)
     })
   }
+})
+
+it("an AG-UI answer of the Python package is marked as cut", () => {
+  const endingAt = (metadata?: unknown) =>
+    endingOf([{ type: "end", outcome: "finished", messageId: "a", events: [{ type: "RUN_FINISHED", metadata }] }])
+  assert.deepEqual([endingAt({ finishReason: "length" }), endingAt()], [{ finishReason: "length" }, undefined])
 })

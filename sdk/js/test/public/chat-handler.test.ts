@@ -129,7 +129,7 @@ describe("createChatHandler", { concurrency: 4, timeout: 3 * timeout }, () => {
     it(`marks and joins an answer at the token limit, with version ${version}`, async (t) => {
       const [site, sdk] = [siteOf(t), version === 7 ? { ...adapter, ai } : await copyWith(version)]
       const model = scriptedModel(version, undefined, "length")
-      const merged = (options: Parameters<typeof ai.streamText>[0]) =>
+      const merged = (options: Parameters<typeof ai.streamText<ai.ToolSet>>[0]) =>
         sdk.ai.createUIMessageStream({
           execute: ({ writer }) => writer.merge(sdk.ai.streamText(options).toUIMessageStream()),
         })

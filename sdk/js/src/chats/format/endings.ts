@@ -28,7 +28,10 @@ export function endingOf(steps: Step[]): Ending | undefined {
   const text = error?.errorText ?? error?.message
   if (end.outcome === "failed" || end.outcome === "lost")
     return { errorText: typeof text === "string" && text ? text : incompleteText }
-  const finishReason = events.findLast(({ type }) => type === "finish")?.finishReason
+  const last = events.findLast(({ type }) => type === "finish" || type === "RUN_FINISHED")
+  // AG-UI has no field for the reason, so the Python package puts it into the metadata.
+  const fields = last?.type === "finish" ? last : last?.metadata
+  const finishReason = isFields(fields) && fields.finishReason
   const isUnusual = typeof finishReason === "string" && finishReason !== "stop" && finishReason !== "tool-calls"
   return isUnusual && end.outcome === "finished" ? { finishReason } : undefined
 }
