@@ -18,7 +18,7 @@ import (
 )
 
 // releases has the commit of each release that has a folder of applications.
-var releases = map[string]string{"0.3.0": "82e47314", "0.4.0": "224a57c2"}
+var releases = map[string]string{"0.3.0": "82e47314", "0.4.0": "224a57c2", "0.5.0": "f8ea14a8"}
 
 // A language has applications, which match the pattern in the folder of a release.
 type language struct {
@@ -47,6 +47,7 @@ func TestToday(t *testing.T) {
 }
 
 func TestOwnRelease(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Require(t)
 	for _, l := range languages {
 		t.Run(l.name, func(t *testing.T) {
@@ -84,7 +85,7 @@ func runApplication(t *testing.T, program, release string, line []string) string
 	dir := harness.Dir(t)
 	writeKeyPair(t, dir)
 	harness.Output(t, dir, "sh", "-c", `"$0" auth new-key --name backend --scopes read,append,create,delete,subscribe \
-		--streams 'users/**,teams/**,runs/**' >keys.toml 2>backend.key`, program)
+		--streams 'users/**,teams/**,runs/**,_wakes/*' >keys.toml 2>backend.key`, program)
 	must(t, os.Symlink(program, filepath.Join(dir, "mainstem")))
 	node := harness.NewNode(t, dir, "node")
 	node.Program = program

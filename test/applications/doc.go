@@ -4,10 +4,11 @@
 // Each release has a folder, such as 0.3.0. In it, an application is a file NAME.mjs, a file NAME.py or a Go program
 // in a folder NAME. It ends with a scenario, which reports its results through the folder scenario. Each application
 // gets a node of its own with the settings in node.toml, the address in DS_URL and the key of a backend in DS_TOKEN.
-// The program mainstem is on its PATH. The file private.pem in its working directory signs the tokens of users.
+// The program mainstem is on its PATH. The file private.pem in its working directory signs the tokens of users,
+// and node/admin-token is the token of an operator.
 //
 // TestToday uses today's code. TestOwnRelease is the control: it uses the program and the packages of the release,
-// and all checks must pass. Both have the subtests javascript, python and go:
+// and all checks must pass. It needs the flag -release. Both have the subtests javascript, python and go:
 //
 //	go test ./test/applications -e2e -run TestToday/python
 //

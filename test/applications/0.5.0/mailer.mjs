@@ -1,0 +1,144 @@
+// A shop's mailer, written for 0.5.0. Consumers send a mail for each order, through deploys and crashes.
+import { execFileSync, spawn } from "node:child_process"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { buffer } from "node:stream/consumers"
+import { setTimeout as sleep } from "node:timers/promises"
+import { Mainstem } from "@mainstem/sdk"
+import { check, until } from "../scenario/scenario.mjs"
+
+const connect = () => new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
+const shop = connect()
+const order = (stream, ...orders) => shop.appendAll(`teams/${stream}`, orders, { create: true })
+const command = (...args) => execFileSync("mainstem", args)
+
+/** Starts a worker with its own client, for the streams in teams/NAME. */
+function startWorker(name, send = () => {}, options = {}) {
+  const [stopping, sent] = [new AbortController(), []]
+  const handler = async (order, info) => {
+    await send(order, info)
+    sent.push({ order, ...info })
+  }
+  const ended = connect().consume(name, `teams/${name}/*`, handler, { ...options, signal: stopping.signal })
+  const stop = () => (stopping.abort(), ended)
+  const stopAfter = (count) => until(() => sent.length >= count).then(stop)
+  const of = (stream) => sent.filter((mail) => mail.stream === `teams/${name}/${stream}`)
+  return { sent, ended, stop, stopAfter, of, orders: () => sent.map((mail) => mail.order) }
+}
+
+if (process.argv[2] === "hang") {
+  await startWorker("crash", (_, { key }) => new Promise(() => console.log(key)), { leaseSeconds: 2 }).ended
+}
+
+// The scenario
+
+const customers = [...Array(40).keys()]
+const outcomeOf = (call) =>
+  call.then(
+    () => "returns",
+    () => "throws",
+  )
+
+{
+  await Promise.all(customers.map((id) => order(`backlog/${id}`, "a", "b").then(() => order(`backlog/${id}`, "c"))))
+  let [running, most] = [0, 0]
+  const worker = startWorker("backlog", async () => {
+    most = Math.max(most, ++running)
+    await until(() => most >= 16)
+    await sleep(10)
+    running--
+  })
+  await worker.stopAfter(120)
+  const seen = customers.map((id) => worker.of(id).map((mail) => `${mail.index} ${mail.order} ${mail.upToDate}`))
+  check("a backlog arrives in order", seen, Array(40).fill(["0 a false", "1 b false", "2 c true"]))
+  check("16 streams are handled at once", most, 16)
+  check("each message has its own key", new Set(worker.sent.map((mail) => mail.key)).size, 120)
+  check("a key has the stream and the index", /^teams\/backlog\/7:[^:]+:2$/.test(worker.of(7)[2].key), true)
+
+  await shop.delete("teams/backlog/7")
+  await order("backlog/7", "new")
+  const next = startWorker("backlog", undefined, { from: "now" })
+  await next.stopAfter(1)
+  check("a restart continues at the cursors", next.orders(), ["new"])
+  check("a new stream with an old name has new keys", next.sent[0].key === worker.of(7)[0].key, false)
+  check("another pattern is refused", await outcomeOf(shop.consume("backlog", "teams/other/*", () => {})), "throws")
+}
+
+{
+  await order("retry/ada", "a", "bounces", "c")
+  const errors = []
+  const send = (order) => {
+    if (order === "bounces" && (errors.length < 2 || !worker.of("bob").length)) throw new Error("The mailbox is full.")
+  }
+  const worker = startWorker("retry", send, { onError: (error, info) => info && errors.push([error.message, info.key]) })
+  await until(() => errors.length)
+  await order("retry/bob", "other")
+  await worker.stopAfter(4)
+  check("a failure pauses only its stream, and skips nothing", worker.orders(), ["a", "other", "bounces", "c"])
+  check("a retry has the same key", errors.slice(0, 2), Array(2).fill(["The mailbox is full.", worker.sent[2].key]))
+}
+
+{
+  // The lease outlasts the test, so only a clean stop lets the second worker take over.
+  await order("deploy/slow", "slow", "rest")
+  let finish
+  const send = (order) => order === "slow" && new Promise((resolve) => (finish = resolve))
+  const first = startWorker("deploy", send, { leaseSeconds: 600 })
+  await until(() => finish)
+  const second = startWorker("deploy")
+  for (const id of customers) await order(`deploy/${id}`, "quick").then(() => sleep(50))
+  await until(() => first.sent.length + second.sent.length >= 40)
+  check("one worker works at a time, also beside a slow stream", [first.sent.length, second.sent.length], [40, 0])
+  await order("deploy/slow", "next")
+  const stopped = first.stop()
+  finish()
+  await stopped
+  check("a stop finishes the current append", first.orders().slice(40), ["slow", "rest"])
+  await second.stopAfter(1)
+  check("the standby takes over, and repeats nothing", second.orders(), ["next"])
+}
+
+{
+  await order("crash/ada", "a")
+  const child = spawn(process.execPath, [process.argv[1], "hang"], { stdio: ["ignore", "pipe", "inherit"] })
+  const [output] = await once(child.stdout, "data")
+  child.kill("SIGKILL")
+  const worker = startWorker("crash")
+  await worker.stopAfter(1)
+  check("a kill repeats the message with its key", worker.sent[0].key, String(output).split("\n")[0])
+}
+
+{
+  await order("news/ada", "old")
+  const worker = startWorker("news", undefined, { from: "now" })
+  await until(() => order("news/ada", "new").then(() => worker.sent.length))
+  check("a new consumer can omit stored messages", worker.orders()[0], "new")
+  command("subscription", "delete", "news")
+  check("a deleted subscription ends its consumer", await outcomeOf(worker.ended), "throws")
+}
+
+{
+  await order("carts/open", "unpaid")
+  await order("carts/paid", "a", "b")
+  const worker = startWorker("carts", undefined, { wakeOn: "close" })
+  command("stream", "close", "teams/carts/paid")
+  await worker.stopAfter(2)
+  check("only a closed cart is mailed", [worker.orders(), worker.sent.at(-1).upToDate], [["a", "b"], true])
+}
+
+{
+  const sent = []
+  const receive = shop.webhook("hook", (order) => void sent.push(order))
+  const server = createServer(async (request, response) => {
+    const wake = { signature: request.headers["webhook-signature"], body: await buffer(request) }
+    response.writeHead((await receive(wake)).status).end()
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  await order("hook/ada", "a", "b")
+  const url = `http://127.0.0.1:${server.address().port}/`
+  command("subscription", "create", "hook", "--pattern", "teams/hook/*", "--from", "start", "--webhook", url)
+  await order("hook/ada", "c")
+  await until(() => sent.length >= 3)
+  check("a webhook gets the backlog and new orders", sent, ["a", "b", "c"])
+}
+process.exit(0)
