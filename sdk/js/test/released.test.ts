@@ -1,4 +1,4 @@
-// The chats that releases have stored open whole, and can be continued. CONTRIBUTING.md lists the recorders of the
+// The chats that releases have stored open whole, and can be continued. releasing.md lists the recorders of the
 // samples, also those of the Python package.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
