@@ -14,6 +14,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/gossip"
+	"mainstem/cluster/hosts"
 	"mainstem/cluster/peer"
 	"mainstem/internal/conditions"
 	"mainstem/internal/netfault"
@@ -117,6 +118,7 @@ func (p *pathProbe) current() (all pathFaults) {
 
 // run probes all members at each probeInterval until ctx ends.
 func (p *pathProbe) run(ctx context.Context) {
+	ctx = hosts.WithoutFallback(ctx) // A node forgets the last known addresses when it restarts.
 	for tasks.Sleep(ctx, probeInterval) == nil {
 		members := p.group.Members()
 		before := p.faults // Only this goroutine changes it.

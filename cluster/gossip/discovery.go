@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"mainstem/cluster/hosts"
 	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
 )
@@ -41,6 +42,7 @@ type Discovery struct {
 	list      atomic.Pointer[memberlist.Memberlist]
 	warnings  loglimit.Limiter // about refused nodes
 	conflicts Conflicts
+	hosts     *hosts.Cache
 	changed   tasks.Trigger
 	ctx       context.Context // ends with Close or Config.Stopping
 	cancel    context.CancelFunc
@@ -68,7 +70,7 @@ func Open(cfg Config) (*Discovery, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Resolver = cmp.Or(cfg.Resolver, net.DefaultResolver)
 	d := &Discovery{
-		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: tasks.NewTrigger(),
+		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: tasks.NewTrigger(), hosts: hosts.NewCache(cfg.Resolver),
 		nodes: map[string]Node{}, failed: map[string]string{}, warnings: loglimit.Limiter{Interval: refusalInterval},
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
@@ -261,7 +263,7 @@ func (d *Discovery) contact(addr string) {
 	}
 	list, joined := d.list.Load(), make(chan error, 1)
 	go func() {
-		_, err := list.Join([]string{addr})
+		_, err := list.Join(d.joinAddrs(addr))
 		joined <- err
 	}()
 	select {
@@ -272,6 +274,19 @@ func (d *Discovery) contact(addr string) {
 		d.recordContact(addr, err)
 	case <-d.ctx.Done():
 	}
+}
+
+// joinAddrs returns the addresses that toContact has found for a seed, so that memberlist does not wait for DNS. Without
+// any, it leaves the lookup and its error to memberlist.
+func (d *Discovery) joinAddrs(seed string) (addrs []string) {
+	host, port, _ := net.SplitHostPort(seed) // The empty host of an invalid seed has no addresses.
+	for _, ip := range d.hosts.Known(host) {
+		addrs = append(addrs, net.JoinHostPort(ip.IP.String(), port))
+	}
+	if len(addrs) == 0 {
+		return []string{seed}
+	}
+	return addrs
 }
 
 // adoptAdvertised creates a new memberlist when the advertised address resolves for the first time:
@@ -337,8 +352,8 @@ func (d *Discovery) resolve(addr string) (ip string, port int, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	found, err := d.cfg.Resolver.LookupIPAddr(d.ctx, cmp.Or(host, "0.0.0.0"))
-	if err != nil {
+	found, err := d.hosts.Lookup(d.ctx, cmp.Or(host, "0.0.0.0"))
+	if len(found) == 0 {
 		return "", 0, err
 	}
 	first4 := slices.IndexFunc(found, func(a net.IPAddr) bool { return a.IP.To4() != nil })

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"syscall"
 	"time"
+
+	"mainstem/cluster/hosts"
 )
 
 // Network opens the peer port of this node and connects to the peer ports of other nodes.
@@ -24,6 +26,8 @@ type TCP struct {
 
 	// MayDial returns an error for an IP address to which this node must not connect. nil allows all.
 	MayDial func(ip netip.Addr) error
+	// Hosts supplies the last known address of a node while DNS is unavailable. nil: the connection fails.
+	Hosts *hosts.Cache
 }
 
 // Listen opens the peer port.
@@ -46,6 +50,9 @@ func (t TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 			}
 			return t.MayDial(to.Addr().Unmap())
 		}
+	}
+	if t.Hosts != nil {
+		return t.Hosts.Dial(ctx, d.DialContext, addr)
 	}
 	return d.DialContext(ctx, "tcp", addr)
 }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"mainstem/cluster/hosts"
 	"mainstem/cluster/peer"
 	"mainstem/httpapi/attempts"
 	"mainstem/node/settings"
@@ -15,6 +16,7 @@ import (
 // peerNetwork returns the network between the nodes, which uses the peer port of this node.
 func (s *server) peerNetwork() peer.Network {
 	network := boundNetwork{listener: observedListener{s.ports.peers, portObserver{s, attempts.PeerPort}}}
+	network.Hosts = hosts.NewCache(net.DefaultResolver)
 	if !s.cfg.Peers.Authenticated() {
 		network.MayDial = (&localPeers{log: s.log}).mayDial
 	}
