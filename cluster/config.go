@@ -116,6 +116,7 @@ type Config struct {
 	StabilizationTime time.Duration // 2 s for which a new member must be caught up before it gets a vote
 	StatusInterval    time.Duration // 1 s between two reports to each member
 	ReadyLagMax       uint64        // 1024 entries by which a ready node may lag behind the leader
+	KeepSlowLeader    bool          // a leader with a slow disk does not transfer the leadership
 
 	JoinKeys   peer.JoinKeys // nil: nodes do not authenticate each other
 	AdminToken AdminToken    // no token

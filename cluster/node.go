@@ -193,6 +193,9 @@ func (n *Node) runMember() {
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenWritesFail(n.ctx) })
+	if !n.cfg.KeepSlowLeader {
+		n.loops.Go(func() { n.drainer.transfer.stepDownWhenDiskIsSlow(n.ctx) })
+	}
 }
 
 // publishMembership publishes the ID of the cluster after this node has become a member.

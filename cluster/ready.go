@@ -3,7 +3,14 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"time"
+
+	"mainstem/cluster/consensus"
 )
+
+// readySyncMax is the longest fsync with which a follower can serve reads. A read waits for up to two of them, and by
+// default fails after two seconds.
+const readySyncMax = time.Second
 
 // Check is the result of one health check.
 type Check struct {
@@ -92,6 +99,11 @@ func (n *Node) checkCaughtUp() error {
 	}
 	if !n.catchUp.isCaughtUp() {
 		return errors.New("this node has not applied the entries that the leader has committed yet")
+	}
+	// This rule never takes all nodes out of service, because it applies only beside a ready leader.
+	own := n.group.UsualSyncTime()
+	if own > readySyncMax && consensus.IsMuchSlower(own, r.SyncTime) && r.NotReady == "" && !r.leaving() {
+		return errors.New("the disk of this node is too slow to keep up with the leader")
 	}
 	return nil
 }

@@ -79,6 +79,12 @@ func (t *leadershipTransfer) targets(ctx context.Context, id string) (targets []
 				}
 				return -1
 			}
+			switch {
+			case consensus.IsMuchSlower(one.SyncTime, other.SyncTime):
+				return 1
+			case consensus.IsMuchSlower(other.SyncTime, one.SyncTime):
+				return -1
+			}
 			return cmp.Compare(other.LogEnd, one.LogEnd)
 		})
 		if len(targets) > 0 {
@@ -195,11 +201,17 @@ func (t *leadershipTransfer) successors(st consensus.Status) []consensus.Member 
 	if st.HasPending {
 		awaited = st.LastIndex
 	}
+	reports := t.recentReports()
+	return slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool {
+		return !m.Voter || t.obstacle(m, reports) != "" || reports[m.ID].leaving() || reports[m.ID].Applied < awaited
+	})
+}
+
+// recentReports returns the reports of the reachable members, by node ID.
+func (t *leadershipTransfer) recentReports() map[string]report {
 	reports := map[string]report{}
 	for _, r := range t.reporter.reports.allRecent() {
 		reports[r.NodeID] = r.report
 	}
-	return slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool {
-		return !m.Voter || t.obstacle(m, reports) != "" || reports[m.ID].leaving() || reports[m.ID].Applied < awaited
-	})
+	return reports
 }

@@ -53,6 +53,8 @@ type leaderLog interface {
 	// of the term any more.
 	waitForDisk(term uint64)
 	follower() raft.ServerID
+	// hasSlowFollower reports whether the disk of the follower is too slow for a pipeline.
+	hasSlowFollower() bool
 	// acceptsHeartbeats reports whether the follower has accepted a heartbeat a moment ago, and no request has
 	// failed since a time.
 	acceptsHeartbeats(since time.Time) bool
@@ -98,7 +100,7 @@ func newPipeline(inner raft.AppendPipeline, owner leaderLog) *pipeline {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if q.PrevLogEntry+pipelineLagMax < p.owner.lastIndex() {
+	if q.PrevLogEntry+pipelineLagMax < p.owner.lastIndex() || p.owner.hasSlowFollower() {
 		return nil, errFarBehind
 	}
 	p.owner.waitForDisk(q.Term)

@@ -94,6 +94,7 @@ type noLeaderLog struct{}
 
 func (noLeaderLog) lastIndex() uint64                { return 0 }
 func (noLeaderLog) acceptsHeartbeats(time.Time) bool { return false }
+func (noLeaderLog) hasSlowFollower() bool            { return false }
 func (noLeaderLog) waitForDisk(uint64)               {}
 func (noLeaderLog) follower() raft.ServerID          { return "" }
 func (noLeaderLog) removePipeline(*pipeline)         {}

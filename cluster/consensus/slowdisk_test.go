@@ -81,9 +81,12 @@ type throttledCluster struct {
 	disks map[string]*throttledDisk
 }
 
-func newThrottledCluster(t *testing.T, size int, sync time.Duration) throttledCluster {
+func newThrottledCluster(t *testing.T, size int, sync time.Duration, changes ...func(*cluster.Config)) throttledCluster {
 	disks, o := map[string]*throttledDisk{}, options()
 	o.Config = func(id string, cfg *cluster.Config) {
+		for _, change := range changes {
+			change(cfg)
+		}
 		cfg.Conditions = conditions.New(conditions.Config{})
 		disks[id] = &throttledDisk{InmemStore: raft.NewInmemStore(), stable: tasks.NewMutex(), conditions: cfg.Conditions}
 		disks[id].sync.Store(int64(sync))

@@ -100,11 +100,15 @@ func (t *transport) appendWhenReachable(id raft.ServerID, target raft.ServerAddr
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	owner := pipelineOwner{t, id}
+	if owner.hasSlowFollower() {
+		return nil, raft.ErrPipelineReplicationNotSupported
+	}
 	inner, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
 		return nil, err
 	}
-	p := newPipeline(inner, pipelineOwner{t, id})
+	p := newPipeline(inner, owner)
 	t.early.add(p) // A move that begins after the span finds the pipeline there.
 	if t.moves.trySpan(id) != nil {
 		_ = p.Close() // It has sent nothing.
@@ -253,6 +257,18 @@ func (o pipelineOwner) lastIndex() uint64          { return o.node.lastIndex() }
 func (o pipelineOwner) waitForDisk(term uint64)    { o.transport.waitForDisk(o.id, term) }
 func (o pipelineOwner) follower() raft.ServerID    { return o.id }
 func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
+
+// hasSlowFollower implements leaderLog. A follower needs one fsync for each request, and a request of a pipeline has at most
+// appendEntriesMax entries. Without a pipeline, the feeder sends all that the follower lacks at once. An idle leader keeps
+// the pipeline, which drops the repeated requests of Raft.
+func (o pipelineOwner) hasSlowFollower() bool {
+	theirs, _ := o.receiver.reports.syncTime(string(o.id))
+	if theirs <= muchSlowerSync { // The usual case allocates nothing.
+		return false
+	}
+	own, hasWritten := o.node.timeouts.own.recent(reportLife)
+	return hasWritten && IsMuchSlower(theirs, own)
+}
 
 // acceptsHeartbeats implements leaderLog. Raft sends a heartbeat at most a fifth of the timeout after the last one.
 func (o pipelineOwner) acceptsHeartbeats(since time.Time) bool {

@@ -23,6 +23,10 @@ const (
 	// Above these times of an fsync, a disk is slow and too slow.
 	slowSync    = 10 * time.Millisecond
 	tooSlowSync = 100 * time.Millisecond
+	// A disk is much slower than another one if an fsync takes longer than muchSlowerSync, and muchSlowerFactor times as long.
+	// Smaller differences also occur between equal disks, because the times include the wait for a processor.
+	muchSlowerSync   = 50 * time.Millisecond
+	muchSlowerFactor = 4
 	// A disk stalls if stallsMin separate writes take longer than stallSync, and than twice the longest pause of the process.
 	stallSync = 250 * time.Millisecond
 	stallsMin = 3
@@ -50,6 +54,29 @@ type writeTimes struct {
 type timedWrite struct {
 	sync  time.Duration
 	ended time.Time
+}
+
+// IsMuchSlower compares the fsync times of two disks.
+func IsMuchSlower(one, other time.Duration) bool {
+	return one > muchSlowerSync && one > muchSlowerFactor*other
+}
+
+// UsualSyncTime returns the median fsync time of the newest writes, or 0 if there are too few to rule out a spike.
+func (g *Group) UsualSyncTime() time.Duration {
+	if last := g.node.timeouts.own.newest(usualWrites, writeLife); len(last) > usualWrites/2 {
+		return median(last)
+	}
+	return 0
+}
+
+// RecentSyncTime returns the median fsync time of the newest writes within the last period, and whether there were any.
+func (g *Group) RecentSyncTime(period time.Duration) (took time.Duration, hasWritten bool) {
+	return g.node.timeouts.own.recent(period)
+}
+
+func (w *writeTimes) recent(period time.Duration) (took time.Duration, hasWritten bool) {
+	times := w.newest(usualWrites, period)
+	return median(times), len(times) > 0
 }
 
 // add records a write of Raft that has ended now. Its duration is divided by syncs.

@@ -35,7 +35,7 @@ var tuningSettings = []string{
 	"tier.object_bytes", "tier.cache_bytes",
 	"raft.segment_bytes", "raft.heartbeat_timeout", "raft.election_timeout", "raft.leader_lease_timeout",
 	"raft.commit_timeout", "raft.batch_gap", "raft.snapshot_interval", "raft.snapshot_threshold", "raft.snapshot_bytes",
-	"raft.trailing_logs", "raft.trailing_bytes",
+	"raft.trailing_logs", "raft.trailing_bytes", "raft.keep_slow_leader",
 	"http.disable_compression",
 	"transport.connection.long_poll_timeout", "transport.connection.sse_reconnect_interval",
 	"transport.connection.sse_keep_alive", "transport.connection.slow_reader_timeout",

@@ -202,6 +202,10 @@ func raftSettings(c *Config) []setting {
 			value: duration(&c.Cluster.LeaderLeaseTimeout),
 			usage: "Time without contact to a quorum after which a leader steps down. It must not exceed " +
 				"raft.heartbeat_timeout. If you increase that timeout, the default is four fifths of it."},
+		{key: "raft.keep_slow_leader", flag: "raft-keep-slow-leader", def: "false",
+			value: boolean(&c.Cluster.KeepSlowLeader),
+			usage: "Keeps this node the leader even if its disk is much slower than those of the other voters. By " +
+				"default, it transfers the leadership after about ten seconds. A leader whose disk hangs is always replaced."},
 		{key: "raft.commit_timeout", flag: "raft-commit-timeout", def: "50ms",
 			value: duration(&c.Cluster.CommitTimeout),
 			usage: "Time after which a leader without new entries sends the commit index again."},

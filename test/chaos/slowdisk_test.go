@@ -82,19 +82,29 @@ func (r *powerRig) slow(kind string, n *harness.Node) {
 	s.t.Helper()
 	s.fault(kind)
 	defer s.away(n)()
+	restore := s.delayFsyncs(n, slowSync)
+	time.Sleep(s.plan.between(slowMin, slowMax))
+	restore()
+	n.WaitReady()
+}
+
+// delayFsyncs delays each fsync of a node until restore is called.
+func (s *suite) delayFsyncs(n *harness.Node, delay time.Duration) (restore func()) {
+	s.t.Helper()
 	tracer, err := harness.StartProcess(n.LogPath, nil, "strace", "-f", "-qqq", "-e", "signal=none", "-e",
 		"trace=fsync,fdatasync",
-		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_exit=%d", slowSync.Microseconds()), "-o", os.DevNull, "-p",
+		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_exit=%d", delay.Microseconds()), "-o", os.DevNull, "-p",
 		strconv.Itoa(n.Pid()))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	time.Sleep(s.plan.between(slowMin, slowMax))
-	if err := tracer.Signal(syscall.SIGTERM); err != nil {
-		s.t.Fatal(fmt.Errorf("stop tracing %s: %w", n.ID, err))
+	return func() {
+		s.t.Helper()
+		if err := tracer.Signal(syscall.SIGTERM); err != nil {
+			s.t.Fatal(fmt.Errorf("stop tracing %s: %w", n.ID, err))
+		}
+		if _, err := tracer.Wait(harness.Limit(tracerTimeout)); err != nil {
+			s.t.Fatal(err)
+		}
 	}
-	if _, err := tracer.Wait(harness.Limit(tracerTimeout)); err != nil {
-		s.t.Fatal(err)
-	}
-	n.WaitReady()
 }

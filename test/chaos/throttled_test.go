@@ -1,9 +1,11 @@
 package chaos
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +17,8 @@ const (
 	// A new data directory needs about 50 fsyncs, and a new cluster 40 more.
 	throttledStartMax    = 2 * time.Minute
 	throttledFailoverMax = 30 * time.Second
+	// A leader with this fsync is slow, but does not count as blocked.
+	throttledLeaderSync = 250 * time.Millisecond
 )
 
 // TestAClusterWorksOnThrottledDisks delays each fsync of all nodes from their first start on. With the default settings, they
@@ -62,4 +66,36 @@ func TestAClusterWorksOnThrottledDisks(t *testing.T) {
 		start()
 	}
 	c.WaitEqual()
+}
+
+// TestAThrottledLeaderHandsOver delays each fsync of the leader under load. It must transfer the leadership, and then
+// serve as a follower on the same disk.
+func TestAThrottledLeaderHandsOver(t *testing.T) {
+	p := require(t)
+	harness.NeedLinux(t)
+	harness.NeedRoot(t)
+	harness.Need(t, "strace")
+	// With these timeouts, neither a busy machine nor a write with several fsyncs causes an election.
+	cluster := harness.StartCluster(t, 3, append([]string{"--raft-heartbeat-timeout", "2s"}, clientArgs...)...)
+	s := newSuite(t, p, cluster)
+	s.hasNoTier = true
+	for round := range p.pick(1, 2) {
+		s.round(round, func(c *clients) {
+			slow := cluster.Leader()
+			s.fault("throttled disk of the leader")
+			defer s.away(slow)()
+			defer s.delayFsyncs(slow, throttledLeaderSync)()
+			harness.Eventually(t, throttledFailoverMax, "a transfer of the leadership", func() error {
+				if cluster.Leader() == slow {
+					return errors.New("the slow node leads")
+				}
+				return nil
+			})
+			if !strings.Contains(slow.Log(), "much slower than the others") {
+				t.Fatalf("%s has lost the leadership for another reason", slow.ID)
+			}
+			c.waitAcks(acksBetween)
+			slow.WaitReady()
+		})
+	}
 }

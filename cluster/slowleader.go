@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"mainstem/cluster/consensus"
+	"mainstem/internal/conditions"
+	"mainstem/internal/tasks"
+)
+
+const (
+	// slowChecksMin is the number of checks that must find a slow disk before the leader hands over. Each check with
+	// another result cancels slowChecksCancelled of them, so short bursts do not add up.
+	slowChecksMin       = 8
+	slowChecksCancelled = 2
+
+	// After each attempt, a node waits twice as long before its next one. This bounds the leader changes if the load of
+	// the leadership itself slows each disk. The backoff starts over after twice its maximum without an attempt.
+	slowBackoffMin = 30 * time.Second
+	slowBackoffMax = 16 * time.Minute
+)
+
+// stepDownWhenDiskIsSlow transfers the leadership if the disk of this leader stays much slower than those of a quorum.
+// Each commit waits for the leader's disk, but not for that of one follower.
+func (t *leadershipTransfer) stepDownWhenDiskIsSlow(ctx context.Context) {
+	var (
+		slowChecks int
+		attempted  time.Time
+		backoff    time.Duration
+	)
+	for {
+		select {
+		case <-tasks.NextTick(t.cfg.StatusInterval):
+		case <-ctx.Done():
+			return
+		}
+		if !t.group.Status().Leading {
+			slowChecks = 0
+			continue
+		}
+		own, hasWritten := t.group.RecentSyncTime(t.cfg.StatusInterval)
+		if !hasWritten {
+			continue
+		}
+		targets := t.fasterQuorum(own)
+		if len(targets) == 0 {
+			slowChecks = max(slowChecks-slowChecksCancelled, 0)
+			continue
+		}
+		slowChecks = min(slowChecks+1, slowChecksMin)
+		if slowChecks < slowChecksMin || time.Since(attempted) < backoff {
+			continue
+		}
+		backoff = min(2*backoff, slowBackoffMax)
+		if time.Since(attempted) > 2*slowBackoffMax {
+			backoff = slowBackoffMin
+		}
+		slowChecks, attempted = 0, time.Now()
+		t.log.Warn("the disk of the leader is much slower than the others, so it transfers the leadership", "fsync", own)
+		limited, cancel := context.WithTimeout(ctx, transferElections*t.group.ElectionTimeout())
+		if err := t.group.Transfer(limited, targets); err != nil {
+			t.log.Warn("leadership not transferred", "err", err)
+		}
+		cancel()
+	}
+}
+
+// fasterQuorum returns the healthy voters whose fsync is much faster than own. It returns nil unless they are a quorum,
+// because the next leader would otherwise wait for a slow disk too.
+func (t *leadershipTransfer) fasterQuorum(own time.Duration) (faster []consensus.Member) {
+	reports := t.recentReports()
+	isCut := func(c conditions.Condition) bool { // As the leader, that voter would lose a member that works now.
+		_, isReachable := reports[c.Subject]
+		return c.Kind == conditions.MemberUnreachable.Name && isReachable
+	}
+	voters := slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool { return !m.Voter })
+	for _, m := range voters {
+		r := reports[m.ID]
+		isFaster := r.SyncTime > 0 && consensus.IsMuchSlower(own, r.SyncTime)
+		if isFaster && t.obstacle(m, reports) == "" && r.NotReady == "" && !r.leaving() && !slices.ContainsFunc(r.Conditions, isCut) {
+			faster = append(faster, m)
+		}
+	}
+	if len(faster) <= len(voters)/2 {
+		return nil
+	}
+	return faster
+}
