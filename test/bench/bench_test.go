@@ -35,6 +35,9 @@ func TestBenchmarks(t *testing.T) {
 		searches: map[string]string{}}
 	starts := servers(t.TempDir())
 	for _, s := range p.sections {
+		if s.check != nil && !t.Run("check", func(t *testing.T) { s.check(t, starts) }) {
+			continue
+		}
 		if s.search != nil {
 			t.Run(s.title, func(t *testing.T) { p.searches[s.title] = s.search(t) })
 		}
@@ -63,7 +66,9 @@ func selectedSections(t *testing.T) []section {
 	if err != nil {
 		t.Fatal(err)
 	}
-	selected := slices.DeleteFunc(sections(), func(s section) bool { return !pattern.MatchString(s.title) })
+	selected := slices.DeleteFunc(sections(), func(s section) bool {
+		return !pattern.MatchString(s.title) || s.onRequest && *sectionPattern == ""
+	})
 	if len(selected) == 0 {
 		t.Fatalf("no title of a section begins with %s", *sectionPattern)
 	}

@@ -15,9 +15,8 @@ import (
 )
 
 var (
-	baselineFlag     = flag.String("baseline", "", "another version: a commit, or the absolute path of its program")
-	baselinePackage  = flag.String("baseline-package", "", "commit of its JavaScript package, if -baseline is a program")
-	slowBaselinePath = flag.String("slow-baseline", "", "the same, built with the edits of slowFsync, for slow disks")
+	baselineFlag    = flag.String("baseline", "", "another version: a commit, or the absolute path of its program")
+	baselinePackage = flag.String("baseline-package", "", "commit of its JavaScript package, if -baseline is a program")
 )
 
 var (
@@ -32,6 +31,9 @@ var (
 // cpuTime returns the CPU time that the server needs for each operation of a rate.
 func cpuTime(operation, rate string) value {
 	return value{name: "CPU time of " + operation, unit: "µs", of: func(r *bench.Result) float64 {
+		if r.Server == nil {
+			return math.NaN()
+		}
 		return 1e6 * r.Server.CPUCores / r.Rates[rate]
 	}}
 }
@@ -56,7 +58,6 @@ func TestCompareWithBaseline(t *testing.T) {
 		var list []server
 		for _, name := range row.servers {
 			switch {
-			case name == slowDisks && *slowBaselinePath == "":
 			case isMainstem(name):
 				list = append(list, server{name + ofBaseline, startBaseline(name)}, server{name, starts[name]})
 			case row.withRivals:
@@ -88,9 +89,6 @@ func baselineStarter(t *testing.T) func(server string) startFunc {
 	}
 	return func(server string) startFunc {
 		start := starter(server, program)
-		if server == slowDisks {
-			start = starter(server, *slowBaselinePath)
-		}
 		return func(t *testing.T) running {
 			r := start(t)
 			r.sdk = sdk

@@ -4,12 +4,15 @@
 //	rows_test.go        the loads, and the servers that each load measures
 //	servers_test.go     starts the servers
 //	measure_test.go     measures one load on several servers in alternating rounds
+//	replicated_test.go  three nodes beside NATS and etcd; the module in load has the clients
+//	clusters_test.go    starts these clusters; delays_test.go slows down their links and disks
+//	sustained_test.go   the same load for ten minutes
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
 //	whole_test.go       the same answers with their start and their end
 //	search_test.go      how many answers one cluster carries; chats_test.go has its load
 //	ways_test.go        appends with a key, a quota, TLS or a proxy; batched_test.go has those through /v1/appends
 //	wakes_test.go       the cost of a wake
-//	consumers_test.go   the rate of a consumer; nats_test.go and rival/nats have its rival
+//	consumers_test.go   the throughput and latency of a consumer; rival/nats has its rival
 //	capacity_test.go    the loads that read profiles or metrics
 //	walk_test.go        du and a backup of a million streams
 //	bench_test.go       runs all of this; page_test.go has the text and the tables of the page
@@ -23,4 +26,5 @@
 // To print only some rows: make bench ROWS="answers|in_memory" ROUNDS=7. A pattern has _ in place of a space.
 // SERVERS="one_node|Redis" selects their servers in the same way.
 // To try a change in a minute or two: make bench FLAGS="-short -out /tmp/benchmarks.md".
+// To profile a sustained load: make bench SECTIONS=Sustained_small FLAGS="-leader-profile /tmp/leader.prof".
 package bench

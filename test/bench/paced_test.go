@@ -207,7 +207,7 @@ func runPaced(t *testing.T, s running, c bench.Config, prepare prepareFunc) (*be
 func restRow() row {
 	const ofNew, underLoad, later = "new", "under load", "a minute later"
 	return row{
-		name: "300 answers of 400 tokens, then a pause", servers: []string{oneNode}, config: manyAnswers, ownBaseline: true,
+		name: "300 answers of 400 tokens, then a pause", servers: []string{oneNode}, config: manyAnswers, ownBaseline: true, once: true,
 		values: []value{figure(later, "MiB"), figure(ofNew, "MiB"), figure(underLoad, "MiB")},
 		run: func(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
 			before := residentMiB(s.pids)

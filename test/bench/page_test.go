@@ -20,7 +20,7 @@ import (
 // introduction is the text before the tables. ´ stands for a backquote.
 const introduction = `# Benchmarks
 
-´make bench´ measures all loads, and writes this page. ´make bench SECTIONS=Appends´ does so for one section.
+´make bench´ measures the loads, and writes this page. ´make bench SECTIONS=Appends´ does so for one section.
 Each section therefore says when and where it was measured. Do not compare figures from different machines.
 [Size a machine](guides/capacity.md#measure-your-cluster) explains how to measure on your machine.
 ´make bench-compare´ compares two versions of Mainstem.
@@ -28,8 +28,8 @@ Each section therefore says when and where it was measured. Do not compare figur
 ## Method
 
 **Compare the ratios.** The absolute values depend on the machine, and the servers share its
-processors and its disk with the client. A cluster runs all its nodes on this machine, without the
-delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless a section says otherwise.
+processors and its disk with the client. A cluster runs all its nodes on this machine. Unless a section says
+otherwise, it has no network delay, and connections use HTTP/1.1 without TLS or credentials.
 
 - The servers of a load run one after the other, and each round reverses their order. Each run starts a new
   server without data. A result is the median of the rounds.
@@ -40,7 +40,7 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless 
 - A ratio is Mainstem / the server of its line, for the first figure of the result. Above 1 is better
   for rates, and worse for times and memory. The range of the rounds follows in parentheses. Differences
   below 10 %% are noise, and single rounds can differ by 50 %%.
-- Ratios use one node of Mainstem.
+- If a load has several lines for Mainstem, its ratios use the first.
 - The time of an fsync is the median of ´mainstem bench disk´, just before the measurement.
 - CPU time is that of all nodes together. Written bytes come from the counter of the disk, after a
   final sync. They include compression, and the whole block that each fsync writes.
@@ -48,8 +48,8 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials, unless 
 | server | what it is | when it acknowledges an append |
 |---|---|---|
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
-| Mainstem with slow disks | built with a pause of 1.5 ms after each fsync, as on a common cloud volume | the same |
-| NATS JetStream | Debian's nats-server 2.9 with a stream in files; one node | before an fsync |
+| NATS | nats-server 2.15.3 with JetStream, file storage and three replicas | *durable*, with ´sync_interval: always´: after an fsync on a quorum; *default*: before an fsync |
+| etcd | etcd 3.7.4 with default settings; three nodes | after an fsync on a quorum |
 | Redis with a relay | Debian's redis-server with an append-only file; one node. A minimal Go program turns ´XREAD´ into SSE. They have no replication, no check of producers and no access control | with ´appendfsync always´, after an fsync; with ´everysec´, up to a second before it |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
 `
@@ -72,17 +72,31 @@ func (p page) update(text string) string {
 		}
 	}
 	for _, s := range p.sections {
-		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, p.rounds, s.table(p.results))
-		if s.search != nil {
-			part = fmt.Sprintf("%s\n\n%s\n\n%s Rounds: 1.\n\n%s", s.title, s.text, p.origin, p.searches[s.title])
+		rounds, table := p.rounds, p.searches[s.title]
+		if s.search == nil {
+			table = s.table(p.results)
 		}
+		if s.search != nil || len(s.rows) == 1 && s.rows[0].once {
+			rounds = 1
+		}
+		part := fmt.Sprintf("%s\n\n%s\n\n%s Rounds: %d.\n\n%s", s.title, s.text, p.origin, rounds, table)
 		if at := slices.IndexFunc(parts, func(old string) bool { return strings.HasPrefix(old, s.title+"\n") }); at >= 0 {
 			parts[at] = part
 		} else {
 			parts = append(parts, part)
 		}
 	}
+	slices.SortStableFunc(parts[1:], func(a, b string) int { return rank(a) - rank(b) })
 	return strings.ReplaceAll(strings.Join(parts, "\n## "), "´", "`")
+}
+
+// rank orders the parts of the page. The leading sections come first, and all others keep their order.
+func rank(part string) int {
+	all := sections()
+	if at := slices.IndexFunc(all, func(s section) bool { return s.leads && strings.HasPrefix(part, s.title+"\n") }); at >= 0 {
+		return at
+	}
+	return len(all)
 }
 
 // summary returns only the measured rows.
@@ -116,32 +130,37 @@ func (p page) isComplete() bool {
 
 // headlines are the lines of the table in the README.
 var headlines = []struct {
-	load, row     string
-	value         int // index in the values of the row
-	server, rival string
+	load, row string
+	value     int // index in the values of the row
+	rivals    []string
 }{
-	{"three nodes, 64 writers", "64 writers", 0, threeNodes, ""},
-	{"one node, 16 writers", "16 writers", 0, oneNode, rust},
-	{"one node, median delay with 1,000 readers of a stream", "SSE, 1,000 readers, 20 messages/s", 0, oneNode, rust},
-	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, oneNode, redisAlways},
-	{"one node, a consumer of one stream", "backlog of 300,000 messages in one stream", 0, oneNode, nats},
-	{"one node, a consumer of 10,000 streams", "backlog of 10 messages in each of 10,000 streams", 0, oneNode, nats},
+	{"three nodes, 1 writer", "replicated, 1 writer", 0, []string{natsDurable, etcd}},
+	{"three nodes, 256 writers", "replicated, 256 writers", 0, []string{natsDurable, natsDurableSharded, etcd}},
+	{"the same for ten minutes", "sustained, 256 bytes", 0, nil},
+	{"three nodes, median latency to a live reader", "replicated, live readers", 1, []string{natsDurable, etcd}},
+	{"three nodes, a consumer of one stream", "backlog of 100,000 messages in one stream", 0, []string{natsDurable}},
+	{"three nodes, a consumer of 10,000 streams", "backlog of 10 messages in each of 10,000 streams", 0, []string{natsDurable}},
+	{"one node, 16 writers", "16 writers", 0, []string{rust}},
+	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, []string{redisAlways}},
 }
 
 // updateHeadlines returns the text of the README with those figures of its table that were measured.
 func (p page) updateHeadlines(readme string) string {
 	for _, h := range headlines {
-		own, found := resultOf(p.results[h.row], h.server)
-		rival, hasRival := resultOf(p.results[h.row], h.rival)
-		if !found || h.rival != "" && !hasRival { // Both figures of a line must come from the same measurement.
+		r := rowNamed(h.row)
+		v := r.values[h.value]
+		var rivals []string
+		for _, name := range h.rivals {
+			if rival, found := resultOf(p.results[h.row], name); found {
+				rivals = append(rivals, name+": "+number(rival.median(v), v.unit))
+			}
+		}
+		own, found := resultOf(p.results[h.row], r.servers[0])
+		if !found || len(rivals) < len(h.rivals) { // All figures of a line must come from the same measurement.
 			continue
 		}
-		v := rowNamed(h.row).values[h.value]
-		cells := []string{h.load, number(own.median(v), v.unit), "not measured"}
-		if hasRival {
-			cells[2] = h.rival + ": " + number(rival.median(v), v.unit)
-		}
-		readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, tableLine(cells))
+		line := tableLine([]string{h.load, number(own.median(v), v.unit), strings.Join(rivals, "; ")})
+		readme = regexp.MustCompile(`\| `+h.load+` \|.*\n`).ReplaceAllLiteralString(readme, line)
 	}
 	return readme
 }
@@ -159,7 +178,7 @@ func (s section) table(results map[string][]series) string {
 	}
 	if s.variants {
 		head = append(head, "this line / the first")
-	} else {
+	} else if slices.ContainsFunc(s.rows, func(r row) bool { return len(r.servers) > 1 }) {
 		head = append(head, "Mainstem / this server")
 	}
 	if s.costs {
@@ -193,11 +212,11 @@ func (s section) cells(r row, result series, all []series) []string {
 		}
 	}
 	ratio := ""
-	if ours, found := resultOf(all, oneNode); found && !isMainstem(result.server) {
-		ratio = ours.ratio(r.values[0], result)
+	if ours, found := resultOf(all, r.servers[0]); found && !isMainstem(result.server) {
+		ratio = ours.ratio(r.values[r.compared], result)
 	}
 	if first, found := resultOf(all, r.servers[0]); found && s.variants && result.server != first.server {
-		ratio = result.ratio(r.values[0], first)
+		ratio = result.ratio(r.values[r.compared], first)
 	}
 	return append(cells, ratio, cost("%.0f", result.medianOf(cpuPerAppend)), cost("%.1f", result.medianOf(writtenPerByte)))
 }
@@ -328,17 +347,17 @@ func TestPageShowsMediansAndRatios(t *testing.T) {
 	}
 	p := page{sections: sections(), results: map[string][]series{"16 writers": {
 		of(oneNode, 1000, 4000, 2000), of(threeNodes, 500, 500, 500), of(rust, 4000, 4000, 5000),
-		{server: slowDisks, problem: "not available"},
+		{server: withTier, problem: "not available"},
 	}}}
 	const want = `| **16 writers** | Mainstem, one node | 2000 appends/s, p99 2.00 ms |  | 500 | 3.0 |
 |  | Mainstem, three nodes | 500 appends/s, p99 2.00 ms |  | 2000 | 3.0 |
 |  | Rust server | 4000 appends/s, p99 2.00 ms | 0.50 (0.25 to 1.00) | 250 | 3.0 |
-|  | Mainstem, three nodes with slow disks | not available |  |  |  |
+|  | Mainstem, one node with a tier | not available |  |  |  |
 `
 	if got := p.update(""); !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant in it\n%s", got, want)
 	}
-	const other = "| three nodes, 64 writers | 7 |  |\n"
+	const other = "| three nodes, 1 writer | 7 |  |\n"
 	const first = "| one node, 16 writers | 2000 appends/s | Rust server: 4000 appends/s |\n"
 	if got := p.updateHeadlines("| one node, 16 writers | 5 | 6 |\n" + other); got != first+other {
 		t.Errorf("got the headlines\n%swant only a new first one", got)
@@ -352,6 +371,15 @@ func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
 	got := wakesSection().table(map[string][]series{"one wake": {of(fewLinks, 200), of(manyLinks, 300)}})
 	if !strings.Contains(got, "| 200 µs | 0.00 ms |  |\n") || !strings.HasSuffix(got, "| 300 µs | 0.00 ms | 1.50 (1.50 to 1.50) |\n") {
 		t.Errorf("got\n%swant only the ratio 1.50, in the last line", got)
+	}
+}
+
+func TestPageBeginsWithThreeNodes(t *testing.T) {
+	p := page{sections: []section{replicatedSection()}}
+	text := p.update("# Old\n\n## B\n\n## Appends\n\n## Consumers\n\n## A\n")
+	got := strings.Join(regexp.MustCompile(`(?m)^## .*`).FindAllString(text, -1), " ")
+	if want := "## Method ## Three nodes ## Consumers ## B ## Appends ## A"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

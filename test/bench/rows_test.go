@@ -14,21 +14,26 @@ type section struct {
 	costs       bool // The table shows the CPU time and the written bytes of appends.
 	columns     bool // Each value has its own column. All rows have the same values.
 	variants    bool // The servers are forms of Mainstem, and the ratios compare each with the first one.
+	leads       bool // The section precedes all others on the page.
+	onRequest   bool // Only the flag -sections selects it.
 	rows        []row
 
+	// check runs before the rows, which are not measured if it fails.
+	check func(*testing.T, map[string]startFunc)
 	// search replaces the rows, and returns the table. It is empty if the search is incomplete.
 	search func(*testing.T) string
 }
 
 // row is a load.
 type row struct {
-	name    string
-	config  bench.Config
-	servers []string
-	values  []value // Ratios compare the first one.
-	follow  bool    // The clients of a cluster use only its followers.
-	cold    bool    // The server is restarted without cached files before the reads.
-	once    bool    // The load is slow, so the page has only one round of it.
+	name     string
+	config   bench.Config
+	servers  []string
+	values   []value
+	compared int  // index of the value that ratios compare
+	follow   bool // The clients of a cluster use only its followers.
+	cold     bool // The server is restarted without cached files before the reads.
+	once     bool // The load is slow, so the page has only one round of it.
 
 	inMemory    bool // The data directories of the servers are in memory.
 	withRivals  bool // make bench-compare also measures the servers that are not Mainstem.
@@ -48,13 +53,16 @@ type value struct {
 // sections returns all loads. Each server of a row adds about 4 s to each round.
 func sections() []section {
 	return []section{
+		replicatedSection(),
+		sustainedSection("small", "256 bytes", messageBytes, sustainedText),
+		sustainedSection("large", "4 KiB", 4<<10, "This is [the same load](#sustained-small-appends) with messages of 4 KiB, for %g minutes."),
+		consumersSection(),
 		searchSection(),
 		pacedSection(),
 		wholeSection(),
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
-			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower.\n\n" +
-			"A slow fsync hides all other costs, so the ratios depend on the disk. In the loads *in memory*, both servers have\n" +
-			"their data directory on a tmpfs, where an fsync takes almost no time."},
+			"the response before its next append. The writers of a cluster\nuse all nodes. " +
+			"A slow fsync hides all other costs, so the ratios depend on the disk."},
 		waysSection(),
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
 			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
@@ -70,23 +78,16 @@ func sections() []section {
 			"size of the server, except around the pause."},
 		walkSection(),
 		wakesSection(),
-		consumersSection(),
 	}
 }
 
 func appendRows() []row {
 	appends := []value{rate("appends/s"), latency("append", 99)}
 	onDisk := func(name string, count int) row {
-		return row{name: name, config: writers(count), values: appends, servers: []string{oneNode, threeNodes, rust}}
-	}
-	inMemory := func(name string, count int) row {
-		return row{name: name + ", in memory", config: writers(count), values: appends, inMemory: true,
-			servers: []string{oneNode, rust}}
+		return row{name: name, config: writers(count), values: appends, servers: []string{oneNode, rust}}
 	}
 	return []row{
-		onDisk("1 writer", 1), onDisk("16 writers", 16), onDisk("64 writers", 64),
-		inMemory("1 writer", 1), inMemory("16 writers", 16), inMemory("64 writers", 64),
-		{name: "256 writers", config: writers(256), values: appends, servers: []string{oneNode, threeNodes, slowDisks, rust}},
+		onDisk("1 writer", 1), onDisk("16 writers", 16), onDisk("64 writers", 64), onDisk("256 writers", 256),
 		{name: "batches of 100 messages, 4 writers", values: []value{rate("messages/s")},
 			config:  bench.Config{Scenario: "batch", Connections: 4, Streams: 4, Duration: measured},
 			servers: []string{oneNode, rust}},
@@ -100,7 +101,7 @@ func readRows() []row {
 	return []row{
 		{name: "64 MB from memory, 4 readers", config: bench.Config{Scenario: "catchup", Duration: measured},
 			values: []value{rate("MB/s")}, servers: []string{oneNode, rust}},
-		firstReads("100 bytes", 100, 256, 10), firstReads("4 KiB", 4<<10, 256, 100), firstReads("64 KiB", 64<<10, 64, 200),
+		firstReads("100 bytes", 100, 256, 10), firstReads("4 KiB", 4<<10, 256, 100),
 	}
 }
 
@@ -127,13 +128,8 @@ func capacityRows() []row {
 
 func liveRows() []row {
 	delivery := []value{latency("delivery", 50), latency("delivery", 99)}
-	// All readers wait for the same message. With 100 messages, the two slowest would set the p99.
-	longPolls := tails(bench.ModeLongPoll, 100, 50)
-	longPolls.Duration = 10 * time.Second
 	return []row{
 		{name: "SSE, 1,000 readers, 20 messages/s", config: tails(bench.ModeSSE, 1000, 20),
-			values: delivery, servers: []string{oneNode, rust}},
-		{name: "long-poll, 100 readers, 50 messages/s", config: longPolls,
 			values: delivery, servers: []string{oneNode, rust}},
 		{name: "1,000 streams with a reader each, 1,000 messages/s", follow: true,
 			config: bench.Config{Scenario: "mixed", Duration: measured},

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -35,6 +37,8 @@ func starter(server, program string, args ...string) startFunc {
 	switch server {
 	case oneNode:
 		return func(t *testing.T) running { return startOne(t, program, args...) }
+	case delayedNodes, delayedWithKey:
+		return func(t *testing.T) running { return startDelayed(t, program, server == delayedWithKey) }
 	case withTier:
 		return func(t *testing.T) running {
 			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
@@ -52,10 +56,13 @@ type running struct {
 	nodes []node // of Mainstem
 	sdk   string // directory of the package that belongs to the program; empty for that of this checkout
 
+	// These are set for a cluster with delays.
+	delays    *delays
+	token     string   // API key
+	loadFlags []string // for each run of the load generator
+
 	// run measures a load that depends on how the server was started.
 	run func(bench.Config) (*bench.Result, error)
-	// publisher opens a connection for the backlog of a consumer.
-	publisher func() (publishFunc, error)
 	// create begins a paced answer in a server with another protocol.
 	create func(answer) (answerWriter, error)
 	// storedBytes returns the size of the data without the log.
@@ -80,40 +87,44 @@ func (r running) addr() string { return strings.TrimPrefix(r.url(), "http://") }
 const (
 	oneNode       = "Mainstem, one node"
 	threeNodes    = "Mainstem, three nodes"
-	slowDisks     = "Mainstem, three nodes with slow disks"
 	withTier      = "Mainstem, one node with a tier"
 	redisAlways   = "Redis (always) with a relay"
 	redisEverysec = "Redis (everysec) with a relay"
 	rust          = "Rust server"
-	nats          = "NATS JetStream"
+
+	// These have three nodes with delays.
+	delayedNodes       = "Mainstem"
+	delayedWithKey     = "Mainstem with a key"
+	natsDurable        = "NATS, durable"
+	natsDurableSharded = "NATS, durable, 3 streams"
+	natsDefault        = "NATS, default"
+	natsDefaultSharded = "NATS, default, 3 streams"
+	etcd               = "etcd"
 )
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
 
 // servers returns the functions that start the servers. The first use of another program builds it in dir.
 func servers(dir string) map[string]startFunc {
-	slow := ""
-	startSlow := func(t *testing.T) running {
-		if slow == "" {
-			slow = filepath.Join(dir, "slow")
-			if err := os.Rename(harness.BuildEdited(t, slowFsync...), slow); err != nil {
-				t.Fatal(err)
-			}
-		}
-		return startThree(t, slow)
-	}
+	const syncAlways = "sync_interval: always"
 	starts := map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
-		slowDisks:     startSlow,
 		smallNode:     startSmall,
 		redisAlways:   func(t *testing.T) running { return startRedis(t, "always", dir) },
 		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },
 		withTier:      starter(withTier, ""),
 		rust:          startRust,
-		nats:          startNATS,
 		fewLinks:      startLinked(1000),
 		manyLinks:     startLinked(1_000_000),
+
+		delayedNodes:       starter(delayedNodes, ""),
+		delayedWithKey:     starter(delayedWithKey, ""),
+		natsDurable:        natsStarter(syncAlways, 1),
+		natsDurableSharded: natsStarter(syncAlways, 3),
+		natsDefault:        natsStarter("", 1),
+		natsDefaultSharded: natsStarter("", 3),
+		etcd:               startEtcd,
 	}
 	for _, w := range ways {
 		starts[w.name] = starter(w.name, "")
@@ -219,29 +230,6 @@ func startThree(t *testing.T, program string, args ...string) running {
 	return r
 }
 
-// slowFsync adds a sleep after each fsync, so that it takes as long as on a common cloud volume. Delays by
-// strace would cost too much CPU time.
-var slowFsync = []harness.Edit{
-	{File: "storage/raftlog/fdatasync_linux.go", Before: "err != unix.EINTR {\n\t\t\treturn err",
-		After: "err != unix.EINTR {\n\t\t\treturn delayed(err)"},
-	{File: "storage/raftlog/fdatasync_linux.go", Before: "const hasFdatasync = true", After: delayFunction},
-	{File: "storage/raftlog/datasync.go", Before: "err := f.WritableFile.Sync(); err", After: "err := delayed(f.WritableFile.Sync()); err"},
-	{File: "storage/tablefs.go", Before: "f.delay.check(f.File.Sync())",
-		After: "f.delay.check(func() error { time.Sleep(1500 * time.Microsecond); return f.File.Sync() }())"},
-}
-
-// TestSlowFsyncMatchesTheSource checks that slowFsync still matches the source code.
-func TestSlowFsyncMatchesTheSource(t *testing.T) { harness.ApplyEdits(t, slowFsync...) }
-
-const delayFunction = `const hasFdatasync = true
-
-func delayed(err error) error {
-	pause := unix.NsecToTimespec(1_500_000)
-	for unix.Nanosleep(&pause, &pause) == unix.EINTR {
-	}
-	return err
-}`
-
 func runningCluster(c *harness.Cluster) running {
 	r := running{}
 	for _, n := range c.Followers() {
@@ -258,10 +246,13 @@ func runningCluster(c *harness.Cluster) running {
 	return r
 }
 
+// installRust takes minutes at first, so only the sections that need this server wait for it.
+var installRust = sync.OnceValues(exec.Command("./setup.sh", "rust").CombinedOutput)
+
 func startRust(t *testing.T) running {
 	program := filepath.Join(harness.Root(t), "bin", "rust", "bin", "durable-streams-server")
-	if _, err := os.Stat(program); err != nil {
-		t.Skip("the Rust server is missing; install cargo and run test/bench/setup.sh")
+	if out, err := installRust(); err != nil {
+		t.Skipf("could not install the Rust server with cargo: %v\n%s", err, out)
 	}
 	addr := harness.FreeAddr(t)
 	_, port, _ := strings.Cut(addr, ":")

@@ -1,29 +1,31 @@
 #!/usr/bin/env bash
-# Installs the Rust server with cargo, and the server of NATS from Debian with its packages from npm.
-# With the argument recipe or dbos, it instead prepares this rival of make bench-turns or make bench-runs.
+# Builds NATS, etcd and their load generator in bin/bench, and installs the npm packages of NATS.
+# With the argument rust, it instead installs the Rust server with cargo. The first load that needs this server does so.
+# With the argument recipe or dbos, it prepares this rival of make bench-turns or make bench-runs.
 # It skips what is installed already.
 set -euo pipefail
-cd "$(dirname "$0")/rival"
+cd "$(dirname "$0")"
+bin=$(cd ../.. && pwd)/bin
 
-if [ $# -gt 0 ]; then
+case ${1:-} in
+"")
+  nats=v2.15.3 # load/go.mod pins etcd and the clients. page_test.go names the versions.
+  if [ "$("$bin/bench/nats-server" --version 2>/dev/null)" != "nats-server: $nats" ]; then
+    GOBIN=$bin/bench go install "github.com/nats-io/nats-server/v2@$nats"
+  fi
+  go build -C load -buildvcs=false -o "$bin/bench/etcd" go.etcd.io/etcd/server/v3
+  go build -C load -buildvcs=false -o "$bin/bench/load" .
+  go test -C load . # The tests of the main module do not reach this one.
+  rival/setup.sh nats
+  ;;
+rust)
+  [ -x "$bin/rust/bin/durable-streams-server" ] || cargo install durable-streams --version 0.1.5 --locked --root "$bin/rust"
+  ;;
+*)
   if ! command -v redis-server >/dev/null || ! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null; then
     echo "Postgres or Redis is missing; install Debian's packages postgresql and redis-server" >&2
     exit 1
   fi
-  exec ./setup.sh "$1"
-fi
-
-rust=../../../bin/rust
-if [ ! -x $rust/bin/durable-streams-server ]; then
-  cargo install durable-streams --version 0.1.5 --locked --root $rust ||
-    echo "could not install the Rust server with cargo; the benchmarks skip it" >&2
-fi
-
-# The package is only unpacked, because its installation needs root and starts a service.
-nats=../../../bin/nats
-if [ ! -x $nats/usr/sbin/nats-server ]; then
-  mkdir -p $nats
-  (cd $nats && apt-get download nats-server && dpkg-deb --extract nats-server_*.deb . && rm nats-server_*.deb) ||
-    echo "could not download Debian's package nats-server; run apt-get update, or the benchmarks skip NATS" >&2
-fi
-[ ! -x $nats/usr/sbin/nats-server ] || ./setup.sh nats
+  rival/setup.sh "$1"
+  ;;
+esac

@@ -125,7 +125,7 @@ func awaitRest(t *testing.T, s running) {
 	const interval = 500 * time.Millisecond
 	harness.Eventually(t, 2*time.Minute, "an idle server", func() error {
 		before := cpuTimeOf(s.pids)
-		if time.Sleep(interval); cpuTimeOf(s.pids)-before > interval/20 {
+		if time.Sleep(interval); cpuTimeOf(s.pids)-before > time.Duration(len(s.pids))*interval/20 {
 			return errors.New("it still works")
 		}
 		return nil

@@ -47,15 +47,13 @@ hides no cost. The CPU time is for one append.
 
 func waysSection() section {
 	s := section{title: "Keys, TLS and batched appends", text: fmt.Sprintf(waysText, partsPerRequest), columns: true, variants: true}
-	for _, count := range []int{16, 64} {
-		r := row{name: fmt.Sprintf("ways of %d writers", count), config: writers(count), inMemory: true,
-			values: []value{{"rate", "appends/s", rate("appends/s").of}, latency("append", 99), appendCPU},
-			run:    func(_ *testing.T, s running, c bench.Config) (*bench.Result, error) { return s.run(c) }}
-		for _, w := range ways {
-			r.servers = append(r.servers, w.name)
-		}
-		s.rows = append(s.rows, r)
+	r := row{name: "ways of 64 writers", config: writers(64), inMemory: true,
+		values: []value{{"rate", "appends/s", rate("appends/s").of}, latency("append", 99), appendCPU},
+		run:    func(_ *testing.T, s running, c bench.Config) (*bench.Result, error) { return s.run(c) }}
+	for _, w := range ways {
+		r.servers = append(r.servers, w.name)
 	}
+	s.rows = []row{r}
 	return s
 }
 
@@ -72,7 +70,7 @@ func (w way) start(t *testing.T, program string) running {
 	n.Program, n.Args = program, quiet()
 	var headers []string
 	if w.key {
-		key, entry := newKey(t)
+		key, entry := newKey(t, "read,append,create", userFolder+"/**")
 		headers = []string{"Authorization: Bearer " + key}
 		n.Args = append(n.Args, "--auth-keys", writeFile(t, dir, "keys.toml", entry))
 	}
@@ -105,11 +103,10 @@ func (w way) start(t *testing.T, program string) running {
 	}}
 }
 
-// newKey returns an API key for userFolder, and its entry in the file of keys.
-func newKey(t *testing.T) (key, entry string) {
+// newKey returns an API key, and its entry in the file of keys.
+func newKey(t *testing.T, scopes, streams string) (key, entry string) {
 	var created struct{ Key, Entry string }
-	text := output(t, harness.Binary(t), "auth", "new-key", "--json", "--name", "bench", "--scopes", "read,append,create",
-		"--streams", userFolder+"/**")
+	text := output(t, harness.Binary(t), "auth", "new-key", "--json", "--name", "bench", "--scopes", scopes, "--streams", streams)
 	if err := json.Unmarshal([]byte(text), &created); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+)
+
+// mainstemClient sends one plain HTTP request for each append.
+type mainstemClient struct {
+	base      string
+	transport *http.Transport
+}
+
+func dialMainstem(base string) client {
+	// With a buffer that fits the whole request, an append takes one write.
+	return mainstemClient{base, &http.Transport{DisableCompression: true, WriteBufferSize: *size + 1024}}
+}
+
+func (c mainstemClient) prepare(context.Context) error { return nil }
+
+func (c mainstemClient) create(ctx context.Context, stream int) error {
+	_, _, err := c.do(ctx, http.MethodPut, stream, "", nil)
+	return err
+}
+
+func (c mainstemClient) append(ctx context.Context, stream int, message []byte) error {
+	_, _, err := c.do(ctx, http.MethodPost, stream, "", message)
+	return err
+}
+
+func (c mainstemClient) follow(ctx context.Context, stream int, got func([]byte)) error {
+	res, err := c.open(ctx, http.MethodGet, stream, "?offset=-1&live=sse", nil)
+	if err != nil {
+		return err
+	}
+	go func() {
+		defer res.Body.Close()
+		lines := bufio.NewScanner(res.Body)
+		lines.Buffer(nil, 16<<20)
+		for lines.Scan() {
+			got(lines.Bytes())
+		}
+		log.Printf("the live read of stream %d has ended: %v", stream, lines.Err())
+	}()
+	return nil
+}
+
+func (c mainstemClient) read(ctx context.Context, streams []int, got func([]byte)) error {
+	for _, stream := range streams {
+		for offset, upToDate := "-1", false; !upToDate; {
+			err := retry(func() error {
+				header, body, err := c.do(ctx, http.MethodGet, stream, "?offset="+offset, nil)
+				if err == nil {
+					got(body)
+					offset, upToDate = header.Get("Stream-Next-Offset"), header.Get("Stream-Up-To-Date") == "true"
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c mainstemClient) do(ctx context.Context, method string, stream int, query string, body []byte) (http.Header, []byte, error) {
+	res, err := c.open(ctx, method, stream, query, body)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer res.Body.Close()
+	data, err := io.ReadAll(res.Body)
+	return res.Header, data, err
+}
+
+func (c mainstemClient) open(ctx context.Context, method string, stream int, query string, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, fmt.Sprint(c.base, "/orders/", stream, query), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if *token != "" {
+		req.Header.Set("Authorization", "Bearer "+*token)
+	}
+	res, err := c.transport.RoundTrip(req)
+	if err != nil || res.StatusCode < http.StatusMultipleChoices {
+		return res, err
+	}
+	defer res.Body.Close()
+	reason, _ := io.ReadAll(res.Body)
+	return nil, fmt.Errorf("%s: %s", res.Status, reason)
+}
