@@ -88,9 +88,11 @@ var diskScenarios = map[string]struct {
 			time.Sleep(15 * time.Second)
 		}
 	}},
-	"single spike": {0, 0, func(c throttledCluster, _ time.Duration) {
-		c.throttleFor(900*time.Millisecond, 900*time.Millisecond, c.WaitLeader().ID)
-		time.Sleep(20 * time.Second)
+	"single spikes": {0, 0, func(c throttledCluster, _ time.Duration) {
+		for range 12 {
+			c.throttleFor(900*time.Millisecond, 900*time.Millisecond, c.WaitLeader().ID)
+			time.Sleep(4200 * time.Millisecond)
+		}
 	}},
 	"alternating compactions": {0, 0, func(c throttledCluster, slow time.Duration) {
 		for _, id := range slices.Repeat(c.IDs(), 4) {
@@ -174,7 +176,7 @@ func TestALeaderThatStopsPrefersAFastSuccessor(t *testing.T) {
 		followers := c.followers()
 		c.throttle(250*time.Millisecond, followers[0])
 		c.write(followers[0])
-		allCurrent(t, c.Cluster)
+		time.Sleep(3 * time.Second) // The election timeouts adapt with the next reports.
 		c.Stop(c.WaitLeader().ID)
 		if got := c.WaitLeader().ID; got != followers[1] {
 			t.Fatalf("got the leader %s, want %s", got, followers[1])
