@@ -18,6 +18,7 @@ Its handler only checks that each message arrives once and in order. Both system
 - **Mainstem:** [´consume´](guides/subscriptions.md) of the JavaScript package, with its defaults and an API key.
 - **NATS:** a durable, replicated pull consumer of the official package ´@nats-io/jetstream´, without credentials. It asks for 1,000
   messages at a time and acknowledges each one. It reads one JetStream stream, which has a subject for each stream of Mainstem.
+  NATS places the consumer's leader on a random node, so the number of network hops can differ between rounds.
 
 Each message of a backlog was appended on its own. The time runs from the creation of the consumer until the server has confirmed the
 last acknowledgement, and the CPU times are for one message. Under light load, p50 is the time from the start of an append to its handler.`

@@ -139,7 +139,10 @@ var headlines = []struct {
 	{"the same for ten minutes", "sustained, 256 bytes", 0, nil},
 	{"three nodes, median latency to a live reader", "replicated, live readers", 1, []string{natsDurable, etcd}},
 	{"three nodes, a consumer of one stream", "backlog of 100,000 messages in one stream", 0, []string{natsDurable}},
-	{"three nodes, a consumer of 10,000 streams", "backlog of 10 messages in each of 10,000 streams", 0, []string{natsDurable}},
+	{"three nodes, a consumer of 10,000 streams with 10 messages each", "backlog of 10 messages in each of 10,000 streams", 0,
+		[]string{natsDurable}},
+	{"the same with one message each", "backlog of one message in each of 10,000 streams", 0, []string{natsDurable}},
+	{"three nodes, median latency to a consumer", "light load of 3 messages/s", 0, []string{natsDurable}},
 	{"one node, 16 writers", "16 writers", 0, []string{rust}},
 	{"one node, median delay with 300 AI answers at once", "300 whole answers", 1, []string{redisAlways}},
 }

@@ -24,10 +24,13 @@ var (
 	leaderProfile = flag.String("leader-profile", "", "absolute path for a CPU profile of the leader, late in a sustained load")
 )
 
+const leaderChanges = "leader changes"
+
 const sustainedText = `**Plan with these figures,** because short runs end before compactions begin. This is the load of [three nodes](#three-nodes) with
 256 writers and the same delays, for %g minutes. All nodes share one disk. Afterwards, the client reads every 16th stream back.
 
 A tenth is a tenth of the run. The CPU time is for one append, and the memory is the resident size at the end.
+Leader changes are the increase of the Raft term. A single failed append invalidates the run.
 Plain ´make bench´ skips both sustained loads; run ´make bench SECTIONS=Sustained´.`
 
 // sustainedSection has one load, so that it can be measured and written on its own.
@@ -35,7 +38,7 @@ func sustainedSection(kind, messages string, size int, text string) section {
 	r := row{name: "sustained, " + messages, config: writers(256), servers: []string{delayedNodes}, run: runSustained,
 		once: true, ownBaseline: true, values: []value{
 			throughput, figure("first tenth", "appends/s"), figure("slowest tenth", "appends/s"), figure("last tenth", "appends/s"),
-			loadP50, loadP99, figure(busiestCPU, "µs"), figure(largestMemory, "MiB"), figure("failed appends", ""),
+			loadP50, loadP99, figure(busiestCPU, "µs"), figure(largestMemory, "MiB"), figure(leaderChanges, ""),
 		}}
 	r.config.Size, r.config.Duration = size, *sustainedFor
 	return section{title: "Sustained " + kind + " appends", text: fmt.Sprintf(text, sustainedFor.Minutes()),
@@ -43,7 +46,8 @@ func sustainedSection(kind, messages string, size int, text string) section {
 }
 
 func runSustained(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
-	const roomPerSecond = 80e6 // Three compressed copies of 40 MB, with room for compactions.
+	// Three compressed copies with room for compactions: 10 MB/s for 256 bytes, and 80 MB/s for 4 KiB, whose rate is lower.
+	roomPerSecond := min(40e3*float64(c.Size), 80e6)
 	var disk unix.Statfs_t
 	if err := unix.Statfs(os.TempDir(), &disk); err != nil {
 		return nil, err
@@ -61,11 +65,23 @@ func runSustained(t *testing.T, s running, c bench.Config) (*bench.Result, error
 		})
 		t.Cleanup(profiling.Wait)
 	}
+	term := highestTerm(t, s)
 	r, err := runDelayed("-read-every=16")(t, s, c)
-	if err == nil {
-		r.OK = true // The table shows the failed appends.
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	r.Rates[leaderChanges] = highestTerm(t, s) - term
+	if !r.OK {
+		return nil, fmt.Errorf("%.0f appends failed, so these figures are invalid: %v", r.Rates["failed appends"], r.Rates)
+	}
+	return r, nil
+}
+
+func highestTerm(t *testing.T, s running) (term float64) {
+	for _, n := range s.nodes {
+		term = max(term, metricSum(t, n, "mainstem_raft_term"))
+	}
+	return term
 }
 
 func saveProfile(t *testing.T, n node, after, length time.Duration) error {
