@@ -85,6 +85,12 @@ func TestAnotherNodeAtTheLastKnownAddressIsNotTakenForTheMember(t *testing.T) {
 		if refused, ok := errors.AsType[*peer.HandshakeError](err); !ok || refused.NodeID != "n3" {
 			t.Fatalf("got %v, want a refusal of n3", err)
 		}
+		time.Sleep(5 * time.Second) // The reports get the same refusal.
+		for _, m := range c.Node("n1").Status(t.Context()).Members {
+			if m.MayRun {
+				t.Errorf("%s may run, although the cause is: %s", m.NodeID, m.UnreachableCause)
+			}
+		}
 	})
 }
 

@@ -67,11 +67,15 @@ func (t *reportTable) explainAbsence(id string) (cause, fix string, mayRun bool)
 	t.mu.Lock()
 	last, err := t.last[id], t.failures[id]
 	t.mu.Unlock()
+	refuses := isRefusal(err)
+	if by, ok := errors.AsType[*peer.HandshakeError](err); ok && by.NodeID != "" && by.NodeID != id {
+		refuses = false // Another node has taken over the address.
+	}
 	switch {
 	case failedStartOf(err) != "":
 		return conditions.OneLine(failedStartOf(err)),
 			"remove this cause, and start the node; its log has the whole message: docs/runbooks/MemberDown.md", false
-	case last.farewell != "" && !isRefusal(err):
+	case last.farewell != "" && !refuses:
 		return "its process has ended because its storage failed: " + last.farewell,
 			"repair its disk or its data directory, and start it; if files are lost or damaged, first run " +
 				"`mainstem recover resync` on its data directory: docs/runbooks/Machine.md", false
@@ -83,7 +87,7 @@ func (t *reportTable) explainAbsence(id string) (cause, fix string, mayRun bool)
 	// A stopped container can have these errors too: its name fails, or a proxy closes its connections.
 	isAmbiguous := isOfLookup && !lookup.IsNotFound || errors.Is(err, peer.ErrNoTLS)
 	switch {
-	case isRefusal(err), isAmbiguous && !last.Draining:
+	case refuses, isAmbiguous && !last.Draining:
 		return why.Cause, why.Remedy, true
 	case last.Draining:
 		return "it was stopped, and " + why.Cause,

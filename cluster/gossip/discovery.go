@@ -262,10 +262,7 @@ func (d *Discovery) contact(addr string) {
 		return
 	}
 	list, joined := d.list.Load(), make(chan error, 1)
-	go func() {
-		_, err := list.Join(d.joinAddrs(addr))
-		joined <- err
-	}()
+	go func() { joined <- d.join(list, addr) }()
 	select {
 	case err := <-joined:
 		if err != nil {
@@ -276,17 +273,25 @@ func (d *Discovery) contact(addr string) {
 	}
 }
 
-// joinAddrs returns the addresses that toContact has found for a seed, so that memberlist does not wait for DNS. Without
-// any, it leaves the lookup and its error to memberlist.
-func (d *Discovery) joinAddrs(seed string) (addrs []string) {
+// join uses the addresses that toContact has found for a seed, so that memberlist does not wait for DNS. Without any, it
+// leaves the lookup to memberlist.
+func (d *Discovery) join(list *memberlist.Memberlist, seed string) error {
 	host, port, _ := net.SplitHostPort(seed) // The empty host of an invalid seed has no addresses.
-	for _, ip := range d.hosts.Known(host) {
+	known, lookupErr := d.hosts.Known(host)
+	if dns, ok := errors.AsType[*net.DNSError](lookupErr); ok && dns.IsNotFound {
+		return lookupErr // Dialling a deleted pod would delay the other seeds until it times out.
+	}
+	var addrs []string
+	for _, ip := range known {
 		addrs = append(addrs, net.JoinHostPort(ip.IP.String(), port))
 	}
 	if len(addrs) == 0 {
-		return []string{seed}
+		addrs = []string{seed}
 	}
-	return addrs
+	if _, err := list.Join(addrs); err != nil {
+		return errors.Join(lookupErr, err)
+	}
+	return nil
 }
 
 // adoptAdvertised creates a new memberlist when the advertised address resolves for the first time:

@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -10,16 +11,20 @@ import (
 )
 
 // failingResolver answers only its first query.
-type failingResolver struct{ hasAnswered atomic.Bool }
+type failingResolver struct {
+	hasAnswered atomic.Bool
+	err         error
+}
 
 func (r *failingResolver) LookupIPAddr(context.Context, string) ([]net.IPAddr, error) {
 	if r.hasAnswered.Swap(true) {
-		return nil, &net.DNSError{IsTimeout: true}
+		return nil, r.err
 	}
 	return []net.IPAddr{{IP: net.IPv4(127, 0, 0, 1)}}, nil
 }
 
-func TestASeedIsContactedAtItsLastKnownAddress(t *testing.T) {
+// seedWithFailingDNS returns a node a whose seed b has resolved once, and now fails with lookupErr.
+func seedWithFailingDNS(t *testing.T, lookupErr error) (a, b *Discovery) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
@@ -34,12 +39,36 @@ func TestASeedIsContactedAtItsLastKnownAddress(t *testing.T) {
 		}
 		return d
 	}
-	a, b := open("a"), open("b")
-	a.hosts = hosts.NewCache(new(failingResolver))
+	a, b = open("a"), open("b")
+	a.hosts = hosts.NewCache(&failingResolver{err: lookupErr})
 	_, port, _ := net.SplitHostPort(b.Addr())
 	seed := "b..test:" + port // No real resolver accepts this name.
 	a.AddSeeds([]string{seed})
 	a.toContact()
+	return a, b
+}
+
+func TestASeedFailureNamesDNS(t *testing.T) {
+	for name, isDeleted := range map[string]bool{"a deleted name is not dialled": true, "the last address fails too": false} {
+		t.Run(name, func(t *testing.T) {
+			a, b := seedWithFailingDNS(t, &net.DNSError{IsNotFound: isDeleted})
+			if !isDeleted {
+				_ = b.Close()
+			}
+			for err := error(nil); err == nil; { // A lookup can end in the background.
+				_, err = a.hosts.Lookup(t.Context(), "b..test")
+			}
+			a.contact(a.seeds[0])
+			want := []string{a.seeds[0] + ": its name does not resolve in DNS"}
+			if got := a.SeedFailures(); !slices.Equal(got, want) {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestASeedIsContactedAtItsLastKnownAddress(t *testing.T) {
+	a, _ := seedWithFailingDNS(t, &net.DNSError{IsTimeout: true})
 	for _, addr := range a.toContact() {
 		a.contact(addr)
 	}

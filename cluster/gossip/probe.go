@@ -70,7 +70,7 @@ func (d *Discovery) recordContact(addr string, err error) {
 	switch text := err.Error(); {
 	case unreadable(text) != "":
 		d.failed[addr] = "its join token differs, or only one of the two nodes has one"
-	case strings.Contains(text, "failed to resolve"):
+	case strings.Contains(text, "failed to resolve"), errors.As(err, new(*net.DNSError)):
 		d.failed[addr] = "its name does not resolve in DNS"
 	case strings.Contains(text, "connection refused"):
 		d.failed[addr] = "its port is closed"

@@ -60,14 +60,14 @@ func (c *Cache) Lookup(ctx context.Context, host string) ([]net.IPAddr, error) {
 	return known.addrs, known.err
 }
 
-// Known returns the last known addresses of a host without a query. The caller must not change the slice.
-func (c *Cache) Known(host string) []net.IPAddr {
+// Known returns the last known addresses of a host and the error of its last query. The caller must not change the slice.
+func (c *Cache) Known(host string) ([]net.IPAddr, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if known := c.hosts[host]; known != nil {
-		return known.addrs
+		return known.addrs, known.err
 	}
-	return nil
+	return nil, nil
 }
 
 // query waits for DNS, and stores the addresses.
