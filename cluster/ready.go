@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"mainstem/cluster/consensus"
 )
 
 // readySyncMax is the longest fsync with which a follower can serve reads. A read waits for up to two of them, and by
@@ -100,9 +98,8 @@ func (n *Node) checkCaughtUp() error {
 	if !n.catchUp.isCaughtUp() {
 		return errors.New("this node has not applied the entries that the leader has committed yet")
 	}
-	// This rule never takes all nodes out of service, because it applies only beside a ready leader.
-	own := n.group.UsualSyncTime()
-	if own > readySyncMax && consensus.IsMuchSlower(own, r.SyncTime) && r.NotReady == "" && !r.leaving() {
+	// Without a faster quorum, commits wait for a slow disk, and this node does not fall behind them.
+	if own := n.group.UsualSyncTime(); own > readySyncMax && len(n.drainer.transfer.fasterQuorum(own)) > 0 {
 		return errors.New("the disk of this node is too slow to keep up with the leader")
 	}
 	return nil

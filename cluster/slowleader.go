@@ -20,15 +20,38 @@ const (
 	// the leadership itself slows each disk. The backoff starts over after twice its maximum without an attempt.
 	slowBackoffMin = 30 * time.Second
 	slowBackoffMax = 16 * time.Minute
+	// A failed attempt changes no leader, so its backoff is divided by slowRetryDivisor. It still needs one, as it pauses writes.
+	slowRetryDivisor = 4
 )
+
+// handoverBackoff spaces the attempts of a slow leader to hand over.
+type handoverBackoff struct {
+	attempted time.Time
+	delay     time.Duration
+	hasFailed bool
+}
+
+func (b *handoverBackoff) isOver(now time.Time) bool {
+	if b.hasFailed {
+		return now.Sub(b.attempted) >= b.delay/slowRetryDivisor
+	}
+	return now.Sub(b.attempted) >= b.delay
+}
+
+func (b *handoverBackoff) record(now time.Time, err error) {
+	b.delay = min(2*b.delay, slowBackoffMax)
+	if now.Sub(b.attempted) > 2*slowBackoffMax {
+		b.delay = slowBackoffMin
+	}
+	b.attempted, b.hasFailed = now, err != nil
+}
 
 // stepDownWhenDiskIsSlow transfers the leadership if the disk of this leader stays much slower than those of a quorum.
 // Each commit waits for the leader's disk, but not for that of one follower.
 func (t *leadershipTransfer) stepDownWhenDiskIsSlow(ctx context.Context) {
 	var (
 		slowChecks int
-		attempted  time.Time
-		backoff    time.Duration
+		backoff    handoverBackoff
 	)
 	for {
 		select {
@@ -50,25 +73,23 @@ func (t *leadershipTransfer) stepDownWhenDiskIsSlow(ctx context.Context) {
 			continue
 		}
 		slowChecks = min(slowChecks+1, slowChecksMin)
-		if slowChecks < slowChecksMin || time.Since(attempted) < backoff {
+		if slowChecks < slowChecksMin || !backoff.isOver(time.Now()) {
 			continue
 		}
-		backoff = min(2*backoff, slowBackoffMax)
-		if time.Since(attempted) > 2*slowBackoffMax {
-			backoff = slowBackoffMin
-		}
-		slowChecks, attempted = 0, time.Now()
+		slowChecks = 0
 		t.log.Warn("the disk of the leader is much slower than the others, so it transfers the leadership", "fsync", own)
 		limited, cancel := context.WithTimeout(ctx, transferElections*t.group.ElectionTimeout())
-		if err := t.group.Transfer(limited, targets); err != nil {
+		err := t.group.Transfer(limited, targets)
+		if err != nil {
 			t.log.Warn("leadership not transferred", "err", err)
 		}
 		cancel()
+		backoff.record(time.Now(), err)
 	}
 }
 
 // fasterQuorum returns the healthy voters whose fsync is much faster than own. It returns nil unless they are a quorum,
-// because the next leader would otherwise wait for a slow disk too.
+// because commits would otherwise wait for a slow disk under any leader.
 func (t *leadershipTransfer) fasterQuorum(own time.Duration) (faster []consensus.Member) {
 	reports := t.recentReports()
 	isCut := func(c conditions.Condition) bool { // As the leader, that voter would lose a member that works now.

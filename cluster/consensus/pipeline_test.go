@@ -333,3 +333,30 @@ func TestAnIdlePipelineSendsOnlyWhatTheFollowerNeeds(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlySustainedSlownessClosesAPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fast, slow = time.Millisecond, time.Second
+		o := pipelineOwner{&transport{node: new(raftNode), receiver: &receiver{reports: new(reports)}}, "n2"}
+		for _, step := range []struct {
+			name      string
+			logEnd    uint64
+			sync, age time.Duration
+			want      bool
+		}{
+			{"fast", 1, fast, 0, false},
+			{"a spike", 2, slow, 0, false},
+			{"the same spike", 2, slow, 0, false},
+			{"another slow write", 3, slow, 0, true},
+			{"a stale report", 4, slow, 2 * reportLife, false},
+			{"recovered", 5, fast, 0, false},
+		} {
+			o.receiver.reports.put("n2", Report{LogEnd: step.logEnd, SyncTime: step.sync})
+			time.Sleep(step.age)
+			o.node.timeouts.own.add(fast, 1)
+			if got := o.hasSlowFollower(); got != step.want {
+				t.Errorf("%s: got %v, want %v", step.name, got, step.want)
+			}
+		}
+	})
+}

@@ -26,7 +26,8 @@ type reports struct {
 
 type timedReport struct {
 	Report
-	at time.Time
+	at          time.Time
+	earlierSync time.Duration // SyncTime of the last report with another LogEnd
 }
 
 func (r *reports) put(id string, report Report) {
@@ -35,7 +36,12 @@ func (r *reports) put(id string, report Report) {
 	if r.last == nil {
 		r.last = map[string]timedReport{}
 	}
-	r.last[id] = timedReport{report, time.Now()}
+	before := r.last[id]
+	earlierSync := before.earlierSync
+	if report.LogEnd != before.LogEnd {
+		earlierSync = before.SyncTime
+	}
+	r.last[id] = timedReport{report, time.Now(), earlierSync}
 }
 
 func (r *reports) logEnd(id string) (index uint64, at time.Time) {
@@ -49,6 +55,18 @@ func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {
 	defer r.mu.Unlock()
 	report := r.last[id]
 	return report.SyncTime, time.Since(report.at) <= reportLife
+}
+
+// sustainedSyncTime returns the lower fsync time of two reports with a write between them, so a single spike does not
+// raise it. It is 0 without a recent report.
+func (r *reports) sustainedSyncTime(id string) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	report := r.last[id]
+	if time.Since(report.at) > reportLife {
+		return 0
+	}
+	return min(report.SyncTime, report.earlierSync)
 }
 
 // diskTime returns the additional time that a member gets for a request. The request can bring a new term, and replace entries.

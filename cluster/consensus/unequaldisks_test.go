@@ -94,9 +94,15 @@ var diskScenarios = map[string]struct {
 			time.Sleep(4200 * time.Millisecond)
 		}
 	}},
-	"alternating compactions": {0, 0, func(c throttledCluster, slow time.Duration) {
+	"alternating short bursts": {0, 0, func(c throttledCluster, slow time.Duration) {
 		for _, id := range slices.Repeat(c.IDs(), 4) {
 			c.throttleFor(5*time.Second, slow, id)
+		}
+	}},
+	// A burst of 12 to 30 s looks like a throttled disk, so only the backoff limits the handovers: five per node in eight minutes.
+	"alternating long bursts": {2, 15, func(c throttledCluster, slow time.Duration) {
+		for i, id := range slices.Repeat(c.IDs(), 8) {
+			c.throttleFor(time.Duration(12+6*(i%4))*time.Second, slow, id)
 		}
 	}},
 	"all slow": {0, 0, func(c throttledCluster, slow time.Duration) {
@@ -204,15 +210,19 @@ func TestASlowFollowerServesReadsWithinTwoFsyncs(t *testing.T) {
 	})
 }
 
-func TestAFollowerThatIsTooSlowForReadsIsNotReadyBesideAFastLeader(t *testing.T) {
+func TestAFollowerThatIsTooSlowForReadsIsNotReadyBesideAFastQuorum(t *testing.T) {
 	const slow = 1200 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		c := newThrottledCluster(t, 3, fastSync)
 		leader, followers := c.WaitLeader().ID, c.followers()
-		for _, step := range []struct{ slow, notReady []string }{
-			{followers[:1], followers[:1]}, {followers, followers}, {c.IDs(), nil}, {nil, nil},
+		for _, step := range []struct {
+			others         time.Duration // A report with 0 means that the fsync time is unknown.
+			slow, notReady []string
+		}{
+			{0, followers[:1], nil}, {fastSync, followers[:1], followers[:1]},
+			{fastSync, followers, nil}, {fastSync, c.IDs(), nil}, {fastSync, nil, nil},
 		} {
-			c.throttle(fastSync, c.IDs()...)
+			c.throttle(step.others, c.IDs()...)
 			c.throttle(slow, step.slow...)
 			for range 10 {
 				c.write(leader)
@@ -220,7 +230,7 @@ func TestAFollowerThatIsTooSlowForReadsIsNotReadyBesideAFastLeader(t *testing.T)
 			}
 			got := slices.DeleteFunc(c.IDs(), func(id string) bool { return c.Node(id).Ready() == nil })
 			if !slices.Equal(got, step.notReady) {
-				t.Fatalf("with slow disks on %v, %v are not ready, want %v", step.slow, got, step.notReady)
+				t.Errorf("with slow disks on %v, %v are not ready, want %v", step.slow, got, step.notReady)
 			}
 		}
 	})
