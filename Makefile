@@ -9,7 +9,7 @@ FUZZTIME ?= 5s
 FLAGS :=
 # A suite's target runs all its tests. TIER=ci runs only those of CI, and TIER=release at least all others.
 TIER :=
-$(if $(filter-out ci release,$(TIER)),$(error TIER is $(TIER); use ci or release, or omit it))
+$(if $(filter-out ci release,$(TIER))$(word 2,$(TIER)),$(error TIER is $(TIER); use ci or release, or omit it))
 ONLY_CI := $(filter ci,$(TIER))
 RELEASE_FLAG := $(if $(ONLY_CI),,-release)
 
@@ -72,6 +72,7 @@ check-go:
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	test/golangci-lint.sh run --timeout 70m ./...
+	cd test/bench/load && ../../golangci-lint.sh run --timeout 70m ./...
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -108,16 +109,16 @@ quick-nodes:
 quick-manual:
 	@$(call suite,test/manual,-e2e -short -timeout 20m)
 
-test-tools: ## install what the other suites need; uses apt-get and sudo
+test-tools: ## install what the next two need, with apt-get and micromamba
 	@test/tools.sh $(TIER)
 
 .PHONY: npm-packages test-go test-source test-e2e test-sim test-race test-apps test-sdk test-python test-python-versions test-s3
 .PHONY: test-attack test-chaos test-manual test-promises test-previous test-chart test-monitor test-release
-test-ci: build npm-packages ## run what CI runs after make test (about 25 minutes)
+test-ci: build npm-packages ## run what CI runs after make test (as root, about 25 minutes)
 	@test/run.sh ci
 
-release-check: build npm-packages ## run the slow suites that CI omits (about an hour)
-	@test/run.sh release
+release-check: build npm-packages ## run the slow suites that CI omits (as root, about an hour)
+	@CI=true test/run.sh release
 
 npm-packages:
 	@test/setup.sh
@@ -203,7 +204,7 @@ test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
-	@$(call suite,test/promises,-e2e -timeout 20m -run '^TestPromises')
+	@$(call suite,test/promises,-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT) -run '^TestPromises')
 
 newest: build ## run the tests of both packages with the newest versions of the frameworks, in a copy of the checkout (up to 45 minutes)
 	@test/newest.sh python; status=$$?; test/newest.sh javascript && exit $$status
@@ -270,7 +271,7 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; SECTIONS=Sustained runs the two ten-minute loads, which a whole run omits; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }

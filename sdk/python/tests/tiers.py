@@ -60,7 +60,13 @@ CI = {
     "public/asgi/test_pydantic_prompts.py::test_same_prompts_with_all_features",
     "public/asgi/test_same_prompts_langgraph.py::test_agent",
     "public/asgi/test_same_prompts_openai_agents.py::test_approvals_beside_other_calls",
-    # Access control
+    # Access control and untrusted input
+    "public/asgi/test_browser_input.py::test_route_follows_the_cases",
+    "public/asgi/test_browser_input.py::test_one_message_is_of_the_server_unless_a_browser_has_posted_it",
+    "public/asgi/test_browser_input.py::test_results_of_a_browser_name_no_file_and_those_of_the_server_stay",
+    "public/asgi/test_browser_input.py::test_answer_of_a_browser_names_no_file",
+    "public/asgi/test_browser_input.py::test_steering_message_names_no_file",
+    "public/asgi/test_browser_input.py::test_file_urls_takes_only_prefixes_that_end_their_host",
     "public/asgi/test_graph_state.py::test_only_streams_of_backends_have_the_state_and_hidden_messages",
     "public/asgi/test_graph_state.py::test_server_with_the_token_of_a_user_keeps_its_thread",
 }
