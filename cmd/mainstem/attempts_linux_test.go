@@ -202,6 +202,9 @@ func at(n brokenWay, mistakes []mistake) []mistake {
 
 // TestDoctorNamesBrokenWaysOfClients makes all mistakes at once, because each must last for a quarter of a minute.
 func TestDoctorNamesBrokenWaysOfClients(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	mistakes := slices.Concat(mistakesWithKeys(t), mistakesWithPorts(t), mistakesWithTLS(t), mistakesWithTokens(t))
 	var missing []string

@@ -34,6 +34,9 @@ func statusOf(t *testing.T, addr string) (st cluster.Status) {
 
 // TestThreeNodesFormACluster runs three nodes in this process, with real ports and files.
 func TestThreeNodesFormACluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	ports := freeAddresses(t, 9)
 	clients, peers, gossip := ports[:3], ports[3:6], ports[6:]

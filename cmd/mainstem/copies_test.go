@@ -170,6 +170,9 @@ func createStreamsAtLimits(t *testing.T, base string, bodyMax int) {
 }
 
 func TestAllCommandsCopyStreamsAtTheLimits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const bodyMax = 64 << 10 // less than a batch
 	limits := []string{"--max-body-bytes", fmt.Sprint(bodyMax), "--compaction-min-age=0"}
 	_, from := dev(t, limits...)
@@ -189,6 +192,9 @@ func TestAllCommandsCopyStreamsAtTheLimits(t *testing.T) {
 }
 
 func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/failed", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
 	streamRequest(t, "PUT", from+"/running", "", "Stream-Lease", "3600")
@@ -309,6 +315,9 @@ func TestImportInventsNoCloseCause(t *testing.T) {
 }
 
 func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", strings.Repeat("x", 1<<20+1), "Stream-Retention-Bytes", "1")
 	_, to := dev(t)
@@ -329,6 +338,9 @@ func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {
 }
 
 func TestAFailedCopyLeavesTheTargetAsItWas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	temporary := t.TempDir()
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/s", `[1,"`+strings.Repeat("x", 900)+`","`+strings.Repeat("y", 1500)+`"]`,
@@ -489,6 +501,9 @@ func TestReplaceLeavesAFileIfItCannotRestoreTheStream(t *testing.T) {
 }
 
 func TestACopyUsesTheNameOfADeletedStreamOnlyAfterAnErase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	streamRequest(t, "PUT", from+"/a", "first")
 	streamRequest(t, "PUT", from+"/s", "new")

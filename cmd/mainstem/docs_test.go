@@ -52,6 +52,9 @@ func TestTablesOfErrorsAreUpToDate(t *testing.T) {
 }
 
 func TestDocsListsAndPrintsPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	list, _, _ := runWith(t, nil, "docs")
 	if !strings.Contains(list, "\n  runbooks/NoLeader.md ") {
 		t.Fatalf("got %q, want all pages", list)
@@ -68,6 +71,9 @@ func TestDocsListsAndPrintsPages(t *testing.T) {
 }
 
 func TestDocsSearchesUnlessAPageHasTheName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for args, want := range map[string]string{
 		"pagination": "guides/long-streams.md", "restore a backup": "guides/backup.md", "--search tls": "\nguides/tls.md#", "tls": "\n## ",
 	} {

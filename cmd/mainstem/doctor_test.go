@@ -57,6 +57,9 @@ const (
 // TestDoctorAndDebugBundleOfThreeNodes uses a cluster in which one node has another bootstrap-expect. It
 // examines all nodes first, and then stops one.
 func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	ports := freeAddresses(t, 12)
 	clients, peers, gossip, admins := ports[:3], ports[3:6], ports[6:9], ports[9:]

@@ -101,6 +101,9 @@ func TestImportDoesNotReviveAStreamWithATTL(t *testing.T) {
 }
 
 func TestImportRestoresAnExport(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	binary := strings.Repeat("\x00\xff\n{", 700<<10) // several chunks
 	names := map[string][]string{
@@ -161,6 +164,9 @@ func TestImportRestoresAnExport(t *testing.T) {
 }
 
 func TestImportConflicts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	must(t, base, "", "created", "create", "empty", "--content-type=text/plain", "mine")
 	_, notes, code := tool(t, base, ofTheCrate, "import", "--on-conflict=fail")

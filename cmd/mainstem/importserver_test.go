@@ -46,6 +46,9 @@ func wantStreamData(t *testing.T, base, name, want string) {
 }
 
 func TestImportFromSeparatesTokensAndLimitsConnections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	_, to := dev(t)
 	for i := range 40 {
@@ -107,6 +110,9 @@ func TestImportFromStoresUncertainAppendsOnce(t *testing.T) {
 }
 
 func TestImportFromKeepsDifferentStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	_, to := dev(t)
 	for name, existing := range map[string][]string{"other": {"abX"}, "longer": {"abcXe"},
@@ -147,6 +153,9 @@ func TestImportFromResumesATrimmedStream(t *testing.T) {
 }
 
 func TestImportFromFollowsNewStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	_, to := dev(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -175,6 +184,9 @@ func TestImportFromFollowsNewStreams(t *testing.T) {
 }
 
 func TestImportFromRejectsInvalidInput(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, to := dev(t)
 	from := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		h := w.Header()
@@ -204,6 +216,9 @@ func TestImportFromRejectsInvalidInput(t *testing.T) {
 }
 
 func TestImportFromKeepsWritesAfterTheSwitchOver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, from := dev(t)
 	_, to := dev(t)
 	resume := "--resume=" + filepath.Join(t.TempDir(), "positions")

@@ -49,6 +49,9 @@ func numberedLines(count int) string {
 }
 
 func TestLinesBeforeAnInvalidOneAreStored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--max-body-bytes=4kb")
 	good := numberedLines(1000)
 	for name, c := range map[string]struct{ line, says string }{
@@ -73,6 +76,9 @@ func TestLinesBeforeAnInvalidOneAreStored(t *testing.T) {
 }
 
 func TestAProducerStoresEachLineOnceAfterACorrection(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--max-body-bytes=4kb")
 	lines, large := numberedLines(700), `"`+strings.Repeat("x", 5000)+`"`
 	for name, c := range map[string]struct{ bad, contentType, batchSize string }{
@@ -139,6 +145,9 @@ func TestAPipeIsImportedWithoutATemporaryFile(t *testing.T) {
 }
 
 func TestArrayAboveTheLimitIsSplit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--max-body-bytes=4kb")
 	lines := numberedLines(1000) + "[1,2]\n"
 	array := "[" + strings.ReplaceAll(strings.TrimSpace(lines), "\n", ",")
@@ -158,6 +167,9 @@ func TestArrayAboveTheLimitIsSplit(t *testing.T) {
 }
 
 func TestVariantsOfJSONGiveTheSameMessagesAndBytesStayBytes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	const want = "{\"name\":\"Zoë\"}\n2\n"
 	arrays := textfiletest.Variants("[{\"name\":\"Zoë\"},\n2]\n")
@@ -172,6 +184,9 @@ func TestVariantsOfJSONGiveTheSameMessagesAndBytesStayBytes(t *testing.T) {
 }
 
 func TestVariantsOfAnExportAreImported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	must(t, base, "", "", "create", "ü%2Fb", "--content-type=json", "--closed", "[7,8]")
 	export := works(t, base, "", "", "export")

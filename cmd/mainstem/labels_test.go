@@ -10,6 +10,9 @@ import (
 )
 
 func TestCommandsChangeShowAndCopyLabels(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	must(t, base, "", "", "create", "plain")
 	must(t, base, "", "TAIL\n", "list", "--long")

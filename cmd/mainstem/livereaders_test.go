@@ -15,6 +15,9 @@ import (
 // buffers. With net/http it would need about 24 KB and two goroutines. The measured memory includes the
 // client.
 func TestIdleLiveReaderNeedsLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	if runtime.GOOS != "linux" {
 		t.Skip("only on Linux, SSE connections are hijacked from net/http")
 	}

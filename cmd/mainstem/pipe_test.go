@@ -99,6 +99,9 @@ func TestTwoPipesDoNotSplitEachOthersLines(t *testing.T) {
 }
 
 func TestAPipeStoresALongLineOrNamesIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--max-body-bytes=24MiB")
 	long := "a\n" + strings.Repeat("x", 20<<20) + "\n"
 	startPipe(t, base, "s", "--create", "--lines").write(long, strings.Repeat("y", settings.BodyBytesMax+1)).
@@ -149,6 +152,9 @@ func TestAPipeStoresEachLineOnceWithoutAFlag(t *testing.T) {
 }
 
 func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	var failures atomic.Int64
 	failing := intercepted(t, base, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
@@ -182,6 +188,9 @@ func TestAPipeOutlastsAnOutageWhileItsInputIsOpen(t *testing.T) {
 }
 
 func TestARepeatedPipeSkipsTheStoredAppends(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	args := []string{"s", "--create", "--lines", "--producer=p", "-q"}
 	p := startPipe(t, base, args...).write("a\nb\n")
@@ -231,6 +240,9 @@ func beforeAppend(t *testing.T, base, data string, act func(*http.Request) (isLo
 }
 
 func TestAHigherEpochStopsAnAppendThatIsOnItsWay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	through := beforeAppend(t, base, "late\n", func(*http.Request) bool {
 		ofStreams(t, base, "", "append", "s", "new\n", "--producer=p", "--epoch=1")
@@ -243,6 +255,9 @@ func TestAHigherEpochStopsAnAppendThatIsOnItsWay(t *testing.T) {
 }
 
 func TestPipesShareAFixedSetOfProducers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	// Another run takes the ID of the pipe, before the first attempt of an append or before its repetition.
 	for takenAt, want := range []struct {
@@ -269,6 +284,9 @@ func TestPipesShareAFixedSetOfProducers(t *testing.T) {
 }
 
 func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	arrived, resume := make(chan struct{}), make(chan struct{})
 	arrive := sync.OnceFunc(func() { close(arrived) })
@@ -283,6 +301,9 @@ func TestASignalAfterTheEndOfAPipeLeavesTheStreamOpen(t *testing.T) {
 }
 
 func TestAPipeNeedsNoMoreThanAPlainAppend(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--max-stream-producers=1")
 	startPipe(t, base, "s", "--lines").write("a\n").end(3, "add --create")
 	p := startPipe(t, base, "s", "--create", "--lines").write("a\n")
@@ -334,6 +355,9 @@ func TestALeaseEndsTheStreamOfAPipe(t *testing.T) {
 }
 
 func TestLastLinesOfAStream(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t, "--chunk-bytes=4KiB")
 	for name, text := range map[string]string{
 		"short": "a\r\n\n10%\r20%\nlong line\n\n", "open": "\na\nb", "empty": "", "long": numberedLines(2000),

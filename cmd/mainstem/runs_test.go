@@ -123,6 +123,9 @@ chats/%1B%5B2J a%09b%0A%E2%80%AE starting 1
 }
 
 func TestRunsWithoutAServerAreReportedUntilTheyAreStopped(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	dir := t.TempDir()
 	p, base := dev(t, "--data-dir", dir)
 	w := runWriter{t: t, base: base}

@@ -155,6 +155,9 @@ func TestRetriedTransferIsStoredOnce(t *testing.T) {
 
 // TestInterruptedTransferIsResumed interrupts the command several times after some appends.
 func TestInterruptedTransferIsResumed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	target, err := url.Parse(base)
 	if err != nil {

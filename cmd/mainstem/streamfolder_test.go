@@ -72,6 +72,9 @@ func TestAFolderIsBlockedAndUnblocked(t *testing.T) {
 
 // The only fork of the first stream is on the second page.
 func TestFolderCommandsAddUpPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	_, base := dev(t)
 	c, err := client.New(client.Config{URL: base})
 	if err != nil {

@@ -132,6 +132,9 @@ func samples(t *testing.T, s setting) (first, second string) {
 }
 
 func TestFlagsAndVariablesSetTheirFieldOnly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for i, s := range ownSettings(new(Config)) {
 		t.Run(s.key, func(t *testing.T) {
 			first, second := samples(t, s)
@@ -208,6 +211,9 @@ func TestStreamAliasesCanBeDisabled(t *testing.T) {
 }
 
 func TestInvalidValuesAreRejectedByName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	invalid := map[string][]string{
 		"text":           {"a\x00b", "a\nb"},
 		"HOST:PORT":      {"nowhere", "h:99999", "h:", ":-1", "a:b:c"},

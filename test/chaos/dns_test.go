@@ -22,6 +22,7 @@ const noResponse = -1
 // TestFailoverNeedsNoDNS kills the leader during a DNS outage. The nodes know each other only by name. Both survivors
 // must accept writes, so one of them has to open a connection for forwarding.
 func TestFailoverNeedsNoDNS(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	needNamespaces(t)
 	harness.Need(t, "unshare")

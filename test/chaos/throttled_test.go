@@ -71,6 +71,7 @@ func TestAClusterWorksOnThrottledDisks(t *testing.T) {
 // TestAThrottledLeaderHandsOver delays each fsync of the leader under load. It must transfer the leadership, and then
 // serve as a follower on the same disk.
 func TestAThrottledLeaderHandsOver(t *testing.T) {
+	harness.ReleaseTier(t)
 	p := require(t)
 	harness.NeedLinux(t)
 	harness.NeedRoot(t)
