@@ -16,7 +16,7 @@ import pytest
 from aiohttp import web
 
 from mainstem import UnavailableError
-from mainstem._chats.attempts.model_errors import wait_after
+from mainstem._chats.attempts.model_errors import Pace, wait_after
 
 from support import Proxy
 
@@ -118,7 +118,19 @@ async def test_only_the_timeout_of_a_silent_provider_is_retried() -> None:
     ]
     for errors, want in (budgets, None), (silences, 0):
         for error in errors:
-            assert wait_after(error) == wait_after(caused(RuntimeError(), error)) == want, repr(error)
+            for raised in error, caused(RuntimeError(), error):
+                assert (wait_after(raised, is_silent=False), wait_after(raised)) == (want, 0), repr(error)
+
+
+@pytest.mark.parametrize(
+    ("tokens", "now", "is_silent"),
+    [([], 1, True), ([1, 1.1], 1.2, False), ([1, 1.1], 1.6, True), ([1, 60], 61, False), ([1, 60], 63, True)],
+)
+def test_silence_is_relative_to_the_pace_of_the_model(tokens: list[float], now: float, is_silent: bool) -> None:
+    pace = Pace()
+    for at in tokens:
+        pace.add_token(at)
+    assert pace.is_silent(now) == is_silent
 
 
 def test_errors_of_pydantic_ai_and_groups() -> None:

@@ -83,6 +83,28 @@ async def test_pause_holds_no_process_and_counts_for_no_limit(site: Site) -> Non
     assert (second["seconds"], second["spent"] >= 1002) == (2, True)
 
 
+@pytest.mark.parametrize(("is_writing", "want"), [(False, [1, 2]), (True, [1])])
+async def test_own_timeout_is_retried_only_for_a_silent_model(
+    site: Site, errors: list[logging.LogRecord], is_writing: bool, want: list[int]
+) -> None:
+    attempts: list[int] = []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        attempts.append(run.attempt)
+        yield "One"
+        if is_writing:
+            await asyncio.sleep(1)
+            yield " two"
+        if run.attempt == 1:
+            await asyncio.wait_for(asyncio.Event().wait(), 0.001)
+
+    await (runs := site.server(model, model_retry_seconds=NEVER)).start()
+    await site.ask(runs)
+    await site.settled()
+    assert attempts == want
+    errors.clear()
+
+
 @pytest.mark.parametrize(("seconds", "retry_after", "attempts"), [(0, 0, 1), (2, 0, 2), (60, 61, 1), (1e9, 4000, 1)])
 async def test_run_fails_when_it_has_waited_long_enough(
     site: Site, errors: list[logging.LogRecord], seconds: float, retry_after: int, attempts: int

@@ -13,6 +13,7 @@ from typing import Any
 _WRAPPERS = ("__cause__", "response", "body", "details", "error", "ResponseMetadata")
 _LAYERS_MAX = 16
 _TEXT_LENGTH_MAX = 10_000
+_GAP_SECONDS_MAX = 2
 
 _PASSING_CLASSES = {
     "ConnectionError",
@@ -46,19 +47,38 @@ _MODEL_MODULES = re.compile(
 )
 
 
-def wait_after(error: BaseException) -> float | None:
+class Pace:
+    """Tells a silent model from one that is still writing. A timeout raises the same exception for both."""
+
+    def __init__(self) -> None:
+        self._last: float | None = None
+        self._longest_gap = 0.0
+
+    def add_token(self, now: float) -> None:
+        if self._last is not None:
+            self._longest_gap = max(self._longest_gap, now - self._last)
+        self._last = now
+
+    def is_silent(self, now: float) -> bool:
+        return self._last is None or now - self._last > min(2 * self._longest_gap, _GAP_SECONDS_MAX)
+
+
+def wait_after(error: BaseException, *, is_silent: bool = True) -> float | None:
     """Returns the seconds for which the provider wants to be left alone, or 0. It returns None if no retry helps."""
     layers = _layers_of(error)
     classes = {kind.__name__ for layer in layers for kind in type(layer).__mro__}
     texts = [text for layer in layers for text in _texts_of(layer)]
-    if classes & _LASTING_CLASSES or any(map(_EXHAUSTED.search, texts)) or any(map(_is_total_timeout, layers)):
+    if classes & _LASTING_CLASSES or any(map(_EXHAUSTED.search, texts)):
+        return None
+    if not is_silent and any(map(_is_total_timeout, layers)):
         return None
     if "BaseExceptionGroup" in classes:
-        return _wait_after_group(next(layer for layer in layers if _field(layer, "exceptions")))
+        return _wait_after_group(next(layer for layer in layers if _field(layer, "exceptions")), is_silent)
     if status := next(filter(None, map(_status_of, layers)), None):
         may_pass = status in (408, 429) or status >= 500
     else:
         is_marked = any(_field(layer, "is_retryable") is True or _is_connection_timeout(layer) for layer in layers)
+        is_marked |= is_silent and "TimeoutError" in classes
         may_pass = is_marked or bool(classes & _PASSING_CLASSES) or any(map(_PASSING_TEXT.search, texts))
     if not may_pass or _is_of_other_node(layers):
         return None
@@ -66,8 +86,8 @@ def wait_after(error: BaseException) -> float | None:
     return max(0, *map(_asked_seconds_of, layers), *delays)
 
 
-def _wait_after_group(group: Any) -> float | None:
-    waits = [*map(wait_after, group.exceptions)]
+def _wait_after_group(group: Any, is_silent: bool) -> float | None:
+    waits = [wait_after(error, is_silent=is_silent) for error in group.exceptions]
     passing = [seconds for seconds in waits if seconds is not None]
     # Of several models that replace each other, one is sufficient.
     if type(group).__name__ == "FallbackExceptionGroup":

@@ -127,9 +127,9 @@ class Runs:
             `google-genai`, `httpx`, Pydantic AI, LangChain and the OpenAI Agents SDK, also as the `__cause__` of
             your own exception.
 
-            A total time limit of your own fails the run, because a retry would spend it again: `asyncio.timeout`,
-            `asyncio.wait_for`, `request_timeout` of Pydantic AI, or `timeout` of the OpenAI Agents SDK. To retry a
-            silent provider, set the timeout of its HTTP client, or raise `ConnectionError`.
+            A timeout of your own, such as `asyncio.timeout` or a framework's request timeout, is retried if the model
+            has gone silent. If tokens were still arriving, the run fails, because a retry would spend the same budget
+            again. To make a timeout always fail the run, catch it and raise your own exception `from None`.
 
             An error fails the run while a tool is running, because it can be that of the tool. In your own loop, a tool
             runs from its `ToolCall` to its result. So yield the calls only when the response of the model is whole.

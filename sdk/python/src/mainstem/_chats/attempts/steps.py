@@ -29,7 +29,7 @@ from ..run.declared import Encoder, encoder_of
 from ..run.model_call import ModelCall
 from ..store.logger import logger
 from .attempt import Attempt
-from .model_errors import wait_after
+from .model_errors import Pace, wait_after
 
 _LAST_EVENTS = (*ENDS, "finish-step", "message-metadata")
 _TEXTS = ("text-delta", "TEXT_MESSAGE_CONTENT", "TEXT_MESSAGE_CHUNK")
@@ -56,6 +56,7 @@ class StepwiseCall(ModelCall):
         self._has_empty_step = bool(turn.taken and turn.taken.has_empty_step)
         self._has_events = bool(terms.kept)
         self._has_end = False
+        self._pace = Pace()
         self._tools_wait = False
         self._generator: Any = None
         # The next attempt would discard the last text.
@@ -146,7 +147,7 @@ class StepwiseCall(ModelCall):
             return True
         # While a tool runs, the error can be its own.
         may_retry = self.attempt.model_retry_seconds and not (self.run.tools.running or self._has_end)
-        asked_seconds = wait_after(error) if may_retry else None
+        asked_seconds = wait_after(error, is_silent=self._pace.is_silent(self._loop.time())) if may_retry else None
         return asked_seconds is not None and await self.attempt.pause(asked_seconds, error)
 
     def _abandon(self) -> None:
@@ -180,6 +181,8 @@ class StepwiseCall(ModelCall):
         if self._is_due and any(type_of(record) not in _LAST_EVENTS for record in records):
             self._leave_if_due()
         for record in records:
+            if type_of(record) and ("delta" in record or "inputTextDelta" in record):
+                self._pace.add_token(self._loop.time())
             if self._has_start and type_of(record) in STARTS:
                 continue
             if self._has_empty_step and type_of(record) == "start-step":
