@@ -105,7 +105,7 @@ class _Attempt:
     # Completes the last step.
     async def _run_calls(self, repeated: list[str]) -> Parts:
         run, last = self._run, self._history.answer[-1]
-        if run.attempt > 1 and "refused" in last.end:
+        if run.attempt > 1 and last.end.get("refused") == "output":
             raise InvalidRequestError("A guardrail has refused the output of the agent. Ask again.")
         self._has_ended = run.attempt > 1 and "is_last" in last.end and self._loop.is_first
         await self._check_input()

@@ -37,6 +37,8 @@ class Section:
     notes: list[Json] = field(default_factory=list)
     """The note of the response, and those without parts that follow it. Other parts have none."""
     results: dict[str, Json] = field(default_factory=dict)
+    unjoined: list[Json] = field(default_factory=list)
+    """For a step with a joined text, the notes of its separate responses."""
 
 
 class Notes:
@@ -118,7 +120,7 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
     for i in (i for i, part in enumerate(contents[:-1]) if seam_of(part) == "joined"):
         digests[i : i + 2] = "", ""
         old_count = i if old_count == i + 1 else old_count
-    first, responses = _place(digests, [note for note in notes if "parts" in note])
+    first, responses, unplaced = _place(digests, [note for note in notes if "parts" in note])
     results: dict[str, deque[Json]] = defaultdict(deque)
     for note in notes:
         if "result" in note:
@@ -135,6 +137,7 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
             own = responses.get(count, [])
             if own or not sections or (count >= end and (sections[-1].notes or count == old_count)):
                 sections.append(Section({**piece, "parts": []}, count >= old_count, own))
+                sections[-1].unjoined = [] if own else unplaced.get(count, [])
                 end = count + len(own[0]["parts"]) if own else count
             sections[-1].message["parts"] += waiting
             if sections[-1].notes and _has_result(part) and (same := results[_result_digest(part)]):
@@ -143,18 +146,32 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
         if not sections:
             sections.append(Section({**piece, "parts": []}, count >= old_count))
         sections[-1].message["parts"] += waiting
+        for section in sections:
+            if section.unjoined and not _covers_joined_text(section.unjoined, section.message):
+                section.unjoined = []
         divided.append(sections)
     if first and divided:
         divided[0].insert(0, Section({**pieces[0], "parts": []}, not old_count, first))
     return divided
 
 
-# Returns the notes without parts that precede all others, and the others by the position of their first part.
-def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int, list[Json]]]:
+def changes_history(message: object) -> bool:
+    """Reports whether an own message is an edit of LangGraph or a refusal of the OpenAI Agents SDK."""
+    return isinstance(message, dict) and ("edit" in message or "refused" in message)
+
+
+def _covers_joined_text(notes: list[Json], message: Json) -> bool:
+    return any(map(seam_of, message["parts"])) and sum(len(note["parts"]) for note in notes) >= len(digests_of(message))
+
+
+# Returns the notes without parts that precede all others, the matching ones by the position of their first part, and
+# the rest by the position that follows the previous match.
+def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int, list[Json]], dict[int, list[Json]]]:
     places: dict[str, deque[int]] = defaultdict(deque)
     for place, digest in enumerate(digests):
         places[digest].append(place)
     first: list[Json] = []
+    unplaced: dict[int, list[Json]] = defaultdict(list)
     last, placed, end = first, {}, 0
     for note in notes:
         if not (parts := note["parts"]):
@@ -165,7 +182,10 @@ def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int,
             starts.popleft()
         if (start := next((one for one in starts if digests[one : one + len(parts)] == parts), None)) is not None:
             placed[start], end = last, start + len(parts)
-    return first, placed
+        else:
+            last = unplaced[end]
+            last.append(note)
+    return first, placed, unplaced
 
 
 def _digest_of(part: Json) -> str | None:

@@ -11,7 +11,7 @@ from ..._tasks import both
 from ...errors import MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, type_of
-from ..format.own_messages import Digests, Section, digests_of, notes_of, record_of, sections_of
+from ..format.own_messages import Digests, Section, changes_history, digests_of, notes_of, record_of, sections_of
 from ..format.records import Format
 from ..format.results import OPEN_STATES, tools_of
 from ..log.tree import last_nodes
@@ -105,6 +105,8 @@ class Memory:
             found = sections_of(pieces, own, sum(len(digests_of(one)) for one in old))
             for section in (section for one in found for section in one):
                 section.is_new &= is_current
+                if section.unjoined and not is_current:
+                    section.notes = section.unjoined
             divided.update(zip(map(id, pieces), found, strict=True))
         for message in messages:
             sections += divided.get(id(message)) or [Section(message, False)]
@@ -197,7 +199,9 @@ class Memory:
             if own and None not in own:
                 results = {id: one for id, note in section.results.items() if (one := messages_of(note)) is not None}
                 step = Step(section.message, [one for some in own for one in some], results, section.is_new)
-                if self._passes(step, can_take):
+                # A joined step is converted to one message, unless that would bring back what a guardrail has removed.
+                needs_own = not section.unjoined or any(map(changes_history, step.own or ()))
+                if needs_own and self._passes(step, can_take):
                     steps.append(step)
                     continue
             steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []

@@ -9,7 +9,7 @@ The own messages of a step are entries with these fields:
     kept     The items of the last response with its results, if the SDK has changed them.
     input    What a handoff has left of all items so far. It applies only within its answer. An item has
              `same` in place of a content that an earlier item has.
-    refused  A guardrail has refused the "input" or the "output".
+    refused  A guardrail has refused the "input", the "output" of a tool, or a final "text".
 
 Later turns lack reasoning without `encrypted_content` after 29 days, because OpenAI would refuse the reference. With
 `store=False`, they lack it at once.
