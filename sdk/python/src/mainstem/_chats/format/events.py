@@ -8,9 +8,8 @@ from .formats import has_effect
 from .kept_events import KeptEvents
 from .own_messages import Notes
 from .progress import CALLS, is_result
-from .records import WILL, Copies, begins_attempt, control_of, is_attempt, kept_of, number_of
+from .records import WILL, Copies, Starts, begins_attempt, control_of, is_attempt, kept_of, number_of
 from .results import UNSTARTED_TEXT
-from .starts import Starts
 
 
 class Events:

@@ -7,8 +7,7 @@ from typing import Any, Literal
 from .fields import Json, present, type_of
 from .formats import chunks_of_events, has_effect
 from .kept_events import KeptEvents
-from .records import Copies, begins_attempt, control_of, is_attempt, number_of
-from .starts import Starts
+from .records import Copies, Starts, begins_attempt, control_of, is_attempt, number_of
 
 Cause = Literal["lost", "handover", "retry"]
 

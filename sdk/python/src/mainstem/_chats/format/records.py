@@ -1,4 +1,4 @@
-"""The messages in the stream of a run that are no events of its model: its format, its attempts and its end."""
+"""The messages in the stream of a run that are no events of its model: its format, attempts, tool starts and end."""
 
 import re
 from typing import Any, Literal
@@ -103,3 +103,32 @@ def kept_of(attempt: Any) -> int:
 def _count_of(attempt: Any, field: str) -> int:
     count = attempt.get(field)
     return count if type(count) is int else 0
+
+
+def held_record(id: str) -> Json:
+    """Returns the message before a call whose tool will not start before its `started_record` is stored."""
+    return {"mainstem": "held", "toolCallId": id}
+
+
+def started_record(id: str) -> Json:
+    return {"mainstem": "started", "toolCallId": id}
+
+
+class Starts:
+    """Takes the messages of a run that take effect. Unless a call is held, its tool can start once it is stored."""
+
+    def __init__(self) -> None:
+        self.held: set[str] = set()
+        """The calls of the last step whose tools have certainly not started."""
+
+    def add(self, record: Any) -> None:
+        control = control_of(record)
+        if control == "held":
+            self.held.add(str(record.get("toolCallId")))
+        elif control == "started":
+            self.held.discard(str(record.get("toolCallId")))
+        elif control == "attempt":
+            self.held = set(record.get("held") or ())
+        # A later step can use the same IDs.
+        elif type_of(record) == "start-step":
+            self.held = set()

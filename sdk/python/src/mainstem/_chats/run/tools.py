@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from ..format.fields import Json, type_of
 from ..format.progress import CALLS, is_result
-from ..format.starts import held_record, started_record
+from ..format.records import held_record, started_record
 
 
 class Tools:
