@@ -97,6 +97,9 @@ func TestTrimmedDataDoesNotCountForLimits(t *testing.T) {
 
 // The test creates a chain of forks that each have data of their own.
 func TestForkSourcesAreLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	r := newReplica(t)
 	name := func(i int) Name { return Name(fmt.Sprint(i)) }
 	r.must(text(name(0), "x"))

@@ -337,6 +337,9 @@ func (m *model) fork(c Create, s *modelStream) (prefix []modelAppend, codes []Co
 // The test executes random commands with Decide and with the model, and compares all results and
 // all data.
 func TestRulesMatchASimpleModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := newReplica(t)

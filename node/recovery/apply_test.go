@@ -286,6 +286,9 @@ func withRunningMember(o recovery.Options) recovery.Options {
 var errCrash = errors.New("crashed")
 
 func TestApplyCompletesChangeAfterCrashAtEachStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for id, steps := range map[string][]string{
 		"n3": {"journal", "term", "configuration"},
 		"n2": {"journal", "quarantine"},

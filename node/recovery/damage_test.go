@@ -62,6 +62,9 @@ func flip(path string, data []byte, num, of int) error {
 
 // One of three nodes has a damaged file. The damage is found, and the node re-syncs.
 func TestDamageIsFoundAndRepairedByResync(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for kind, k := range kinds {
 		for damage, apply := range damages {
 			t.Run(kind+" "+damage, func(t *testing.T) {

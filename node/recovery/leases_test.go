@@ -142,6 +142,9 @@ func TestARecoveryExpiresAllLeasesIfEntriesMayBeLost(t *testing.T) {
 }
 
 func TestTheTTLAfterAnExpiryCountsFromTheFirstStart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	restore := func(t *testing.T, c *sim.Cluster, dir datadir.Dir) {
 		r := restorationOf(t, c.Node("n1"))
 		c.Crash("n1")

@@ -198,6 +198,9 @@ func hasOtherContent(older, path string) bool {
 }
 
 func TestLossOrOlderCopyOfEachFileIsHarmlessOrHasARemedy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, nodes := range []int{1, 3} {
 		for end, isKilled := range map[string]bool{"stopped": false, "killed": true} {
 			t.Run(fmt.Sprintf("%d %s", nodes, end), func(t *testing.T) {
@@ -349,6 +352,9 @@ func TestMemberWithoutAnyStoreReturnsEmpty(t *testing.T) {
 
 // The inventory cannot show the loss if it is as old as the other parts, or if a release without it has written the directory.
 func TestLossIsFoundWithoutTheInventory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	h := record(t, 1, true)
 	for name, parts := range map[string][]string{
 		"lost":  {"log", "stable", "snapshots", "log stable", "log snapshots", "log stable snapshots"},
@@ -416,6 +422,9 @@ func TestBaseThatHasLostItsJournalHasLeftTheOldCluster(t *testing.T) {
 
 // The file DAMAGED only remembers a finding.
 func TestDamageIsFoundAgainWithoutItsMarker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	h := record(t, 3, true)
 	h.scrub = func(c *scrub.Config) { c.Interval = 10 * time.Second }
 	h.with(t, func(t *testing.T, c *sim.Cluster, dir string) {
