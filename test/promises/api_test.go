@@ -27,13 +27,9 @@ var (
 
 func isGoName(name string) bool { return strings.HasPrefix(name, "go ") }
 
-// checkGoAPI compares the Go API of each release with today's.
-func checkGoAPI(t *testing.T, releases []*release) {
-	today := loadPackages(t, harness.Root(t))
-	for _, r := range releases {
-		r.build(t)
-		r.checkNothingMissing(t, brokenGoNames(t, loadPackages(t, r.source), today), isGoName)
-	}
+// checkGoAPI compares the Go API of the release with today's.
+func (r *release) checkGoAPI(t *testing.T) {
+	r.checkNothingMissing(t, brokenGoNames(t, loadPackages(t, r.source), loadPackages(t, harness.Root(t))), isGoName)
 }
 
 func brokenGoNames(t *testing.T, released, today func(path string) *types.Package) []string {

@@ -34,8 +34,11 @@ func (r *release) holding(t *testing.T) []string {
 
 // returned removes the facts that only later programs return.
 func (r *release) returned(t *testing.T, o observation) observation {
+	if r.since(t, "f8ea14a8") {
+		return o
+	}
 	for _, facts := range o {
-		delete(facts, "extension backend-streams") // No release has it yet, and it needs no feature level.
+		delete(facts, "extension backend-streams") // It needs no feature level.
 	}
 	if r.since(t, "224a57c2") {
 		return o
@@ -206,7 +209,8 @@ func (r *release) checkHeldData(t *testing.T) {
 	want := r.returned(t, observe(t, n, aged, recent))
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
-	restoreTier := save(t, tier)
+	savedTier := t.TempDir()
+	copyDir(t, tier, savedTier)
 	want.check(t, startWith(c, r.program).Nodes[0])
 	aged.resume(n)
 	recent.resume(n)
@@ -214,7 +218,7 @@ func (r *release) checkHeldData(t *testing.T) {
 
 	for _, restorer := range []string{r.program, today} {
 		t.Log("from a restore by", restorer)
-		restoreTier()
+		copyDir(t, savedTier, tier)
 		c := newCluster()
 		n := c.Nodes[0]
 		harness.Output(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)

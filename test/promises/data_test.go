@@ -76,57 +76,68 @@ func (l layout) newCluster(t *testing.T, args []string) *harness.Cluster {
 // stored is what one run of a release has stored.
 type stored struct {
 	t             *testing.T
+	dir           string // has the copies killed and stopped, the backups and the export
 	first, second *dataset
 	want          observation
 }
 
-// checkStoredData runs the release once, and opens everything that it leaves with today's program: the directories
-// after a stop and after a kill, the backups and the export. The first dataset is in a snapshot, and the log no longer
-// has it. After the kill, the second one is only in the log.
+// checkStoredData runs the release once, and opens everything that it leaves with today's program.
 func (r *release) checkStoredData(t *testing.T, l layout) {
-	tier, backups := harness.Dir(t), t.TempDir()
-	args := r.serveArgs(t, tier)
-	c := startWith(l.newCluster(t, append(slices.Clone(args), "--raft-snapshot-interval=100ms", "--raft-trailing-logs=16",
+	tier := harness.Dir(t)
+	s, c := r.run(t, l, tier)
+	s.check(c, l, tier, r.serveArgs(t, tier))
+}
+
+// run lets the release store two datasets, and returns its stopped cluster. The first dataset is in a snapshot, and
+// the log no longer has it. In the copy from a kill, the second one is only in the log.
+func (r *release) run(t *testing.T, l layout, tier string) (stored, *harness.Cluster) {
+	c := startWith(l.newCluster(t, append(r.serveArgs(t, tier), "--raft-snapshot-interval=100ms", "--raft-trailing-logs=16",
 		fmt.Sprint("--raft-snapshot-threshold=", snapshotEntries))), r.program)
 	old := c.Nodes[0]
-	s := stored{t: t, first: r.store(t, old, "first")}
+	s := stored{t: t, dir: t.TempDir(), first: r.store(t, old, "first")}
 	r.age(t, s.first)
 	waitForSnapshots(t, c)
 	if l.backups {
-		r.backUp(t, old, backups, "chain")
+		r.backUp(t, old, s.dir, "chain")
 	}
 	s.second = r.store(t, c.Nodes[len(c.Nodes)-1], "second")
 	s.want = observe(t, old, s.first, s.second)
 	r.eraseFolder(t, s.second) // Today's program must finish this erase.
-	restoreKilled := saveAsKilled(t, c, tier)
+	s.saveAsKilled(c, tier)
 	if l.backups {
-		if r.backUp(t, old, backups, "chain").Base == nil {
+		if r.backUp(t, old, s.dir, "chain").Base == nil {
 			t.Fatal("the second backup is not incremental")
 		}
-		r.backUp(t, old, backups, "all.tar")
-		harness.Output(t, backups, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
+		r.backUp(t, old, s.dir, "all.tar")
+		harness.Output(t, s.dir, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
 	}
 	stopTogether(t, c)
-	restoreTier := save(t, tier)
+	s.save("stopped", c, tier)
+	return s, c
+}
 
-	t.Log("after a stop")
-	s.checkDirectories(c, l)
-	if len(c.Nodes) == 1 { // What a stop leaves in a directory does not depend on the other nodes.
-		s.checkRestart(c)
+// check opens the directories after a stop and after a kill in the nodes of c, and then the backups and the export.
+// A restored node gets args.
+func (s stored) check(c *harness.Cluster, l layout, tier string, args []string) {
+	for _, state := range []string{"stopped", "killed"} {
+		s.t.Log("from the directories of", state, "nodes")
+		copyDir(s.t, filepath.Join(s.dir, state, "tier"), tier)
+		for _, n := range c.Nodes {
+			copyDir(s.t, filepath.Join(s.dir, state, n.ID), n.Dir)
+		}
+		s.checkDirectories(c, l)
+		if state == "killed" || len(c.Nodes) == 1 { // What a stop leaves in a directory does not depend on the other nodes.
+			s.checkRestart(c)
+		}
+		c.Kill()
 	}
-	c.Kill()
-	t.Log("after a kill")
-	restoreKilled()
-	s.checkDirectories(c, l)
-	s.checkRestart(c)
-	c.Kill()
 	if l.backups {
 		for _, location := range []string{"chain", "all.tar"} {
-			t.Log("from the backup", location)
-			restoreTier()
-			s.checkBackup(filepath.Join(backups, location), args)
+			s.t.Log("from the backup", location)
+			copyDir(s.t, filepath.Join(s.dir, "stopped", "tier"), tier)
+			s.checkBackup(filepath.Join(s.dir, location), args)
 		}
-		s.checkExport(filepath.Join(backups, "export.json"))
+		s.checkExport(filepath.Join(s.dir, "export.json"))
 	}
 }
 
@@ -139,35 +150,29 @@ func (r *release) backUp(t *testing.T, n *harness.Node, dir, location string) (b
 	return b
 }
 
-// saveAsKilled is save for the directories of running nodes and their tier. The files of a frozen process are those
-// that a kill leaves.
-func saveAsKilled(t *testing.T, c *harness.Cluster, tier string) (restore func()) {
-	t.Helper()
-	dirs := []string{tier}
+// saveAsKilled is save for running nodes. The files of a frozen process are those that a kill leaves.
+func (s stored) saveAsKilled(c *harness.Cluster, tier string) {
 	for _, n := range c.Nodes {
 		n.Freeze()
 		defer n.Resume()
-		dirs = append(dirs, n.Dir)
 	}
-	return save(t, dirs...)
+	s.save("killed", c, tier)
 }
 
-// save copies directories with their holes and hard links. The result replaces them with these copies.
-func save(t *testing.T, dirs ...string) (restore func()) {
+// save copies the data directories and the tier to the folder of a state.
+func (s stored) save(state string, c *harness.Cluster, tier string) {
+	copyDir(s.t, tier, filepath.Join(s.dir, state, "tier"))
+	for _, n := range c.Nodes {
+		copyDir(s.t, n.Dir, filepath.Join(s.dir, state, n.ID))
+	}
+}
+
+// copyDir replaces a directory with a copy of another one, with its holes and hard links.
+func copyDir(t *testing.T, from, to string) {
 	t.Helper()
-	copies := t.TempDir()
-	for i, dir := range dirs {
-		harness.Output(t, copies, "cp", "-a", dir, fmt.Sprint(i))
-	}
-	return func() {
-		t.Helper()
-		for i, dir := range dirs {
-			if err := os.RemoveAll(dir); err != nil {
-				t.Fatal(err)
-			}
-			harness.Output(t, copies, "cp", "-a", fmt.Sprint(i), dir)
-		}
-	}
+	must(t, os.RemoveAll(to))
+	must(t, os.MkdirAll(filepath.Dir(to), 0o755))
+	harness.Output(t, "", "cp", "-a", from, to)
 }
 
 // checkDirectories starts today's program with the directories and the arguments of the release.

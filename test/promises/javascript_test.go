@@ -182,6 +182,7 @@ var exportChanges = map[string]struct {
 
 // TestPromisesOfJavaScriptCanBreak checks which changes of a package break a promise.
 func TestPromisesOfJavaScriptCanBreak(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	var released, today strings.Builder
 	for name, change := range exportChanges {

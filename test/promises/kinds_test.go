@@ -22,8 +22,9 @@ const (
 	asText         = "Content-Type " + text + " "
 	asJSON         = "Content-Type " + jsonType + " "
 	asBinary       = "Content-Type application/octet-stream "
-	tierLocalBytes = 512 << 10 // more than one dataset
-	packedBytes    = 20 << 10  // An append of this size stays in a kept segment.
+	tierLocalBytes = 512 << 10    // more than one dataset
+	packedBytes    = 20 << 10     // An append of this size stays in a kept segment.
+	century        = "3153600000" // in seconds; a shorter lifetime would let the fixtures expire
 )
 
 // dataKinds lists what a release can store, with the first release that supports it. The functions store and age add
@@ -57,6 +58,21 @@ var dataKinds = []struct {
 	{"224a57c2", storeBlockNames},
 	{"224a57c2", storeLargeCreation},
 	{"224a57c2", storeWaitingRun},
+	{"f8ea14a8", storeBacklog},
+}
+
+// sharedSequels need no value from the run of the release, so they also continue the data of a fixture.
+var sharedSequels = []struct {
+	since  string
+	resume func(*dataset)
+}{
+	{"effc3ce", resumeProducers},
+	{"effc3ce", resumeForks},
+	{"51a6fae", resumeLease},
+	{"51a6fae", resumeCompacted},
+	{"d9fb790", resumeRuled},
+	{"d9fb790", resumeChangedPolicies},
+	{"f8ea14a8", resumeBacklog},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -71,16 +87,28 @@ type dataset struct {
 	sequels    []func()   // They continue the work with today's program, and check what no response shows.
 	leased     []string   // names of the streams with a writer lease
 	isRestored bool       // The sequels run after a restore, which has expired these leases.
+	hookAddr   string     // If set, the node can send webhooks only to this address.
+}
+
+func (r *release) newDataset(t *testing.T, prefix string) *dataset {
+	d := &dataset{t: t, prefix: prefix, trimHeader: "Stream-Retention-Horizon"}
+	if r.since(t, "51a6fae") {
+		d.trimHeader = "Stream-Earliest-Offset"
+	}
+	for _, sequel := range sharedSequels {
+		if r.since(t, sequel.since) {
+			d.later(func() { sequel.resume(d) })
+		}
+	}
+	return d
 }
 
 // store stores a dataset through a node.
 func (r *release) store(t *testing.T, n *harness.Node, prefix string) *dataset {
 	t.Helper()
-	d := &dataset{t: t, prefix: prefix, trimHeader: "Stream-Retention-Horizon", node: n, client: n.Client()}
+	d := r.newDataset(t, prefix)
+	d.node, d.client = n, n.Client()
 	defer d.client.CloseIdle()
-	if r.since(t, "51a6fae") {
-		d.trimHeader = "Stream-Earliest-Offset"
-	}
 	for _, kind := range dataKinds {
 		if r.since(t, kind.since) {
 			kind.store(d)
@@ -297,7 +325,7 @@ func storeContents(d *dataset) {
 }
 
 func storeLifetimes(d *dataset) {
-	kinds := map[string]string{"ttl": "Stream-TTL 86400", "expires": "Stream-Expires-At 2100-01-02T03:04:05Z"}
+	kinds := map[string]string{"ttl": "Stream-TTL " + century, "expires": "Stream-Expires-At 2100-01-02T03:04:05Z"}
 	for stream, header := range kinds {
 		d.send(201, "PUT", stream, asText+header, "data")
 		d.later(func() {
@@ -307,25 +335,27 @@ func storeLifetimes(d *dataset) {
 	}
 }
 
+func asProducer(id string, epoch, seq int) string {
+	return fmt.Sprintf("%sProducer-Id %s Producer-Epoch %d Producer-Seq %d ", asText, id, epoch, seq)
+}
+
 func storeProducers(d *dataset) {
-	as := func(id string, epoch, seq int) string {
-		return fmt.Sprintf("%sProducer-Id %s Producer-Epoch %d Producer-Seq %d ", asText, id, epoch, seq)
-	}
 	d.send(201, "PUT", "produced", asText, "")
-	d.send(200, "POST", "produced", as("p", 3, 0), "a")
-	d.send(200, "POST", "produced", as("p", 3, 1)+"Stream-Seq k5", "b")
-	d.send(200, "POST", "produced", as("q", 0, 0), "c")
-	d.repeat(204, d.path("produced"), as("p", 3, 1), "duplicate")
-	d.repeat(403, d.path("produced"), as("p", 2, 0), "old epoch")
-	d.repeat(409, d.path("produced"), as("q", 0, 5), "gap")
+	d.send(200, "POST", "produced", asProducer("p", 3, 0), "a")
+	d.send(200, "POST", "produced", asProducer("p", 3, 1)+"Stream-Seq k5", "b")
+	d.send(200, "POST", "produced", asProducer("q", 0, 0), "c")
+	d.repeat(204, d.path("produced"), asProducer("p", 3, 1), "duplicate")
+	d.repeat(403, d.path("produced"), asProducer("p", 2, 0), "old epoch")
+	d.repeat(409, d.path("produced"), asProducer("q", 0, 5), "gap")
 	d.repeat(409, d.path("produced"), asText+"Stream-Seq k4", "regression")
 	d.send(201, "PUT", "finished", asText, "")
-	d.send(200, "POST", "finished", as("p", 0, 0)+"Stream-Closed true", "end")
-	d.repeat(204, d.path("finished"), as("p", 0, 0)+"Stream-Closed true", "end")
-	d.later(func() {
-		d.send(200, "POST", "produced", as("p", 3, 2)+"Stream-Seq k6", "d")
-		d.await("produced", "-1", "abcd")
-	})
+	d.send(200, "POST", "finished", asProducer("p", 0, 0)+"Stream-Closed true", "end")
+	d.repeat(204, d.path("finished"), asProducer("p", 0, 0)+"Stream-Closed true", "end")
+}
+
+func resumeProducers(d *dataset) {
+	d.send(200, "POST", "produced", asProducer("p", 3, 2)+"Stream-Seq k6", "d")
+	d.await("produced", "-1", "abcd")
 }
 
 func storeForks(d *dataset) {
@@ -335,11 +365,12 @@ func storeForks(d *dataset) {
 	d.send(204, "POST", "fork", asText, "F")
 	d.send(201, "PUT", "forkling", d.forkOf("fork"), "")
 	d.send(204, "DELETE", "source", "", "")
-	d.later(func() {
-		d.send(204, "DELETE", "fork", "", "")
-		d.send(204, "POST", "forkling", asText, "G")
-		d.await("forkling", "-1", "01234FG")
-	})
+}
+
+func resumeForks(d *dataset) {
+	d.send(204, "DELETE", "fork", "", "")
+	d.send(204, "POST", "forkling", asText, "G")
+	d.await("forkling", "-1", "01234FG")
 }
 
 func storeTrimmed(d *dataset) {
@@ -349,7 +380,7 @@ func storeTrimmed(d *dataset) {
 	third := d.send(204, "POST", "trimmed", asText, "c")
 	d.send(204, "POST", "trimmed", asText, "d")
 	d.send(204, "PATCH", "trimmed", d.trimHeader+" "+second, "")
-	d.send(201, "PUT", "retained", asText+"Stream-Retention-Bytes 4 Stream-Retention-Age 86400", "1111")
+	d.send(201, "PUT", "retained", asText+"Stream-Retention-Bytes 4 Stream-Retention-Age "+century, "1111")
 	d.send(204, "POST", "retained", asText, "2222")
 	d.await("retained", "-1", "2222")
 	d.later(func() {
@@ -486,28 +517,32 @@ func storeReplacedSource(d *dataset) {
 func storeLease(d *dataset) {
 	d.send(201, "PUT", "leased", asJSON+`Stream-Lease 3600 Stream-Will "lost"`, "1")
 	d.leased = append(d.leased, d.name("leased"))
-	d.later(func() { // No response shows the will before the lease ends.
-		if d.isRestored {
-			d.expect("HEAD", "leased", "Stream-Close-Reason", "lease_expired")
-		} else {
-			d.send(204, "POST", "leased", "Stream-Lease 1", "")
-		}
-		d.await("leased", "-1", `[1,"lost"]`)
-	})
+}
+
+// resumeLease ends the lease, because no response shows the will before that.
+func resumeLease(d *dataset) {
+	if d.isRestored {
+		d.expect("HEAD", "leased", "Stream-Close-Reason", "lease_expired")
+	} else {
+		d.send(204, "POST", "leased", "Stream-Lease 1", "")
+	}
+	d.await("leased", "-1", `[1,"lost"]`)
+}
+
+func row(key string, value int) string {
+	return fmt.Sprintf(`{"type":"t","key":%q,"value":%d,"headers":{"operation":"upsert"}}`, key, value)
 }
 
 func storeCompacted(d *dataset) {
-	row := func(key string, value int) string {
-		return fmt.Sprintf(`{"type":"t","key":%q,"value":%d,"headers":{"operation":"upsert"}}`, key, value)
-	}
 	d.send(201, "PUT", "state", asJSON+"Stream-Compact state", row("a", 1))
 	d.send(204, "POST", "state", asJSON, row("b", 1))
 	d.send(204, "POST", "state", asJSON, row("a", 2))
 	d.await("state", "-1", "["+row("b", 1)+","+row("a", 2)+"]")
-	d.later(func() {
-		d.send(204, "POST", "state", asJSON, row("b", 2))
-		d.await("state", "-1", "["+row("a", 2)+","+row("b", 2)+"]")
-	})
+}
+
+func resumeCompacted(d *dataset) {
+	d.send(204, "POST", "state", asJSON, row("b", 2))
+	d.await("state", "-1", "["+row("a", 2)+","+row("b", 2)+"]")
 }
 
 // storeNumbers leaves the numbers and the times of messages in a trimmed stream and in its fork. The questions of
@@ -575,27 +610,33 @@ func (d *dataset) storeLargeAppends(stream string) {
 // storeRuled leaves a stream with the values of releases/rules.toml.
 func storeRuled(d *dataset) {
 	d.send(204, "POST", "ruled/run", asText, "created by an append")
-	d.expect("HEAD", "ruled/run", "Stream-Ttl", "86400")
+	d.expect("HEAD", "ruled/run", "Stream-Ttl", century)
 	d.send(201, "PUT", "ruled/exempt", asText+"Stream-Rules none", "")
-	d.later(func() {
-		d.send(200, "PUT", "ruled/run", asText, "")
-		d.send(201, "PUT", "unruled", d.forkOf("ruled/run"), "")
-		d.expect("HEAD", "unruled", "Stream-Ttl", "") // A fork inherits no lifetime from a rule.
-		d.send(204, "POST", "ruled/run", "Stream-Closed true", "")
-		d.expect("HEAD", "ruled/run", "Stream-Ttl", "7200")
-	})
 }
 
+func resumeRuled(d *dataset) {
+	d.send(200, "PUT", "ruled/run", asText, "")
+	d.send(201, "PUT", "unruled", d.forkOf("ruled/run"), "")
+	d.expect("HEAD", "unruled", "Stream-Ttl", "") // A fork inherits no lifetime from a rule.
+	d.send(204, "POST", "ruled/run", "Stream-Closed true", "")
+	d.expect("HEAD", "ruled/run", "Stream-Ttl", "7200")
+}
+
+const (
+	firstPolicy   = "Stream-TTL 86400 "
+	changedPolicy = "Stream-TTL " + century + " Stream-TTL-After-Close 7000 Stream-Retention-Bytes 4096 "
+)
+
 func storeChangedPolicies(d *dataset) {
-	const first, changed = "Stream-TTL 86400 ", "Stream-TTL 90000 Stream-TTL-After-Close 7000 Stream-Retention-Bytes 4096 "
-	d.send(201, "PUT", "changed", asText+first, "data")
-	d.send(204, "PATCH", "changed", changed, "")
-	d.later(func() {
-		d.send(200, "PUT", "changed", asText+first, "") // No response shows the first values.
-		d.send(200, "PUT", "changed", asText+changed, "")
-		d.send(204, "POST", "changed", "Stream-Closed true", "")
-		d.expect("HEAD", "changed", "Stream-Ttl", "7000")
-	})
+	d.send(201, "PUT", "changed", asText+firstPolicy, "data")
+	d.send(204, "PATCH", "changed", changedPolicy, "")
+}
+
+func resumeChangedPolicies(d *dataset) {
+	d.send(200, "PUT", "changed", asText+firstPolicy, "") // No response shows the first values.
+	d.send(200, "PUT", "changed", asText+changedPolicy, "")
+	d.send(204, "POST", "changed", "Stream-Closed true", "")
+	d.expect("HEAD", "changed", "Stream-Ttl", "7000")
 }
 
 // storeWakeOptions leaves a subscription that wakes only for a close, with a close that was acknowledged and rewound.

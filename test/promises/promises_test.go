@@ -15,19 +15,22 @@ import (
 
 // TestPromises checks that today's program keeps the two promises of CONTRIBUTING.md for each commit in
 // releases/commits.txt. Most of its subtests wait for elections and timers, so they run at the same time.
+// CI builds only the last release. The earlier ones need the flag -release.
 //
 //	data_test.go        what a release has stored opens, and a cluster upgrades under load
 //	back_test.go        a release opens what today's program has stored with a held level
 //	queue_test.go       a large subscription keeps its pending streams through all of this
 //	kinds_test.go       the kinds of data that a release stores
+//	backlog_test.go     one of these kinds: subscriptions with unprocessed messages
 //	api_test.go         Go programs that use a release compile
 //
-// The tests of the recorded names are separate, because they have other inputs:
+// The other tests build no release, and check all of them against the records in test/releases:
 //
+//	fixtures_test.go    the recorded data directories, backups and exports open
 //	names_test.go       the program has its names
 //	javascript_test.go  TypeScript programs compile
 //	python_test.go      Python programs find their names and parameters
-//	record_test.go      adds the names of a new release to releases/names.txt
+//	record_test.go      records the names and the fixtures of a new release
 //	types_test.go       the names of a release have each type once
 //
 // Package test/previous compares the behaviour behind the names with that of the last release.
@@ -35,19 +38,18 @@ func TestPromises(t *testing.T) {
 	requireHistory(t)
 	t.Parallel()
 	releases := readReleases(t)
-	run := func(name string, test func(*testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			harness.Parallel(t, harness.Waiting)
-			test(t)
-		})
-	}
 	for _, r := range releases {
 		runBuilt := func(name string, test func(*testing.T)) {
-			run(r.commit+"/"+name, func(t *testing.T) {
+			t.Run(r.commit+"/"+name, func(t *testing.T) {
+				if r != releases[len(releases)-1] {
+					harness.ReleaseTier(t)
+				}
+				harness.Parallel(t, harness.Waiting)
 				r.build(t)
 				test(t)
 			})
 		}
+		runBuilt("go", r.checkGoAPI)
 		runBuilt("settings", r.checkSettings)
 		if r.since(t, "51a6fae") {
 			runBuilt("rolling", r.checkRollingUpgrade)
@@ -56,14 +58,13 @@ func TestPromises(t *testing.T) {
 			runBuilt("back", r.checkWayBack)
 			runBuilt("held", r.checkHeldData)
 		}
-		if r.commit == "224a57c2" { // the last release without queues
+		if r.since(t, "224a57c2") { // the last release without queues
 			runBuilt("queue", r.checkQueue)
 		}
 		for _, l := range r.layouts(t) {
 			runBuilt(l.name, func(t *testing.T) { r.checkStoredData(t, l) })
 		}
 	}
-	run("go", func(t *testing.T) { checkGoAPI(t, releases) })
 }
 
 func requireHistory(t *testing.T) {
@@ -189,4 +190,11 @@ func readDoc(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(content)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

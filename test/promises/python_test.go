@@ -40,6 +40,7 @@ func listPythonNames(t *testing.T, dir string) (names []string) {
 
 // TestPromisesOfPythonCanBreak checks which changes of a package break a promise.
 func TestPromisesOfPythonCanBreak(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	changes := map[string]struct {
 		released, today string

@@ -16,7 +16,7 @@ import (
 
 var flagForm = regexp.MustCompile(`(?:^|\s)--([a-z][a-z0-9-]*)`)
 
-var update = flag.Bool("update", false, "record the names of a new release in test/releases")
+var update = flag.Bool("update", false, "record the missing names and fixtures in test/releases")
 
 var (
 	aliasesForm = regexp.MustCompile(`Aliases: +\[\]string\{"([^}]*)"\}`)
@@ -43,7 +43,7 @@ var composedPaths = []string{
 	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
 	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
 	"/v1/stream/__ds/subscriptions/x/skip", "/v1/stream/__ds/subscriptions/x/webhook",
-	"/v1/reads", "/llms.txt", "/docs", "/docs/", "/docs/http-api.md",
+	"/v1/reads", "/llms.txt", "/llms-full.txt", "/docs", "/docs/", "/docs/http-api.md",
 }
 
 // jsonQueries select other forms of a response. A release need not have all of them.
@@ -76,8 +76,8 @@ var jsonCommands = []string{
 	"stream blocks --json --url NODE", "runs names/runs/ --json --url NODE",
 }
 
-// TestPromisesAreRecorded appends the names of each new release to releases/names.txt. It is not parallel, so it ends before the
-// other tests read the list.
+// TestPromisesAreRecorded appends the names of each new release to releases/names.txt, and records each missing fixture.
+// It is not parallel, so it ends before the other tests read them.
 func TestPromisesAreRecorded(t *testing.T) {
 	if !*update {
 		t.Skip("this test runs with the flag -update")
@@ -85,11 +85,19 @@ func TestPromisesAreRecorded(t *testing.T) {
 	requireHistory(t)
 	known := map[string]bool{}
 	for _, r := range readReleases(t) {
-		if _, isRecorded := r.recorded(t); !isRecorded {
-			r.build(t)
-			r.record(t, slices.DeleteFunc(r.findNames(t), func(name string) bool { return known[name] }))
+		t.Run(r.commit+"/names", func(t *testing.T) {
+			if _, isRecorded := r.recorded(t); !isRecorded {
+				r.build(t)
+				r.record(t, slices.DeleteFunc(r.findNames(t), func(name string) bool { return known[name] }))
+			}
+		})
+		for _, l := range r.fixtureLayouts(t) {
+			if _, err := os.Stat(r.fixturePath(t, l)); err != nil {
+				t.Run(r.commit+"/"+l.name, func(t *testing.T) { r.recordFixture(t, l) })
+			}
 		}
-		for _, name := range r.newNames(t, func(string) bool { return true }) {
+		lines, _ := r.recorded(t)
+		for _, name := range withoutReferences(t, lines) {
 			known[name] = true
 		}
 	}
