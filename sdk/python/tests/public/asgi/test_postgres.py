@@ -12,10 +12,11 @@ from cluster import Cluster
 from support import variables_with
 
 
-def test_answers_share_connections_and_survive_a_restart(cluster: Cluster, name: str) -> None:
+@pytest.mark.parametrize("file", ["django_postgres.py", "django_neighbours.py"])
+def test_answers_share_connections_and_survive_faults(cluster: Cluster, name: str, file: str) -> None:
     if not postgres.PG_CTL:
         (pytest.fail if os.environ.get("CI") else pytest.skip)("PostgreSQL is missing. Install the package postgresql.")
     variables = variables_with(Path(postgres.__file__).parent, DS_URL=",".join(cluster.urls), DS_TOKEN=cluster.api_key)
     with postgres.server(max_connections=10) as directory:
-        script = Path(__file__).with_name("django_postgres.py")
+        script = Path(__file__).with_name(file)
         subprocess.run([sys.executable, script, directory, name], env=variables, check=True)

@@ -7,6 +7,7 @@ or has none. Async models therefore share a few threads, which drop a broken con
 import asyncio
 import os
 import sys
+import threading
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
@@ -19,6 +20,8 @@ T = TypeVar("T")
 
 # With one thread, a slow query would delay all answers. With many, a few processes would exhaust the database.
 _SHARED_THREADS = 4
+# The errors for a write to a read-only server: the SQLSTATE of PostgreSQL, and the numbers of MySQL.
+_READ_ONLY_CODES = ("25006", 1290, 1792, 1836)
 
 has_own_thread = ContextVar("mainstem_has_own_thread", default=False)
 """True for the models of an ASGI server, where applications rely on a thread and a connection for each request."""
@@ -30,24 +33,57 @@ class _SharedThread(ThreadPoolExecutor):
     def __init__(self) -> None:
         super().__init__(1, "mainstem-django")
         self.users: set[object] = set()
-        self._has_started = False
+        self.calls: set[Future[Any]] = set()
+        self._thread: threading.Thread | None = None
+        self._read_only: set[str] = set()
+        import_module("django.db.backends.signals").connection_created.connect(self._watch)
         asgiref = import_module("asgiref.sync")
         self.context = asgiref.ThreadSensitiveContext()
         asgiref.SyncToAsync.context_to_thread_executor[self.context] = self
 
     def submit(self, function: Callable[..., T], /, *args: Any, **options: Any) -> Future[T]:
-        self._has_started = True
-        super().submit(_close_broken)
-        return super().submit(function, *args, **options)
+        super().submit(self._close_broken)
+        call = super().submit(function, *args, **options)
+        self.calls.add(call)
+        call.add_done_callback(self.calls.discard)
+        return call
 
     async def leave(self, user: object) -> None:
         self.users.remove(user)
-        if self._has_started and not self.users:
-            await asyncio.shield(asyncio.wrap_future(super().submit(self._close_if_unused)))
+        if (self.calls or self._thread) and not self.users:
+            closed = super().submit(self._close_if_unused)
+            # A cancelled query keeps running, and no answer should wait for it.
+            if not self.calls:
+                await asyncio.shield(asyncio.wrap_future(closed))
 
     def _close_if_unused(self) -> None:
         if not self.users:
             close_databases()
+
+    # An ordinary SQL error must not close the connection, because other answers can have cursors on it.
+    def _close_broken(self) -> None:
+        self._thread = threading.current_thread()
+        for connection in import_module("django.db").connections.all(initialized_only=True):
+            can_close = connection.connection is not None and not connection.in_atomic_block
+            if can_close and (connection.alias in self._read_only or not connection.is_usable()):
+                connection.close()
+
+    def _watch(self, connection: Any, **_: object) -> None:
+        if threading.current_thread() is self._thread:
+            self._read_only.discard(connection.alias)
+            if self._execute not in connection.execute_wrappers:
+                # Django removes the wrappers of the application from the end.
+                connection.execute_wrappers.insert(0, self._execute)
+
+    # After a failover, a connection can be usable and still refuse each write.
+    def _execute(self, execute: Callable[..., T], sql: str, params: Any, many: bool, context: dict[str, Any]) -> T:
+        try:
+            return execute(sql, params, many, context)
+        except Exception as error:
+            state = getattr(getattr(error.__cause__, "diag", None), "sqlstate", None)
+            if any(code in _READ_ONLY_CODES for code in (state, *error.args[:1])):
+                self._read_only.add(context["connection"].alias)
+            raise
 
 
 def has_django() -> bool:
@@ -92,7 +128,7 @@ async def _own_thread() -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def _shared_thread() -> AsyncIterator[None]:
-    thread = min(_threads_of(os.getpid()), key=lambda one: len(one.users))
+    thread = min(_threads_of(os.getpid()), key=lambda one: (bool(one.calls), len(one.users)))
     thread.users.add(user := object())
     current = import_module("asgiref.sync").SyncToAsync.thread_sensitive_context
     token = current.set(thread.context)
@@ -107,11 +143,3 @@ async def _shared_thread() -> AsyncIterator[None]:
 @cache
 def _threads_of(_process: int) -> list[_SharedThread]:
     return [_SharedThread() for _ in range(_SHARED_THREADS)]
-
-
-def _close_broken() -> None:
-    for connection in import_module("django.db").connections.all(initialized_only=True):
-        can_close = connection.connection is not None and not connection.in_atomic_block
-        # After a failover, a connection can pass the check and still refuse each write.
-        if can_close and (connection.errors_occurred or not connection.is_usable()):
-            connection.close()

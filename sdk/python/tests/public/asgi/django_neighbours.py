@@ -1,0 +1,85 @@
+"""Checks that a failed or cancelled query spares the other answers that share its thread and connection.
+
+The arguments are the directory of a PostgreSQL server, and a prefix for the chats.
+"""
+
+import asyncio
+import os
+import sys
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+from uuid import uuid4
+
+import django
+import pytest
+from asgiref.sync import sync_to_async
+from django.conf import settings
+from django.db import DatabaseError, connection
+
+from mainstem import Chats, Mainstem, ModelRun, parts
+
+import times
+
+times.reset()
+DIRECTORY, PREFIX = sys.argv[1:]
+DATABASE = {"HOST": DIRECTORY, "PORT": 5432, "NAME": "postgres", "USER": "postgres"}
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **DATABASE}})
+django.setup()
+blocked, released = threading.Event(), threading.Event()
+
+
+@sync_to_async
+def query(sql: str) -> Any:
+    with connection.cursor() as cursor:
+        cursor.execute(sql)
+        return cursor.description and cursor.fetchall()
+
+
+async def keeps_cursor_after_error() -> None:
+    await query("DECLARE numbers CURSOR WITH HOLD FOR SELECT 7")
+    with pytest.raises(DatabaseError):
+        await query("SELECT missing")
+    assert await query("FETCH numbers") == [(7,)]
+
+
+async def reconnects_after_failover() -> None:
+    await query("SET default_transaction_read_only = on")
+    with pytest.raises(DatabaseError):
+        await query("CREATE TEMPORARY TABLE seats ()")
+    await query("CREATE TEMPORARY TABLE seats ()")
+    await keeps_cursor_after_error()
+
+
+async def cancels_slow_call() -> None:
+    call = asyncio.create_task(sync_to_async(lambda: (blocked.set(), released.wait()))())
+    await asyncio.to_thread(blocked.wait)
+    call.cancel()
+    await asyncio.wait([call])
+
+
+async def answer(chats: Chats, work: Callable[[], Awaitable[object]]) -> None:
+    async def model(_: ModelRun) -> AsyncIterator[str]:
+        await work()
+        yield "done"
+
+    name = f"{PREFIX}-{uuid4()}"
+    task = asyncio.create_task(chats.write(name, await chats.reserve(name, "q", format="text"), model, is_last=True))
+    await asyncio.wait_for(asyncio.shield(task), 60)
+    assert parts.text_of((await chats.history(name)).messages[-1]) == "done", work.__name__
+
+
+async def main() -> None:
+    async with Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90) as client:
+        chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        try:
+            await answer(chats, keeps_cursor_after_error)
+            await answer(chats, reconnects_after_failover)
+            await answer(chats, cancels_slow_call)
+            await answer(chats, lambda: asyncio.sleep(0))
+            await answer(chats, lambda: query("SELECT 1"))
+        finally:
+            released.set()
+
+
+asyncio.run(main())
