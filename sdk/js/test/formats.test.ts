@@ -3,10 +3,12 @@ import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { describe, it } from "node:test"
 import type { UIMessage } from "ai"
+import { withoutSeamReferences } from "../src/chats/format/cut-step.ts"
 import { endingOf } from "../src/chats/format/endings.ts"
 import { KeptEvents } from "../src/chats/format/kept-events.ts"
 import type { Step } from "../src/chats/format/entries.ts"
 import { build } from "../src/chats/format/messages.ts"
+import { joinSeams } from "../src/chats/format/seams.ts"
 
 interface Case {
   format: string
@@ -49,4 +51,23 @@ it("an AG-UI answer of the Python package is marked as cut", () => {
   const endingAt = (metadata?: unknown) =>
     endingOf([{ type: "end", outcome: "finished", messageId: "a", events: [{ type: "RUN_FINISHED", metadata }] }])
   assert.deepEqual([endingAt({ finishReason: "length" }), endingAt()], [{ finishReason: "length" }, undefined])
+})
+
+it("a prompt has the reasoning of one response in a joined step", () => {
+  const partOf = (text: string): UIMessage["parts"][number] => {
+    if (text === "|") return { type: "step-start" }
+    if (text.startsWith("r")) return { type: "reasoning", text, providerMetadata: { anthropic: { signature: text } } }
+    return { type: "text", text, ...(text === "cut" && { providerMetadata: { mainstem: { seam: "open" } } }) }
+  }
+  for (const [stored, want] of [
+    ["| r1 cut | r2 r3 text", "| r2 r3 cuttext"],
+    ["| r1 r2 cut | text", "| r1 r2 cuttext"],
+    ["| r1 cut | r2 | r3 cut | r4 text", "| r4 cutcuttext"],
+    ["| r0 text | r1 intro cut | r2 text", "| r0 text | r2 intro cuttext"],
+  ] as const) {
+    const { parts } = withoutSeamReferences(
+      joinSeams({ id: "a", role: "assistant", parts: stored.split(" ").map(partOf) }),
+    )
+    assert.equal(parts.map((part) => ("text" in part ? part.text : "|")).join(" "), want)
+  }
 })

@@ -123,3 +123,23 @@ def test_steered_user_message_precedes_a_step_with_an_open_call() -> None:
         ("a", "assistant", ["step-start", "a", "approval-responded"]),
     ]
     assert [decision.call.id for decision in parts.decisions_of(prompt)] == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("stored", "want"),
+    [
+        ("| r1 cut | r2 r3 text", "| r2 r3 cuttext"),
+        ("| r1 r2 cut | text", "| r1 r2 cuttext"),
+        ("| r1 cut | r2 | r3 cut | r4 text", "| r4 cutcuttext"),
+        ("| r0 text | r1 intro cut | r2 text", "| r0 text | r2 intro cuttext"),
+    ],
+)
+def test_prompt_has_the_reasoning_of_one_response_in_a_joined_step(stored: str, want: str) -> None:
+    def part_of(text: str) -> dict[str, Any]:
+        if text.startswith("r"):
+            return {"type": "reasoning", "text": text, "providerMetadata": {"anthropic": {"signature": text}}}
+        metadata = {"mainstem": {"seam": "open"}} if text == "cut" else {}
+        return {"type": "step-start"} if text == "|" else {"type": "text", "text": text, "providerMetadata": metadata}
+
+    (answer,) = prompt_of([{"id": "a", "role": "assistant", "parts": [*map(part_of, stored.split())]}])
+    assert [part.get("text", "|") for part in answer["parts"]] == want.split()

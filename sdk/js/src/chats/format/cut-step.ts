@@ -3,7 +3,7 @@
 import type { UIMessage } from "ai"
 import { isFields } from "./fields.ts"
 import { interruptedText, unstartedText } from "./results.ts"
-import { hasSeam } from "./seams.ts"
+import { hasSeam, withoutSuperseded } from "./seams.ts"
 
 type Part = UIMessage["parts"][number]
 
@@ -41,7 +41,8 @@ export function withoutCutReferences<M extends UIMessage>(message: M, isCut = fa
 export function withoutSeamReferences<M extends UIMessage>(message: M): M {
   const isJoined = (parts: Part[]) => parts.some((part) => hasSeam(part))
   if (!isJoined(message.parts)) return message
-  return { ...message, parts: stepsOf(message).flatMap((step) => (isJoined(step) ? withoutReferences(step) : step)) }
+  const parts = stepsOf(message).flatMap((step) => (isJoined(step) ? withoutReferences(withoutSuperseded(step)) : step))
+  return { ...message, parts }
 }
 
 function stepsOf({ parts }: UIMessage): Part[][] {

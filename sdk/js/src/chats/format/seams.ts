@@ -23,6 +23,7 @@ export function joinSeams<M extends UIMessage>(message: M): M {
       parts.push(part)
       continue
     }
+    supersedeReasoning(parts, parts.lastIndexOf(cut))
     // The reasoning of the continuation moves in front of the text.
     const between = parts.splice(parts.lastIndexOf(cut)).filter((one) => one !== cut && one.type !== "step-start")
     parts.push(...between, ...(part.type === "text" ? [joinTexts(cut, part)] : [withSeam(cut, "joined"), part]))
@@ -34,6 +35,34 @@ export function joinSeams<M extends UIMessage>(message: M): M {
 export function hasSeam(part: Part, seam?: Seam): boolean {
   const own = part.type === "text" && part.providerMetadata?.mainstem?.seam
   return seam ? own === seam : !!own
+}
+
+/** Replaces the earlier reasoning of a joined step with that of its last response. Anthropic can reject a mix. */
+export function withoutSuperseded(step: Part[]): Part[] {
+  const parts: Part[] = []
+  let place: number | undefined
+  for (const part of step) {
+    if (hasSeam(part)) place = undefined
+    if (part.type !== "reasoning") parts.push(part)
+    else if (part.providerMetadata?.mainstem?.superseded) place ??= parts.length
+    else parts.splice(place === undefined ? parts.length : place++, 0, part)
+  }
+  return parts
+}
+
+// One response can have several reasoning parts, and the join removes the boundaries between responses.
+function supersedeReasoning(parts: Part[], cut: number): void {
+  let [hasReasoning, isEarlier] = [false, false]
+  for (let i = parts.length - 1; i >= 0; i--) {
+    const part = parts[i]!
+    const isBoundary = part.type === "step-start" || ("toolCallId" in part && !part.providerExecuted)
+    if (isBoundary && i < cut) return
+    if (isBoundary || i === cut) isEarlier = hasReasoning
+    if (part.type !== "reasoning") continue
+    hasReasoning = true
+    if (isEarlier)
+      parts[i] = { ...part, providerMetadata: { ...part.providerMetadata, mainstem: { superseded: true } } }
+  }
 }
 
 function joinTexts(cut: TextUIPart, rest: TextUIPart): TextUIPart {

@@ -9,7 +9,7 @@ from .fields import Json, present, type_of
 from .formats import json_or_text
 from .messages import deny_earlier_approvals, omit_empty_steps
 from .results import OPEN_STATES, with_unknown_outcomes
-from .seams import join_seams
+from .seams import join_seams, without_superseded
 
 DENIED_TEXT = "The user has denied this call."
 # What a response of a model can have before its calls.
@@ -25,7 +25,7 @@ _DEPTH_MAX = 8
 
 def prompt_of(messages: list[Json]) -> list[Json]:
     """Gives each earlier call a result, and turns each user message that has steered an answer into a message."""
-    messages = [with_unknown_outcomes(join_seams(message)) for message in messages]
+    messages = [with_unknown_outcomes(without_superseded(join_seams(message))) for message in messages]
     return [piece for message in omit_empty_steps(deny_earlier_approvals(messages)) for piece in _split(message)]
 
 

@@ -25,15 +25,49 @@ def join_seams(message: Json) -> Json:
         if last is None or seam_of(cut := parts[last]) != "open":
             parts.append(part)
             continue
+        _supersede_reasoning(parts, last)
         # The reasoning of the continuation moves in front of the text.
         parts[last:] = [one for one in parts[last + 1 :] if one["type"] != "step-start"]
         parts += [_join_texts(cut, part)] if part["type"] == "text" else [_with_seam(cut, "joined"), part]
     return {**message, "parts": parts}
 
 
+def without_superseded(message: Json) -> Json:
+    """Replaces the earlier reasoning of a joined step with that of its last response. Anthropic can reject a mix."""
+    parts: list[Json] = []
+    place: int | None = None
+    for part in message["parts"]:
+        if part["type"] != "reasoning":
+            parts.append(part)
+            place = None if seam_of(part) else place
+        elif _marks_of(part).get("superseded"):
+            place = len(parts) if place is None else place
+        elif place is None:
+            parts.append(part)
+        else:
+            parts.insert(place, part)
+            place += 1
+    return message if len(parts) == len(message["parts"]) else {**message, "parts": parts}
+
+
 def seam_of(part: Json) -> object:
     """Returns "open" or "joined" for a marked text, and otherwise None."""
-    return _fields(_fields(part.get("providerMetadata")).get("mainstem")).get("seam")
+    return _marks_of(part).get("seam")
+
+
+# One response can have several reasoning parts, and the join removes the boundaries between responses.
+def _supersede_reasoning(parts: list[Json], cut: int) -> None:
+    has_reasoning = is_earlier = False
+    for i in reversed(range(len(parts))):
+        part = parts[i]
+        is_boundary = part["type"] == "step-start" or ("toolCallId" in part and not part.get("providerExecuted"))
+        if is_boundary and i < cut:
+            return
+        if is_boundary or i == cut:
+            is_earlier = has_reasoning
+        elif part["type"] == "reasoning":
+            has_reasoning = True
+            parts[i] = _with_marks(part, {"superseded": True}) if is_earlier else part
 
 
 def _join_texts(cut: Json, rest: Json) -> Json:
@@ -53,7 +87,15 @@ def _citations_of(part: Json, shift: int) -> list[Json]:
 
 
 def _with_seam(part: Json, seam: str) -> Json:
-    return {**part, "providerMetadata": {**_fields(part.get("providerMetadata")), "mainstem": {"seam": seam}}}
+    return _with_marks(part, {"seam": seam})
+
+
+def _with_marks(part: Json, marks: Json) -> Json:
+    return {**part, "providerMetadata": {**_fields(part.get("providerMetadata")), "mainstem": marks}}
+
+
+def _marks_of(part: Json) -> Json:
+    return _fields(_fields(part.get("providerMetadata")).get("mainstem"))
 
 
 # Returns the position of the last content, if this is a text.
