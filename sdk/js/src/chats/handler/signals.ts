@@ -16,12 +16,15 @@ interface Process {
 }
 
 const signals = ["SIGTERM", "SIGINT"]
+// One Ctrl-C can arrive twice: from the terminal, and forwarded by npm.
+const duplicateMs = 500
 
 /** Calls `work` at the first signal. The listeners of the process get the signal after it. Without any, it exits. */
 export function delaySignals(work: () => Promise<unknown>): void {
   const process = (globalThis as { process?: unknown }).process as Process
   const emit = process.emit.bind(process)
   let state: "waiting" | "working" | "done" = "waiting"
+  let begunAt = 0
 
   // `pass` reports whether the signal has reached another listener.
   function begin(signal: string, pass: () => boolean): void {
@@ -32,8 +35,9 @@ export function delaySignals(work: () => Promise<unknown>): void {
       if (!pass()) process.exit()
     }
     // A second Ctrl-C ends the wait. A supervisor and npm can both send SIGTERM.
-    if (state === "working") return signal === "SIGINT" ? end() : undefined
+    if (state === "working") return signal === "SIGINT" && performance.now() - begunAt > duplicateMs ? end() : undefined
     state = "working"
+    begunAt = performance.now()
     void work().then(end, end)
   }
 
