@@ -52,7 +52,7 @@ def with_openai_agents(script: Script) -> Model:
     return lambda run: openai_agents.stream(agent, run)
 
 
-def with_langgraph(script: Script) -> Model:
+def with_langgraph(script: Script, keep_state: bool = False) -> Model:
     """Without its thread, the graph would plan again."""
     from langchain_core.runnables import RunnableConfig
     from langchain_core.tools import tool
@@ -76,7 +76,7 @@ def with_langgraph(script: Script) -> Model:
         return await script.pay(euros) if interrupt({"tool_call_id": runtime.tool_call_id}) else "denied"
 
     def plan(state: State) -> dict[str, Any]:
-        script.effects.append("plan")
+        script.effects.append("plan with the kept state" if state.get("cities") else "plan")
         return {"cities": {"Oslo"}}
 
     async def agent(state: State, config: RunnableConfig) -> dict[str, Any]:
@@ -86,10 +86,11 @@ def with_langgraph(script: Script) -> Model:
     llm: Any = langchain_model(script)
     builder = StateGraph(State).add_sequence([plan, agent]).add_node(ToolNode([search, pay])).add_edge(START, "plan")
     graph = builder.add_conditional_edges("agent", tools_condition).add_edge("tools", "agent").compile()
-    return lambda run: langgraph.stream(graph, run)
+    return lambda run: langgraph.stream(graph, run, keep_state=keep_state)
 
 
 FRAMEWORKS = {"pydantic-ai": with_pydantic_ai, "openai-agents": with_openai_agents, "langgraph": with_langgraph}
+FRAMEWORKS["langgraph-state"] = lambda script: with_langgraph(script, keep_state=True)
 
 
 class Server:
@@ -144,6 +145,7 @@ if os.environ.get("RECORD"):
 
     async def test_record(cluster: Cluster, client: Mainstem) -> None:
         ids = [f"{framework}.{state}" for framework in FRAMEWORKS for state in ("approval", "handed-over")]
+        ids.append("langgraph-state.finished")
         for id in ids:
             server = Server(client, "agents/", id)
             await server.ask("use search")
@@ -152,7 +154,7 @@ if os.environ.get("RECORD"):
             if id.endswith("approval"):
                 await server.ask("use pay")
                 await server.ended()
-            else:
+            elif id.endswith("handed-over"):
                 await server.ask("use search")
                 await eventually(lambda effects=server.script.effects: effects.count("search Oslo") == 2)
             await server.runs.hand_over(grace_seconds=0)
