@@ -19,15 +19,11 @@ const manualTest = "TestExamplesInTheDocumentation"
 // clientPackages has the official JavaScript client.
 const clientPackages = "test/conformance/node_modules"
 
-// ownFileTests use the program only to check the pages or the scripts of their own version.
-var ownFileTests = []string{
-	"TestNamesInTheDocumentationExist", "TestReadmeTourInTheDocumentation", "TestReadmeTourInTheDocumentationWithZsh",
-}
-
 var runnableForm = regexp.MustCompile("(?m)^ *```console( background| eventually)?$")
 
-// endToEndFolders have the end-to-end tests of the release. Those of test/promises build their own programs.
-var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/manual", "test/subscriptions"}
+// endToEndFolders have the end-to-end tests of the release. Those of test/promises build their own programs. In test/manual,
+// all but manualTest check only the pages and scripts of their own version.
+var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/subscriptions"}
 
 // programTests runs the release's end-to-end tests that have changed. It takes those that start the program under test, and
 // build no other version.
@@ -38,8 +34,7 @@ func programTests(t *testing.T, p pair) attempt {
 		pkg := c.goPackage(folder)
 		tests := slices.DeleteFunc(pkg.tests(), func(test string) bool {
 			reached, helpers := pkg.reachedBy(test), goHelpers["harness"]
-			return !reached[symbol{helpers, "Binary"}] || reached[symbol{helpers, "BuildProgram"}] || test == manualTest ||
-				slices.Contains(ownFileTests, test)
+			return !reached[symbol{helpers, "Binary"}] || reached[symbol{helpers, "BuildProgram"}]
 		})
 		attempts = append(attempts, p.endToEnd(t, folder, pkg.changedTests(tests), clientPackages, "test/bench/rival/node_modules"))
 	}
