@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -73,19 +74,24 @@ func transferToAny(ctx context.Context, targets []Member, transfer func(Member) 
 }
 
 // handOver waits until a voter has the whole log, requests it to begin an election, and waits for the end of the leadership.
-// Each step has one election timeout.
+// Each step has one election timeout. A closed port ends the attempt at once, because writes wait meanwhile.
 //
 // The transfer of Raft has the same steps. But it can block for ever, and the process then refuses all entries whenever it
 // leads (hashicorp/raft#696).
 func (g *Group) handOver(target Member, term uint64) (delivered bool, _ error) {
 	t, id, addr := g.node.current.Load().transport, raft.ServerID(target.ID), raft.ServerAddress(target.Address)
-	hasLog := func() bool {
+	var sendErr error // A check that has timed out can still write it.
+	hasLogOrIsDown := func() bool {
 		q := raft.AppendEntriesRequest{RPCHeader: g.node.header(), Term: term, PrevLogEntry: g.node.lastIndex(), PrevLogTerm: term}
 		var a raft.AppendEntriesResponse
-		return t.NetworkTransport.AppendEntries(id, addr, &q, &a) == nil && a.Success
+		sendErr = t.NetworkTransport.AppendEntries(id, addr, &q, &a)
+		return sendErr == nil && a.Success || errors.Is(sendErr, syscall.ECONNREFUSED)
 	}
-	if !g.becomesTrue(func() bool { return !g.node.leadsIn(term) || hasLog() }) || !g.node.leadsIn(term) {
+	if !g.becomesTrue(func() bool { return !g.node.leadsIn(term) || hasLogOrIsDown() }) || !g.node.leadsIn(term) {
 		return false, errTargetBehind
+	}
+	if sendErr != nil {
+		return false, sendErr
 	}
 	if err := t.TimeoutNow(id, addr, &raft.TimeoutNowRequest{RPCHeader: g.node.header()}, nil); err != nil {
 		return false, err
