@@ -98,8 +98,8 @@ func (t *leadershipTransfer) fasterQuorum(own time.Duration) (faster []consensus
 	}
 	voters := slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool { return !m.Voter })
 	for _, m := range voters {
-		r := reports[m.ID]
-		isFaster := r.SyncTime > 0 && consensus.IsMuchSlower(own, r.SyncTime)
+		r, theirs := reports[m.ID], t.group.SustainedSyncTime(m.ID)
+		isFaster := theirs > 0 && consensus.IsMuchSlower(own, theirs)
 		if isFaster && t.obstacle(m, reports) == "" && r.NotReady == "" && !r.leaving() && !slices.ContainsFunc(r.Conditions, isCut) {
 			faster = append(faster, m)
 		}

@@ -1,12 +1,18 @@
 package consensus
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
 
-// reportLife is the time for which a report of a member counts.
-const reportLife = 3 * time.Second
+const (
+	// reportLife is the time for which a report of a member counts.
+	reportLife = 3 * time.Second
+	// sustainedReports is the number of reports, with writes between them, that show that a disk stays slow. A member finds
+	// its own disk slow after one more write, so it does not take equally slow disks for faster ones.
+	sustainedReports = usualWrites / 2
+)
 
 // Report contains the state of another member that this package uses.
 type Report struct {
@@ -26,8 +32,8 @@ type reports struct {
 
 type timedReport struct {
 	Report
-	at          time.Time
-	earlierSync time.Duration // SyncTime of the last report with another LogEnd
+	at        time.Time
+	syncTimes []time.Duration // the last known SyncTime for each of the newest values of LogEnd, oldest first
 }
 
 func (r *reports) put(id string, report Report) {
@@ -37,11 +43,16 @@ func (r *reports) put(id string, report Report) {
 		r.last = map[string]timedReport{}
 	}
 	before := r.last[id]
-	earlierSync := before.earlierSync
-	if report.LogEnd != before.LogEnd {
-		earlierSync = before.SyncTime
+	times := before.syncTimes
+	switch {
+	case report.SyncTime == 0:
+		times = nil
+	case report.LogEnd == before.LogEnd && len(times) > 0:
+		times[len(times)-1] = report.SyncTime
+	default:
+		times = append(times[max(len(times)+1-sustainedReports, 0):], report.SyncTime)
 	}
-	r.last[id] = timedReport{report, time.Now(), earlierSync}
+	r.last[id] = timedReport{report, time.Now(), times}
 }
 
 func (r *reports) logEnd(id string) (index uint64, at time.Time) {
@@ -57,16 +68,20 @@ func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {
 	return report.SyncTime, time.Since(report.at) <= reportLife
 }
 
-// sustainedSyncTime returns the lower fsync time of two reports with a write between them, so a single spike does not
-// raise it. It is 0 without a recent report.
-func (r *reports) sustainedSyncTime(id string) time.Duration {
+// SustainedSyncTime returns the fsync time of another member without its spikes, or 0 if it is unknown.
+func (g *Group) SustainedSyncTime(id string) time.Duration {
+	return g.reports.sustainedSyncTime(id, sustainedReports)
+}
+
+// sustainedSyncTime returns the lowest fsync time of the last n reports with writes between them. It is 0 without a recent report.
+func (r *reports) sustainedSyncTime(id string, n int) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	report := r.last[id]
-	if time.Since(report.at) > reportLife {
+	if time.Since(report.at) > reportLife || len(report.syncTimes) == 0 {
 		return 0
 	}
-	return min(report.SyncTime, report.earlierSync)
+	return slices.Min(report.syncTimes[max(len(report.syncTimes)-n, 0):])
 }
 
 // diskTime returns the additional time that a member gets for a request. The request can bring a new term, and replace entries.

@@ -262,7 +262,7 @@ func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
 // appendEntriesMax entries. Without a pipeline, the feeder sends all that the follower lacks at once. An idle leader keeps
 // the pipeline, which drops the repeated requests of Raft.
 func (o pipelineOwner) hasSlowFollower() bool {
-	theirs := o.receiver.reports.sustainedSyncTime(string(o.id))
+	theirs := o.receiver.reports.sustainedSyncTime(string(o.id), 2) // The follower would fall behind during more reports.
 	if theirs <= muchSlowerSync { // The usual case allocates nothing.
 		return false
 	}

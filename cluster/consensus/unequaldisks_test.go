@@ -12,6 +12,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
+	"mainstem/cluster/consensus"
 	"mainstem/internal/tasks"
 )
 
@@ -256,6 +257,66 @@ func TestAnIdleAppendNeedsTheMinimumOfRoundTripsAndFsyncs(t *testing.T) {
 			if got := times[len(times)/2]; got != want {
 				t.Fatalf("appends through %s took %v, want a median of %v", id, times, want)
 			}
+		}
+	})
+}
+
+func TestASlowFollowerStaysUnreadyDuringSpikesOfAnotherDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThrottledCluster(t, 3, fastSync)
+		followers := c.followers()
+		c.throttle(1200*time.Millisecond, followers[0])
+		defer c.load(1, 500*time.Millisecond, c.WaitLeader().ID)()
+		time.Sleep(12 * time.Second)
+		for i := range 112 {
+			sync := fastSync
+			if i%14 < 4 { // A spike of 1.2 s can show in two reports.
+				sync = 450 * time.Millisecond
+			}
+			c.throttleFor(300*time.Millisecond, sync, followers[1])
+			if c.Node(followers[0]).Ready() == nil {
+				t.Fatalf("the slow follower is ready at check %d", i)
+			}
+		}
+	})
+}
+
+// Each check that mistook a spike for a slow disk would cancel earlier checks.
+func TestASlowLeaderHandsOverDespiteSpikesOfTheOtherDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThrottledCluster(t, 3, fastSync)
+		leader, followers := c.WaitLeader(), c.followers()
+		c.throttle(250*time.Millisecond, leader.ID)
+		for i := range 12 {
+			c.throttle(fastSync, followers...)
+			if turn := i % 4; turn < len(followers) {
+				c.throttle(100*time.Millisecond, followers[turn])
+			}
+			submit(t, leader, "x")
+			time.Sleep(time.Second)
+		}
+		if c.WaitLeader().ID == leader.ID {
+			t.Fatal("the slow node still leads")
+		}
+	})
+}
+
+func TestATransferSkipsAKilledTargetAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThrottledCluster(t, 3, fastSync)
+		leader := c.WaitLeader()
+		c.throttle(400*time.Millisecond, leader.ID)
+		submit(t, leader, "x")
+		time.Sleep(3 * time.Second) // The election timeouts adapt with the next reports.
+		targets := slices.DeleteFunc(leader.Group().Members(), func(m consensus.Member) bool { return m.ID == leader.ID })
+		c.Net.Kill(targets[0].ID)
+		ctx, cancel := context.WithTimeout(t.Context(), leader.Group().ElectionTimeout()/2)
+		defer cancel()
+		if err := leader.Group().Transfer(ctx, targets); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.WaitLeader(leader.ID, targets[1].ID).ID; got != targets[1].ID {
+			t.Fatalf("got the leader %s, want %s", got, targets[1].ID)
 		}
 	})
 }
