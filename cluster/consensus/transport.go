@@ -263,7 +263,7 @@ func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
 // the pipeline, which drops the repeated requests of Raft.
 func (o pipelineOwner) hasSlowFollower() bool {
 	theirs := o.receiver.reports.sustainedSyncTime(string(o.id), 2) // The follower would fall behind during more reports.
-	if theirs <= muchSlowerSync { // The usual case allocates nothing.
+	if theirs <= muchSlowerSync {                                   // The usual case allocates nothing.
 		return false
 	}
 	own, hasWritten := o.node.timeouts.own.recent(reportLife)

@@ -320,3 +320,19 @@ func TestATransferSkipsAKilledTargetAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// A disk with little bandwidth is slow for large appends, but fast for the probes between them.
+func TestASlowLeaderHandsOverDespiteFastProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThrottledCluster(t, 3, fastSync)
+		leader := c.WaitLeader()
+		for range 10 {
+			c.throttle(250*time.Millisecond, leader.ID)
+			submit(t, leader, "x")
+			c.throttleFor(1600*time.Millisecond, fastSync, leader.ID)
+		}
+		if got, probes := c.WaitLeader().ID, c.disks[leader.ID].probes.Load(); got == leader.ID || probes == 0 {
+			t.Fatalf("%s leads after %d probes, want a successor of %s and some probes", got, probes, leader.ID)
+		}
+	})
+}

@@ -52,8 +52,9 @@ type writeTimes struct {
 }
 
 type timedWrite struct {
-	sync  time.Duration
-	ended time.Time
+	sync    time.Duration
+	ended   time.Time
+	isProbe bool
 }
 
 // IsMuchSlower compares the fsync times of two disks.
@@ -74,8 +75,9 @@ func (g *Group) RecentSyncTime(period time.Duration) (took time.Duration, hasWri
 	return g.node.timeouts.own.recent(period)
 }
 
+// recent ignores fast probes. They are small, so a disk with little bandwidth can still be slow for appends.
 func (w *writeTimes) recent(period time.Duration) (took time.Duration, hasWritten bool) {
-	times := w.newest(usualWrites, period)
+	times := w.newestWhere(usualWrites, period, func(write timedWrite) bool { return !write.isProbe || write.sync > tooSlowSync })
 	return median(times), len(times) > 0
 }
 
@@ -84,7 +86,7 @@ func (w *writeTimes) add(took time.Duration, syncs int) {
 	took /= time.Duration(syncs)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.push(took)
+	w.push(timedWrite{sync: took, ended: time.Now()})
 	w.ofRaft++
 	if took > slowSync {
 		w.slowOfRaft++
@@ -92,8 +94,8 @@ func (w *writeTimes) add(took time.Duration, syncs int) {
 }
 
 // push adds an fsync to the ring. The caller holds mu.
-func (w *writeTimes) push(took time.Duration) {
-	w.ring[w.count%writesKept] = timedWrite{took, time.Now()}
+func (w *writeTimes) push(write timedWrite) {
+	w.ring[w.count%writesKept] = write
 	w.count++
 }
 
@@ -107,7 +109,7 @@ func (w *writeTimes) addPause(delay time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pauses = slices.DeleteFunc(w.pauses, func(p timedWrite) bool { return p.sync <= delay || time.Since(p.ended) >= writeLife })
-	w.pauses = append(w.pauses, timedWrite{delay, time.Now()})
+	w.pauses = append(w.pauses, timedWrite{sync: delay, ended: time.Now()})
 }
 
 // countStalls counts the writes that no pause of the process explains. Consecutive ones are one stall.
@@ -137,7 +139,7 @@ func (w *writeTimes) probe(ctx context.Context, disk DiskProber) {
 		began := time.Now()
 		if disk.ProbeDisk() == nil { // A full or damaged disk has its own condition.
 			w.mu.Lock()
-			w.push(time.Since(began))
+			w.push(timedWrite{sync: time.Since(began), ended: time.Now(), isProbe: true})
 			w.mu.Unlock()
 		}
 	}
@@ -192,12 +194,16 @@ func (w *writeTimes) isOftenSlow() bool {
 }
 
 // newest returns the times of up to n writes that are younger than life.
-func (w *writeTimes) newest(n int, life time.Duration) (times []time.Duration) {
+func (w *writeTimes) newest(n int, life time.Duration) []time.Duration {
+	return w.newestWhere(n, life, func(timedWrite) bool { return true })
+}
+
+func (w *writeTimes) newestWhere(n int, life time.Duration, counts func(timedWrite) bool) (times []time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	oldest := time.Now().Add(-life)
 	for i := max(w.count-n, 0); i < w.count; i++ {
-		if write := w.ring[i%writesKept]; write.ended.After(oldest) {
+		if write := w.ring[i%writesKept]; write.ended.After(oldest) && counts(write) {
 			times = append(times, write.sync)
 		}
 	}
