@@ -70,7 +70,9 @@ const outcomeOf = (call) =>
   const send = (order) => {
     if (order === "bounces" && (errors.length < 2 || !worker.of("bob").length)) throw new Error("The mailbox is full.")
   }
-  const worker = startWorker("retry", send, { onError: (error, info) => info && errors.push([error.message, info.key]) })
+  const worker = startWorker("retry", send, {
+    onError: (error, info) => info && errors.push([error.message, info.key]),
+  })
   await until(() => errors.length)
   await order("retry/bob", "other")
   await worker.stopAfter(4)
