@@ -52,7 +52,8 @@ export function withoutSuperseded(step: Part[]): Part[] {
 
 // One response can have several reasoning parts, and the join removes the boundaries between responses.
 function supersedeReasoning(parts: Part[], cut: number): void {
-  let [hasReasoning, isEarlier] = [false, false]
+  let hasReasoning = false
+  let isEarlier = false
   for (let i = parts.length - 1; i >= 0; i--) {
     const part = parts[i]!
     const isBoundary = part.type === "step-start" || ("toolCallId" in part && !part.providerExecuted)
