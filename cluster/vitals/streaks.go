@@ -40,6 +40,8 @@ const (
 	streaksListed = 8
 
 	sightSlots, servedSlots, ownerSlots = 1 << 16, 1 << 12, 1 << 12
+
+	servedProbes = 4
 )
 
 // Operation is what a request does. The zero value stands for all operations.
@@ -110,7 +112,7 @@ func (m *Monitor) CountSuccess(owner string, operation Operation) {
 	}
 	s := m.streaks
 	hash := s.hash(owner)
-	if slot := &s.served[hash%servedSlots]; slot.Load() != hash {
+	if slot := s.servedSlot(hash); slot.Load() != hash {
 		slot.Store(hash)
 	}
 	s.weigh(hash, evidence{operation: operation, weight: successWeight})
@@ -137,7 +139,18 @@ func (m *Monitor) HasServed(owner string) bool {
 		return false
 	}
 	hash := m.streaks.hash(owner)
-	return m.streaks.served[hash%servedSlots].Load() == hash
+	return m.streaks.servedSlot(hash).Load() == hash
+}
+
+// servedSlot returns the slot that has a hash, or should get it. Owners replace each other only in a crowded table.
+func (s *streaks) servedSlot(hash uint64) *atomic.Uint64 {
+	for i := range uint64(servedProbes) {
+		slot := &s.served[(hash+i)%servedSlots]
+		if found := slot.Load(); found == hash || found == 0 {
+			return slot
+		}
+	}
+	return &s.served[hash%servedSlots]
 }
 
 // streaks has the streaks of a node in bounded memory.

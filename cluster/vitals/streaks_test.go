@@ -191,3 +191,19 @@ func TestASuccessAllocatesNothing(t *testing.T) {
 		t.Fatalf("got %v allocations", n)
 	}
 }
+
+func TestOwnersWhoseHashesCollideAreBothRemembered(t *testing.T) {
+	m := &Monitor{streaks: newStreaks(conditions.New(conditions.Config{}))}
+	other := "0"
+	for i := 1; m.streaks.hash(other)%servedSlots != m.streaks.hash("ann")%servedSlots; i++ {
+		other = fmt.Sprint(i)
+	}
+	m.CountSuccess("ann", Operation{})
+	if m.HasServed(other) {
+		t.Error("an unknown owner counts as served")
+	}
+	m.CountSuccess(other, Operation{})
+	if !m.HasServed("ann") || !m.HasServed(other) {
+		t.Error("one owner has replaced the other")
+	}
+}
