@@ -79,6 +79,8 @@ export const consumerTimes = {
 
 /** The times of the adapters. */
 export const answerTimes = {
+  /** One Ctrl-C can arrive twice within this time: from the terminal, and forwarded by npm. */
+  duplicateSignalMs: 500,
   /** A stopped answer gets this time to close its own stream, because it has the last tokens. */
   closeMs: 250,
   /** A stopped source can be silent for this time before it is cancelled, because it can be running `onAbort`. */

@@ -1,5 +1,6 @@
 // Delays SIGTERM and SIGINT until the runs of this process are handed over. A listener cannot do this, because that of
 // the host exits when its requests have ended, even in the middle of a tool.
+import { answerTimes } from "../../times.ts"
 
 /** `once` wraps a function, and keeps it in `listener`. */
 type Listener = ((...args: unknown[]) => void) & { listener?: Listener }
@@ -16,8 +17,6 @@ interface Process {
 }
 
 const signals = ["SIGTERM", "SIGINT"]
-// One Ctrl-C can arrive twice: from the terminal, and forwarded by npm.
-const duplicateMs = 500
 
 /** Calls `work` at the first signal. The listeners of the process get the signal after it. Without any, it exits. */
 export function delaySignals(work: () => Promise<unknown>): void {
@@ -35,7 +34,8 @@ export function delaySignals(work: () => Promise<unknown>): void {
       if (!pass()) process.exit()
     }
     // A second Ctrl-C ends the wait. A supervisor and npm can both send SIGTERM.
-    if (state === "working") return signal === "SIGINT" && performance.now() - begunAt > duplicateMs ? end() : undefined
+    const isSecond = signal === "SIGINT" && performance.now() - begunAt > answerTimes.duplicateSignalMs
+    if (state === "working") return isSecond ? end() : undefined
     state = "working"
     begunAt = performance.now()
     void work().then(end, end)
