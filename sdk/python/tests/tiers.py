@@ -15,6 +15,7 @@ RELEASE = {
     "public/asgi/test_graph_tools.py",
     "public/asgi/test_graph_turns.py",
     "public/asgi/test_interrupted_calls.py",
+    "public/asgi/test_joined_answers.py",
     "public/asgi/test_model_start.py::test_async_tools_of_an_agent_finish_after_a_stop",
     "public/asgi/test_pydantic_prompts.py",
     "public/asgi/test_same_prompts_langgraph.py",

@@ -154,21 +154,6 @@ async def test_own_finish_event_gets_the_stated_reason(site: Site) -> None:
     assert await endings(site) == [{"finishReason": "length"}]
 
 
-async def test_exhausted_time_limit_is_not_retried(site: Site, errors: list[Any]) -> None:
-    attempts = []
-
-    async def model(run: ModelRun) -> AsyncIterator[str]:
-        attempts.append(run.attempt)
-        yield "one"
-        if len(attempts) == 1:
-            await asyncio.wait_for(asyncio.Event().wait(), 0.01)
-
-    await (runs := site.server(model, model_retry_seconds=3000)).start()
-    await site.ask(runs)
-    assert (await site.settled(), attempts) == ((["q", "one"], ["failed"]), [1])
-    assert errors.pop().exc_info[0] is asyncio.TimeoutError
-
-
 async def test_own_loop_states_its_reason_and_a_later_attempt_gets_the_request_to_go_on(site: Site) -> None:
     def first(run: blocking.ModelRun) -> Iterator[str]:
         yield "one"

@@ -100,8 +100,8 @@ async def test_own_timeout_is_retried_only_for_a_silent_model(
 
     await (runs := site.server(model, model_retry_seconds=NEVER)).start()
     await site.ask(runs)
-    await site.settled()
-    assert attempts == want
+    _, outcomes = await site.settled()
+    assert (attempts, outcomes) == (want, ["failed"] if is_writing else [])
     errors.clear()
 
 
