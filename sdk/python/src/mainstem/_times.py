@@ -197,6 +197,8 @@ PROVIDER_ITEM_SECONDS = 29 * 86_400
 PAUSE_SECONDS_MAX = 30
 # A run fails if its provider asks for a longer pause.
 ASKED_PAUSE_SECONDS_MAX = 3600
+# A model that has sent no token for this time counts as silent, however slowly it wrote before.
+MODEL_GAP_SECONDS_MAX = 2.0
 # A further attempt that waits for another suspect gets at least this lease, which outlasts the pause until next try.
 SUSPECT_LEASE_SECONDS = 120
 # The nodes accept no longer lease.

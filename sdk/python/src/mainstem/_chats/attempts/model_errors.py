@@ -9,11 +9,12 @@ from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from typing import Any
 
+from ... import _times
+
 # The fields in which an error has another one, or a response and its body.
 _WRAPPERS = ("__cause__", "response", "body", "details", "error", "ResponseMetadata")
 _LAYERS_MAX = 16
 _TEXT_LENGTH_MAX = 10_000
-_GAP_SECONDS_MAX = 2
 
 _PASSING_CLASSES = {
     "ConnectionError",
@@ -60,7 +61,7 @@ class Pace:
         self._last = now
 
     def is_silent(self, now: float) -> bool:
-        return self._last is None or now - self._last > min(2 * self._longest_gap, _GAP_SECONDS_MAX)
+        return self._last is None or now - self._last > min(2 * self._longest_gap, _times.MODEL_GAP_SECONDS_MAX)
 
 
 def wait_after(error: BaseException, *, is_silent: bool = True) -> float | None:
