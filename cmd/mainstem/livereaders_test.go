@@ -22,7 +22,7 @@ func TestIdleLiveReaderNeedsLittleMemory(t *testing.T) {
 		t.Skip("only on Linux, SSE connections are hijacked from net/http")
 	}
 	const readers, maxBytes, maxGoroutines = 1000, 6 << 10, 50
-	_, base := dev(t)
+	_, base := dev(t, "--sse-reconnect-interval=1h")
 	put(t, base+"/idle", "[0]")
 	usage := func() (bytes, goroutines int) {
 		runtime.GC()
