@@ -96,14 +96,17 @@ suite@%:
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
+PRODUCT = $$($(GO) list ./... | grep -vE '/test(/|$$)')
 .PHONY: quick-go quick-nodes quick-manual
 test: build ## run the quick tests, without root (about four minutes)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a failover and the README."
 	@test/run.sh quick
-# The other two targets also run the unit tests of their packages.
+# The other packages in test take long to compile, and have few quick tests. make test-go runs those.
+# Many tests wait for timers, so more packages run at once than there are cores.
 quick-go:
-	@$(PACKAGE_TEST) -short -timeout 20m $$($(GO) list ./... | grep -vE '/test(/clients|/manual)?$$') $(FLAGS)
+	@$(PACKAGE_TEST) -short -timeout 20m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) \
+	  ./test/sim ./test/public ./test/source $(PRODUCT) $(FLAGS)
 quick-nodes:
 	@$(call suites,test test/clients,-e2e -short -timeout 20m)
 quick-manual:
@@ -129,8 +132,12 @@ SHARED_TIMEOUT := -timeout 70m
 # Runs some tests of a folder, beside other suites: $(call shared,DIRECTORY,FLAGS).
 shared = $(call suite,$(1),-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT) $(2))
 
+# CI has just run make test, so of the product's tests it needs only those that check -short.
+SLOW_FILES = $(shell git grep --untracked -lF 'testing.Short()' -- '*_test.go' ':!test')
+SLOW_TESTS = $$(awk -F'[ (]' '/^func /{name = $$2} /testing\.Short/{print name}' $(SLOW_FILES) | paste -sd '|' -)
 test-go: ##   all Go unit tests, including the slow ones
-	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $$($(GO) list ./... | grep -v '/test/sim$$') $(FLAGS)
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(if $(ONLY_CI),-run "^($(SLOW_TESTS))$$" $(sort $(dir $(SLOW_FILES:%=./%))),$(PRODUCT)) $(FLAGS)
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $$($(GO) list ./test/... | grep -vE '/test/(sim|manual|previous)$$') $(FLAGS)
 
 test-source: ##   that the code compiles for macOS, under another module path, and with each mutant
 	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) ./test/source ./test/mutants $(RELEASE_FLAG) $(FLAGS)
@@ -149,9 +156,14 @@ RACE := -race -tags pebblegozstd
 # The packages that start goroutines or synchronise them, and the public tests of client and embed.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
-CI_RACES := ./cluster/consensus ./fsm ./httpapi ./httpapi/live ./client ./test/public
+race = CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(1) $(FLAGS)
 test-race: ##   the quick tests of concurrent packages under the race detector; needs a C compiler
-	@CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(if $(ONLY_CI),$(CI_RACES),$(CONCURRENT)) $(FLAGS)
+ifdef ONLY_CI
+	@$(call race,./cluster/consensus ./fsm ./httpapi/live ./client ./test/public)
+	@$(call race,./httpapi -run 'SSE|Live|Poll|FanOut|Consume')
+else
+	@$(call race,$(CONCURRENT))
+endif
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@$(call shared,test/apps)

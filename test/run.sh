@@ -15,7 +15,7 @@ ci() {
   lane 0 test-sdk test-chart
   lane 0 test-python
   for suite in e2e apps promises previous manual attack chaos; do lane 3 test-$suite; done
-  lane 5 test-go test-race
+  lane 0 test-go test-race
   lane 19 check-js check-python check-go
 }
 
@@ -23,10 +23,11 @@ release() {
   # These two write sdk/js/dist, which the others read.
   lane 0 test-release test-sdk
   lane 0 test-chart test-monitor
-  lane 5 test-race
+  lane 3 test-race
   wait
   lane 0 test-python test-python-versions
   for suite in e2e apps promises previous s3 chaos; do lane 3 test-$suite; done
+  lane 0 test-go
   lane 19 test-sim test-source
 }
 

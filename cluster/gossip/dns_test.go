@@ -25,9 +25,6 @@ func (r *failingResolver) LookupIPAddr(context.Context, string) ([]net.IPAddr, e
 
 // seedWithFailingDNS returns a node a whose seed b has resolved once, and now fails with lookupErr.
 func seedWithFailingDNS(t *testing.T, lookupErr error) (a, b *Discovery) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
 	open := func(id string) *Discovery {
 		d, err := Open(Config{NodeID: id, Bind: "127.0.0.1:0"})
 		if err != nil {
@@ -49,6 +46,9 @@ func seedWithFailingDNS(t *testing.T, lookupErr error) (a, b *Discovery) {
 }
 
 func TestASeedFailureNamesDNS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, isDeleted := range map[string]bool{"a deleted name is not dialled": true, "the last address fails too": false} {
 		t.Run(name, func(t *testing.T) {
 			a, b := seedWithFailingDNS(t, &net.DNSError{IsNotFound: isDeleted})
@@ -68,6 +68,9 @@ func TestASeedFailureNamesDNS(t *testing.T) {
 }
 
 func TestASeedIsContactedAtItsLastKnownAddress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	a, _ := seedWithFailingDNS(t, &net.DNSError{IsTimeout: true})
 	for _, addr := range a.toContact() {
 		a.contact(addr)

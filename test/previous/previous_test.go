@@ -99,6 +99,9 @@ func compare(t *testing.T, release func(t *testing.T, commit string) version) {
 			unlisted, unused := judge(s.prepare(t, p), linesOf(p.notes, s.name))
 			reportUnlisted(t, commit, s.name, unlisted)
 			for _, line := range unused {
+				if !p.withReleaseTier && strings.HasSuffix(line, ": "+fails) {
+					continue // It can name a test that this tier does not run.
+				}
 				t.Errorf("this difference no longer occurs; remove it from %s:\n  %s %s", differencesFile, s.name, line)
 			}
 		})
