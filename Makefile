@@ -98,7 +98,7 @@ unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo un
 
 PRODUCT = $$($(GO) list ./... | grep -vE '/test(/|$$)')
 .PHONY: quick-go quick-nodes quick-manual
-test: build ## run the quick tests, without root (about four minutes)
+test: build ## run the quick tests, without root (about five minutes)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a failover and the README."
 	@test/run.sh quick
@@ -117,10 +117,10 @@ test-tools: ## install what the next two need, with apt-get and micromamba
 
 .PHONY: npm-packages test-go test-source test-e2e test-sim test-race test-apps test-sdk test-python test-python-versions test-s3
 .PHONY: test-attack test-chaos test-manual test-promises test-previous test-chart test-monitor test-release
-test-ci: build npm-packages ## run what CI runs after make test (as root, about 25 minutes)
+test-ci: build npm-packages ## run what CI runs after make test (as root, over half an hour)
 	@test/run.sh ci
 
-release-check: build npm-packages ## run the slow suites that CI omits (as root, about an hour)
+release-check: build npm-packages ## run the slow suites that CI omits (as root, over an hour)
 	@CI=true test/run.sh release
 
 npm-packages:
