@@ -19,7 +19,7 @@ BUILD_FLAGS := -trimpath -vet=off
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-.PHONY: help help-all build dev cluster chat docs check test test-ci release-check test-tools promises newest chaos soak mutants fuzz
+.PHONY: help help-all build dev cluster chat docs check test test-all test-ci release-check test-tools promises newest chaos soak mutants fuzz
 .PHONY: image release bench bench-limits bench-compare bench-tier bench-turns bench-runs bench-deploys bench-long bench-python rename-module clean
 
 EVERYDAY := build dev cluster chat test check docs test-tools test-ci release-check clean help-all
@@ -122,6 +122,9 @@ test-ci: build npm-packages ## run what CI runs after make test (as root, over h
 
 release-check: build npm-packages ## run the slow suites that CI omits (as root, over an hour)
 	@CI=true test/run.sh release
+
+test-all: build npm-packages ## run both tiers except make test, and skip the tests that this machine cannot run
+	@test/run.sh ci; status=$$?; test/run.sh release && exit $$status
 
 npm-packages:
 	@test/setup.sh

@@ -36,7 +36,7 @@ func matches(pattern, text string) (found []string) {
 }
 
 func TestEachSuiteIsInATier(t *testing.T) {
-	started := []string{"test-ci", "test-tools"} // .ci/run calls these.
+	started := []string{"test-all", "test-ci", "test-tools"} // These are no suites.
 	for _, group := range []string{"quick", "ci", "release"} {
 		targets, err := runGroup(t, group, "")
 		if err != nil {
