@@ -25,6 +25,7 @@ var (
 func DeadLinks(t testing.TB, dir string) (dead []string) {
 	t.Helper()
 	files, pages := os.DirFS(dir), 0
+	anchorsOf := map[string]map[string]bool{}
 	err := fs.WalkDir(files, ".", func(page string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -37,7 +38,7 @@ func DeadLinks(t testing.TB, dir string) (dead []string) {
 		pages++
 		text, err := prose(files, page)
 		for _, m := range linkForm.FindAllStringSubmatch(codeSpanForm.ReplaceAllString(text, ""), -1) {
-			if !isAlive(files, page, m[1]) {
+			if !isAlive(files, anchorsOf, page, m[1]) {
 				dead = append(dead, page+": "+m[1])
 			}
 		}
@@ -49,8 +50,8 @@ func DeadLinks(t testing.TB, dir string) (dead []string) {
 	return dead
 }
 
-// isAlive reports whether the target of a link on a page exists.
-func isAlive(files fs.FS, page, link string) bool {
+// isAlive reports whether the target of a link on a page exists. It adds each page that it parses to anchorsOf.
+func isAlive(files fs.FS, anchorsOf map[string]map[string]bool, page, link string) bool {
 	if strings.Contains(link, "://") || strings.HasPrefix(link, "mailto:") {
 		return true
 	}
@@ -62,8 +63,14 @@ func isAlive(files fs.FS, page, link string) bool {
 		_, err := fs.Stat(files, page)
 		return err == nil
 	}
-	text, err := prose(files, page)
-	return err == nil && anchors(text)[anchor]
+	if anchorsOf[page] == nil {
+		text, err := prose(files, page)
+		if err != nil {
+			return false
+		}
+		anchorsOf[page] = anchors(text)
+	}
+	return anchorsOf[page][anchor]
 }
 
 // prose returns a page without its code blocks, in which # begins a comment and not a heading.

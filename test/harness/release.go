@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -22,14 +23,11 @@ func BuildRelease(t testing.TB, commit string) (source, program string) {
 	module := Module(t)
 	source = filepath.Join(cache, "mainstem", "releases", commit+"-"+url.PathEscape(module))
 	program = filepath.Join(source, "bin", "mainstem")
-	isBuilt := func() bool {
-		_, err := os.Stat(program)
-		return err == nil
-	}
-	if isBuilt() {
+	defer lockFile(t, source+".lock").Close() // Several suites need the same release at the same time.
+	if _, err := os.Stat(program); err == nil {
 		return source, program
 	}
-	// Another run can build at the same time, so the directory appears only when it is complete.
+	// A build can be interrupted, so the directory appears only when it is complete.
 	staged := fmt.Sprint(source, ".", rand.Text())
 	if err := os.MkdirAll(staged, 0o755); err != nil {
 		t.Fatal(err)
@@ -39,10 +37,27 @@ func BuildRelease(t testing.TB, commit string) (source, program string) {
 	if strings.TrimSpace(Output(t, staged, "go", "list", "-m")) != module {
 		Output(t, staged, "make", "-f", filepath.Join(Root(t), "Makefile"), "rename-module", "MODULE="+module)
 	}
-	if err := os.Rename(staged, source); err != nil && !isBuilt() {
+	if err := os.Rename(staged, source); err != nil {
 		t.Fatalf("%v; delete %s", err, source)
 	}
 	return source, program
+}
+
+// lockFile waits for an exclusive lock, which ends when the file is closed.
+func lockFile(t testing.TB, path string) *os.File {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		f.Close()
+		t.Fatalf("lock %s: %v", path, err)
+	}
+	return f
 }
 
 // Output runs a program in a directory, and returns its standard output. A failure ends the test.
