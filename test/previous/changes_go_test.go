@@ -126,13 +126,13 @@ func (p goPackage) reachedBy(test string) map[symbol]bool {
 	return reached
 }
 
-// hasChanged reports whether the file of a test differs, or one from which it uses something.
+// hasChanged reports whether the file of a test differs, or in the release tier one from which it uses something.
 func (p goPackage) hasChanged(test string) bool {
 	var files []string
 	for s := range p.reachedBy(test) {
 		files = append(files, p.declarations[s].files...)
 	}
-	return p.mustRun(test, p.withHelpers(files...))
+	return p.mustRun(test, p.comparedFor(p.fileOf(test), files))
 }
 
 // changedTests returns those of some tests that must run.

@@ -66,6 +66,7 @@ func (c *comparison) below(folder string) []string {
 }
 
 // differs reports whether a file of the release has changed or is gone. A page differs only if it has lost a sample.
+// In CI, any other file differs only if it has lost a line.
 func (c *comparison) differs(file string) bool {
 	if path.Ext(file) == ".md" {
 		today := blocksOf(c.current.source, file)
@@ -74,7 +75,23 @@ func (c *comparison) differs(file string) bool {
 		})
 	}
 	today, err := os.ReadFile(filepath.Join(c.current.source, file))
-	return err != nil || withoutTierMarks(string(today)) != withoutTierMarks(c.read(file))
+	if err != nil {
+		return true
+	}
+	before, after := withoutTierMarks(c.read(file)), withoutTierMarks(string(today))
+	return before != after && (c.withReleaseTier || !keepsLines(before, after))
+}
+
+// keepsLines reports whether after has all lines of before, in their order. It ignores the comma that a new entry adds
+// to the end of a list.
+func keepsLines(before, after string) bool {
+	missing := slices.Collect(strings.Lines(before))
+	for line := range strings.Lines(after) {
+		if len(missing) > 0 && strings.TrimRight(line, ",\n") == strings.TrimRight(missing[0], ",\n") {
+			missing = missing[1:]
+		}
+	}
+	return len(missing) == 0
 }
 
 // blocksOf returns the code blocks of a page, or nothing if the page is missing.
@@ -159,7 +176,7 @@ func (c *comparison) changedScripts(folder, pattern, tierList string) (changed [
 	used := c.withHelpers(tests...)
 	shared := slices.DeleteFunc(c.below(folder), func(file string) bool { return slices.Contains(used, file) })
 	for _, test := range tests {
-		if c.isScriptInTier(test, tierList) && c.mustRun(test, c.withHelpers(append(shared, test)...)) {
+		if c.isScriptInTier(test, tierList) && c.mustRun(test, c.comparedFor(test, shared)) {
 			changed = append(changed, test)
 		}
 	}
@@ -182,6 +199,6 @@ func report(t *testing.T, unit string, changed, all int) {
 		t.Fatalf("the release has no %s with tests; adapt the suite to its layout", unit)
 	}
 	if strings.HasPrefix(t.Name(), "TestPrevious") { // The tests of the selection stay silent.
-		fmt.Printf("%s: %d %s run, and %d are identical today or in the release tier\n", t.Name(), changed, unit, all-changed)
+		fmt.Printf("%s: %d %s run, and %d are unchanged or left to the release tier\n", t.Name(), changed, unit, all-changed)
 	}
 }

@@ -14,7 +14,7 @@
 //	program_test.go      the end-to-end tests, and those of the manual and the examples
 //	changes_test.go      finds the files that differ today; all other tests are in today's suites
 //	changes_go_test.go   finds the files that a test in Go uses
-//	tiers_test.go        omits the tests of today's release tier, unless the flag -release is set
+//	tiers_test.go        narrows this selection for CI, unless the flag -release is set
 //	selection_test.go    tests this selection
 //
 // The others replay scenarios with both programs:

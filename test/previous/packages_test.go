@@ -17,7 +17,11 @@ import (
 // stagePackages returns a copy of the release with both current packages. The files named times lead the public tests to
 // the times of a package. With an older lock file, sdk/js/setup.sh would replace the installed packages of the checkout.
 func (p pair) stagePackages(t *testing.T) string {
-	dir := p.stage(t, "sdk/js/node_modules", "sdk/js/test/runtimes/node_modules")
+	installed := []string{"sdk/js/node_modules"}
+	if p.withReleaseTier {
+		installed = append(installed, "sdk/js/test/runtimes/node_modules")
+	}
+	dir := p.stage(t, installed...)
 	p.replace(t, dir, "sdk/js/src", "sdk/js/package.json", "sdk/js/test/times.ts", "sdk/python/tests/times.py")
 	for _, lock := range []string{"sdk/js/package-lock.json", "sdk/js/test/runtimes/package-lock.json"} {
 		mustRun(t, dir, "cp", harness.Need(t, lock), lock)

@@ -91,6 +91,9 @@ func compare(t *testing.T, release func(t *testing.T, commit string) version) {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
+			if slices.Contains(slowSuites, s.name) {
+				harness.ReleaseTier(t)
+			}
 			if s.group != ownSlots {
 				harness.Parallel(t, s.group)
 			} else if !harness.Soak() {

@@ -41,15 +41,16 @@ func programTests(t *testing.T, p pair) attempt {
 	return together(attempts...)
 }
 
-// manualTests runs the commands of the release's pages whose blocks have changed. A new block counts too, because it can prepare
-// what a later one needs.
+// manualTests runs the commands of the release's pages whose blocks have changed. In the release tier, a new block counts
+// too, because it can prepare what a later one needs.
 func manualTests(t *testing.T, p pair) attempt {
 	const folder = "test/manual"
 	var changed []string
 	pkg := p.changesIn(t, "python", folder, goHelpers["harness"]).goPackage(folder)
 	pages, hasOtherCode := runnablePages(t, p.previous.source), pkg.hasChanged(manualTest)
 	for _, page := range pages {
-		if hasOtherCode || !slices.Equal(blocksOf(p.previous.source, page), blocksOf(p.current.source, page)) {
+		hasOtherBlocks := !slices.Equal(blocksOf(p.previous.source, page), blocksOf(p.current.source, page))
+		if pkg.differs(page) || p.withReleaseTier && (hasOtherCode || hasOtherBlocks) {
 			changed = append(changed, manualTest+"/"+page)
 		}
 	}

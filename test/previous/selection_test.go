@@ -34,7 +34,7 @@ func checkSelection(t *testing.T, release map[string]string, edits []edit, selec
 		today := maps.Clone(release)
 		today[e.file] = e.text
 		var got []string
-		for _, test := range selection(t, pair{previous: previous, current: write(today)}) {
+		for _, test := range selection(t, pair{previous: previous, current: write(today), withReleaseTier: true}) {
 			got = append(got, path.Base(test))
 		}
 		if strings.Join(got, " ") != e.want {
@@ -153,13 +153,34 @@ func TestSelectionFollowsTheTiers(t *testing.T) {
 		checkSelection(t, release, []edit{
 			{goFile, code(mark), ""},
 			{goFile, code("\tif testing.Short() {\n\t\tt.Skip(\"slow\")\n\t}\n"), ""},
-			{goFile, code(mark + "\tother()\n"), want[0]},
+			{goFile, strings.Replace(code(mark), "{}", "{ other() }", 1), want[0]},
 			{script, "other", want[1]},
 			{module, "other", want[2]},
 		}, func(t *testing.T, p pair) []string {
 			p.withReleaseTier = withReleaseTier
 			pkg := p.goChanges(t).goPackage("test")
 			return slices.Concat(pkg.changedTests(pkg.tests()), changedJavaScript(t, p), changedPython(t, p))
+		})
+	}
+}
+
+func TestCIRerunsOnlyTestsThatHaveLostALine(t *testing.T) {
+	const dir, imports = "sdk/js/test/public/", "import \"./support.ts\"\nimport \"../../../cases.json\"\n"
+	release := map[string]string{
+		dir + "a.test.ts": imports + "one\ntwo\n", dir + "support.ts": "helper", "sdk/cases.json": "[\n1\n]\n",
+	}
+	for withReleaseTier, onlyRelease := range map[bool]string{false: "", true: "a.test.ts"} {
+		checkSelection(t, release, []edit{
+			{dir + "a.test.ts", imports + "one\n", "a.test.ts"},
+			{dir + "a.test.ts", imports + "two\none\n", "a.test.ts"},
+			{dir + "a.test.ts", "", "a.test.ts"},
+			{"sdk/cases.json", "[\n2\n]\n", "a.test.ts"},
+			{dir + "a.test.ts", imports + "one\nnew\ntwo\n", onlyRelease},
+			{"sdk/cases.json", "[\n1,\n2\n]\n", onlyRelease},
+			{dir + "support.ts", "other", onlyRelease},
+		}, func(t *testing.T, p pair) []string {
+			p.withReleaseTier = withReleaseTier
+			return changedJavaScript(t, p)
 		})
 	}
 }

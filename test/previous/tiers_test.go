@@ -5,6 +5,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -18,6 +19,19 @@ var tierMarkForm = regexp.MustCompile(`(?m)^\t+(harness\.ReleaseTier\(t\)|if tes
 
 // withoutTierMarks removes the statements that decide only in which tier a Go test runs.
 func withoutTierMarks(code string) string { return tierMarkForm.ReplaceAllString(code, "") }
+
+// slowSuites replay long loads, and belong to the release tier.
+var slowSuites = []string{"container", "slow"}
+
+// comparedFor returns the files whose change reruns the tests in a file. One edited helper can rerun a whole suite, so CI
+// compares only what holds the expectations: the file itself, and the cases in JSON that it names.
+func (c *comparison) comparedFor(file string, helpers []string) []string {
+	if c.withReleaseTier {
+		return c.withHelpers(append(slices.Clone(helpers), file)...)
+	}
+	cases := slices.DeleteFunc(slices.Clone(c.namedBy(file)), func(named string) bool { return path.Ext(named) != ".json" })
+	return append(cases, file)
+}
 
 // tierFilter returns a function that reports whether a test of the release belongs to this run. The test has the tier of
 // today's test with its name. If there is none, it runs in CI.
