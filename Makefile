@@ -65,14 +65,20 @@ VULNERABILITIES := https://vuln.go.dev
 .PHONY: check-go check-js check-python
 check: check-go check-js check-python ## run the formatters, linters, type checkers and govulncheck
 check-js:
+ifneq ($(TIER),release)
 	sdk/js/check.sh
+endif
+ifndef ONLY_CI
+	sdk/js/node_modules/.bin/tsc --project sdk/js/test
+endif
 check-python:
 	sdk/python/run.sh ./check.sh
+# test/bench/load imports the clients of etcd and NATS. CI omits the two linters that would analyse all their source.
 check-go:
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	test/golangci-lint.sh run --timeout 70m ./...
-	cd test/bench/load && ../../golangci-lint.sh run --timeout 70m ./...
+	cd test/bench/load && ../../golangci-lint.sh run --timeout 70m $(if $(ONLY_CI),--disable govet --disable staticcheck) ./...
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -117,7 +123,7 @@ test-tools: ## install what the next two need, with apt-get and micromamba
 
 .PHONY: npm-packages test-go test-source test-e2e test-sim test-race test-apps test-sdk test-python test-python-versions test-s3
 .PHONY: test-attack test-chaos test-manual test-promises test-previous test-chart test-monitor test-release
-test-ci: build npm-packages ## run what CI runs after make test (as root, over half an hour)
+test-ci: build npm-packages ## run what CI runs after make test (as root, about 25 minutes)
 	@test/run.sh ci
 
 release-check: build npm-packages ## run the slow suites that CI omits (as root, over an hour)
@@ -135,18 +141,31 @@ SHARED_TIMEOUT := -timeout 70m
 # Runs some tests of a folder, beside other suites: $(call shared,DIRECTORY,FLAGS).
 shared = $(call suite,$(1),-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT) $(2))
 
-# CI has just run make test, so of the product's tests it needs only those that check -short.
-SLOW_FILES = $(shell git grep --untracked -lF 'testing.Short()' -- '*_test.go' ':!test')
-SLOW_TESTS = $$(awk -F'[ (]' '/^func /{name = $$2} /testing\.Short/{print name}' $(SLOW_FILES) | paste -sd '|' -)
-test-go: ##   all Go unit tests, including the slow ones
-	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(if $(ONLY_CI),-run "^($(SLOW_TESTS))$$" $(sort $(dir $(SLOW_FILES:%=./%))),$(PRODUCT)) $(FLAGS)
-	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $$($(GO) list ./test/... | grep -vE '/test/(sim|manual|previous)$$') $(FLAGS)
+# A Go test chooses its tier by calling testing.Short or harness.ReleaseTier. These find such tests, so that a tier does not
+# repeat the one before it: $(call tests_with,FUNCTION,PATHSPEC) is a -run flag, and packages_with lists their packages.
+files_with = $(filter %_test.go,$(shell git grep --untracked -lF $(1) -- $(2)))
+packages_with = $(patsubst %/,./%,$(sort $(dir $(files_with))))
+tests_with = -run "^($(shell awk -F'[^A-Za-z0-9_]' '/^func /{name = $$2} /$(1)/ && name ~ /^Test/{print name}' $(files_with) </dev/null | \
+  paste -sd '|' -))\b"
+OMIT_CI = $(if $(filter release,$(TIER)),$(call tests_with,ReleaseTier,test))
+
+product_tests_with = $(call tests_with,$(1),':!test') $(call packages_with,$(1),':!test')
+# These folders in test have their own suites in CI, which include their unit tests.
+OWN_SUITES := $(E2E) $(addprefix test/,applications apps attack chaos deploy manual previous promises sim)
+test-go: ##   the Go unit tests, including the slow ones
+ifneq ($(TIER),release)
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(if $(ONLY_CI),$(call product_tests_with,testing.Short),$(PRODUCT)) $(FLAGS)
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(filter-out $(addprefix %/,$(OWN_SUITES)),$(shell $(GO) list ./test/...)) $(FLAGS)
+endif
+ifndef ONLY_CI
+	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(call product_tests_with,ReleaseTier) -release $(FLAGS)
+endif
 
 test-source: ##   that the code compiles for macOS, under another module path, and with each mutant
 	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) ./test/source ./test/mutants $(RELEASE_FLAG) $(FLAGS)
 
 test-e2e: build npm-packages ##   the program with kills, full disks and other clients
-	@$(call suites,$(E2E),-e2e=rest $(RELEASE_FLAG) $(SHARED_TIMEOUT))
+	@$(call suites,$(E2E),-e2e=rest $(RELEASE_FLAG) $(OMIT_CI) $(SHARED_TIMEOUT))
 
 test-manual: build npm-packages ##   the commands and names in the manual
 	@$(call suite,test/manual,-e2e=rest $(RELEASE_FLAG) $(SHARED_TIMEOUT))
@@ -160,16 +179,21 @@ RACE := -race -tags pebblegozstd
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
 race = CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(1) $(FLAGS)
+# The detector slows Raft tenfold, and Pebble more. So CI omits the long fault and load scenarios of consensus, and takes from
+# fsm and httpapi only tests with concurrent readers. The release tier races them all.
+LONG_RACES := Slow|Disk|Load|ReplacedLeader|WritesFail|Idle|Large|Damaged|MemberReturns|CannotCommit
+READER_RACES := SSE|Live|Poll|FanOut|Consume|Watch|During|Applied|Stale|CacheNever
 test-race: ##   the quick tests of concurrent packages under the race detector; needs a C compiler
 ifdef ONLY_CI
-	@$(call race,./cluster/consensus ./fsm ./httpapi/live ./client ./test/public)
-	@$(call race,./httpapi -run 'SSE|Live|Poll|FanOut|Consume')
+	@$(call race,./fsm ./httpapi -run '$(READER_RACES)' -skip 'MissesNoChange|TrimDuring')
+	@$(call race,./cluster/consensus -skip '$(LONG_RACES)')
+	@$(call race,./httpapi/live ./client ./test/public)
 else
 	@$(call race,$(CONCURRENT))
 endif
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
-	@$(call shared,test/apps)
+	@$(call shared,test/apps,$(OMIT_CI))
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
 test-sdk: build ##   the npm package and its adapters against three nodes
@@ -181,7 +205,7 @@ test-python-versions: build ##   a few of these tests with the oldest and the ne
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
 test-promises: build npm-packages ##   the names, the stored data and whole applications of all releases
-	@$(call suites,test/promises test/applications,-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT))
+	@$(call suites,test/promises test/applications,-e2e $(RELEASE_FLAG) $(OMIT_CI) $(SHARED_TIMEOUT))
 
 test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
 	@$(call shared,test/previous)
@@ -199,7 +223,7 @@ test-attack: build ##   attacks by clients with few rights, each for a short tim
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
 test-chaos: build ##   faults of disks, networks and machines, each for a short time
-	@$(call shared,test/chaos,$(OWN_MOUNTS))
+	@$(call shared,test/chaos,$(OWN_MOUNTS) $(OMIT_CI))
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)

@@ -23,6 +23,7 @@ var failovers = flag.Int("failovers", 3, "how often TestFailoverTime kills the l
 // acknowledgement. Only a run with -speed checks this time. It accepts a longer one than the
 // documentation promises, because other programs can use the machine.
 func TestFailoverTime(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startLoad(t, c.URLs())

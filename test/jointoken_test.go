@@ -63,6 +63,7 @@ func TestNodeWithoutJoinTokenIsRejected(t *testing.T) {
 // TestReplaceJoinToken replaces the join token under load with the steps in
 // docs/guides/tls.md.
 func TestReplaceJoinToken(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	c, shared := newClusterWithToken(t)
 	next := harness.JoinTokenIn(t, harness.Dir(t))

@@ -16,7 +16,8 @@ ci() {
   lane 0 test-python
   for suite in e2e apps promises previous manual attack chaos; do lane 3 test-$suite; done
   lane 0 test-go test-race
-  lane 19 check-js check-python check-go
+  lane 3 check-js check-python # These use one core, so they must not finish last.
+  lane 19 check-go
 }
 
 release() {
@@ -27,8 +28,8 @@ release() {
   wait
   lane 0 test-python test-python-versions
   for suite in e2e apps promises previous s3 chaos; do lane 3 test-$suite; done
-  lane 0 test-go
-  lane 19 test-sim test-source
+  lane 0 test-go check-js
+  lane 19 test-sim test-source check-go
 }
 
 # Starts targets in the background, one after another. A target leaves the directory `open` only when it has passed.

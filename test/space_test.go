@@ -186,6 +186,7 @@ func checkSpaceReturns(t *testing.T, nodes []*harness.Node, megabytes int, withi
 }
 
 func TestAnEraseCompletesAfterKills(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]
 	storeUsers(t, n.Client(), 8)

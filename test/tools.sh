@@ -39,10 +39,10 @@ fi
 
 ./setup.sh
 ../sdk/js/setup.sh node >/dev/null
-../sdk/js/setup.sh runtimes
 ./golangci-lint.sh install
 deploy/setup.sh "$tier"
 [ "$tier" != ci ] || exit 0
+../sdk/js/setup.sh runtimes
 ../sdk/python/versions.sh install
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 s3/setup.sh || echo "could not install all S3 servers: make test-s3 fails without them" >&2

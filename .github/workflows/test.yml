@@ -50,6 +50,4 @@ jobs:
         with: {python-version: "3.10"}
       - if: matrix.target == 'test-python'
         run: brew install postgresql@17 && echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
-      - if: matrix.target == 'test-sdk'
-        run: sdk/js/setup.sh runtimes
       - run: make ${{ matrix.target }} TIER=ci

@@ -14,6 +14,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
 	"mainstem/internal/tasks"
+	"mainstem/test/harness"
 )
 
 const fastSync = 2 * time.Millisecond
@@ -125,7 +126,10 @@ func TestSlowDisksCauseFewElectionsAndNoFailedWrite(t *testing.T) {
 	for name, tt := range diskScenarios {
 		for seed := range uint64(3) {
 			t.Run(fmt.Sprint(name, "/seed ", seed), func(t *testing.T) {
-				if testing.Short() && (seed > 0 || name != "slow leader") {
+				if seed > 0 || name == "alternating long bursts" {
+					harness.ReleaseTier(t)
+				}
+				if testing.Short() && name != "slow leader" {
 					t.Skip("slow")
 				}
 				synctest.Test(t, func(t *testing.T) {

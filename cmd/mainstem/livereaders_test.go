@@ -9,15 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/test/harness"
 )
 
 // TestIdleLiveReaderNeedsLittleMemory checks that a waiting SSE connection needs no goroutine and no
 // buffers. With net/http it would need about 24 KB and two goroutines. The measured memory includes the
 // client.
 func TestIdleLiveReaderNeedsLittleMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	harness.ReleaseTier(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only on Linux, SSE connections are hijacked from net/http")
 	}

@@ -18,6 +18,7 @@ import (
 	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
+	"mainstem/test/harness"
 	"mainstem/test/sim"
 )
 
@@ -62,9 +63,7 @@ func flip(path string, data []byte, num, of int) error {
 
 // One of three nodes has a damaged file. The damage is found, and the node re-syncs.
 func TestDamageIsFoundAndRepairedByResync(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	harness.ReleaseTier(t)
 	for kind, k := range kinds {
 		for damage, apply := range damages {
 			t.Run(kind+" "+damage, func(t *testing.T) {

@@ -198,9 +198,7 @@ func hasOtherContent(older, path string) bool {
 }
 
 func TestLossOrOlderCopyOfEachFileIsHarmlessOrHasARemedy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+	harness.ReleaseTier(t)
 	for _, nodes := range []int{1, 3} {
 		for end, isKilled := range map[string]bool{"stopped": false, "killed": true} {
 			t.Run(fmt.Sprintf("%d %s", nodes, end), func(t *testing.T) {

@@ -4,8 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# Each project is a directory with a tsconfig.json.
+# Each project is a directory with a tsconfig.json. That of sdk/js omits the tests, which load the types of all frameworks.
 projects=(sdk/js deploy/npm examples/chat examples/database examples/nextjs)
+
+# With the default size of the young generation, these tools spend much of their time in the garbage collector.
+export NODE_OPTIONS="--max-semi-space-size=128 ${NODE_OPTIONS:-}"
 
 sdk/js/setup.sh
 (cd sdk/js && npm run --silent format:check) || { echo "Run: npm --prefix sdk/js run format" >&2; exit 1; }

@@ -19,6 +19,7 @@ const appendCount = 6 * fastpath.TakeOverAfter
 var fastRequests = regexp.MustCompile(`(?m)^mainstem_http_fast_path_requests_total.*`)
 
 func TestAppendsOfRealClientsTakeTheFastPath(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	open, guarded := harness.StartCluster(t, 1).Nodes[0], harness.StartCluster(t, 1, "--auth-jwt-key", keyPath).Nodes[0]

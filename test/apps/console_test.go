@@ -46,6 +46,7 @@ func TestConsoleCreatesAndTailsStreams(t *testing.T) {
 }
 
 func TestConsoleShowsChatsAnswersAndLabels(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	startConsole(t, "chats.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }

@@ -26,6 +26,7 @@ import (
 // because they mostly wait for the fake model.
 
 func TestExamplesRun(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	s := startBehindHAProxy(t, "--stream-aliases=/streams,/chat")
 	for _, p := range []program{
@@ -72,6 +73,7 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	const lease = 5 * time.Second // of the examples
 	s := startBehindHAProxy(t)
@@ -92,6 +94,7 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 }
 
 func TestLostResponsesDuplicateNoTokens(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 3).Followers()[0]
 	writer := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")

@@ -49,6 +49,7 @@ func TestConformanceSingleNode(t *testing.T) {
 }
 
 func TestConformanceFollower(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]

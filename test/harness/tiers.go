@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var releaseTier = flag.Bool("release", false, "with -e2e: also run the tests of the release tier, which CI skips")
+var releaseTier = flag.Bool("release", false, "also run the tests of the release tier, which CI skips")
 
 // WithReleaseTier reports whether this run includes the release tier.
 func WithReleaseTier() bool { return *releaseTier || Soak() }

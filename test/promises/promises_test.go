@@ -15,7 +15,7 @@ import (
 
 // TestPromises checks that today's program keeps the two promises of CONTRIBUTING.md for each commit in
 // releases/commits.txt. Most of its subtests wait for elections and timers, so they run at the same time.
-// CI builds only the last release. The earlier ones need the flag -release.
+// CI builds only the last release. The earlier ones and the two longest scenarios need the flag -release.
 //
 //	data_test.go        what a release has stored opens, and a cluster upgrades under load
 //	back_test.go        a release opens what today's program has stored with a held level
@@ -41,7 +41,7 @@ func TestPromises(t *testing.T) {
 	for _, r := range releases {
 		runBuilt := func(name string, test func(*testing.T)) {
 			t.Run(r.commit+"/"+name, func(t *testing.T) {
-				if r != releases[len(releases)-1] {
+				if r != releases[len(releases)-1] || name == "cluster" || name == "queue" {
 					harness.ReleaseTier(t)
 				}
 				harness.Parallel(t, harness.Waiting)

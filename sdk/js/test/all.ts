@@ -4,8 +4,9 @@ import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 
-/** The packed package, the manual's samples and the framework matrix. CI runs all other files. */
+/** CI runs all other files. */
 const releaseTier = [
+  // The packed package, the manual's samples, and the matrix of frameworks, runtimes and releases
   "package.test.ts",
   "references.test.ts",
   "public/sessions.test.ts",
@@ -14,6 +15,18 @@ const releaseTier = [
   "public/versions.test.ts",
   "public/alone.test.ts",
   "public/frameworks.test.ts",
+  "public/runtimes.test.ts",
+  "mixed-releases.test.ts",
+  // Randomised tests and long scenarios
+  "kept-events.test.ts",
+  "long-answers.test.ts",
+  "public/chat-model.test.ts",
+  "public/shared-chat-model.test.ts",
+  "public/same-prompts.test.ts",
+  "public/prepare-step.test.ts",
+  "public/runs-pages.test.ts",
+  "public/page-transport.test.ts",
+  "public/restore.test.ts",
 ]
 
 function listedIn(folder: string): string[] {

@@ -9,6 +9,7 @@ RELEASE = {
     "public/asgi/test_agents_as_tools.py",
     "public/asgi/test_celery_runs.py",
     "public/asgi/test_continued_answers.py",
+    "public/asgi/test_endings.py",
     "public/asgi/test_frameworks.py",
     "public/asgi/test_graph_state.py",
     "public/asgi/test_graph_threads.py",
@@ -16,7 +17,9 @@ RELEASE = {
     "public/asgi/test_graph_turns.py",
     "public/asgi/test_interrupted_calls.py",
     "public/asgi/test_joined_answers.py",
-    "public/asgi/test_model_start.py::test_async_tools_of_an_agent_finish_after_a_stop",
+    "public/asgi/test_model_start.py",
+    "public/asgi/test_postgres.py",
+    "public/asgi/test_providers.py",
     "public/asgi/test_pydantic_prompts.py",
     "public/asgi/test_same_prompts_langgraph.py",
     "public/asgi/test_same_prompts_openai_agents.py",
@@ -40,6 +43,18 @@ RELEASE = {
     "private/test_package.py::test_installs_outside_the_checkout",
     "private/test_package.py::test_manual_and_extras_name_the_tested_versions",
     "private/test_reference.py",
+    # Deploys that mix releases
+    "private/test_deploy.py",
+    "private/test_mixed_graphs.py",
+    "private/test_mixed_releases.py",
+    # Long fault scenarios and large data
+    "public/test_restore.py",
+    "public/test_sessions.py::test_a_large_item_survives_a_killed_leader",
+    "public/asgi/test_resume.py::test_killed_worker_ends_the_answer",
+    "public/asgi/test_run_faults.py",
+    "private/test_backlog.py",
+    "private/test_kept_events.py",
+    "private/test_long_answers.py",
     # Both packages together
     "public/test_sessions.py::test_each_key_has_its_own_stream_in_both_languages",
     "public/asgi/test_browser_input.py",
@@ -50,17 +65,13 @@ RELEASE = {
 
 # Tests in those files that CI runs anyway.
 CI = {
-    # One for each framework and host
+    # One for each framework, and one real server
     "public/asgi/test_frameworks.py::test_framework",
-    "public/asgi/test_servers.py::test_middleware_changes_nothing_else[uvicorn]",
     "public/asgi/test_shutdown.py::test_server_hands_over[async]",
-    "public/asgi/test_shutdown.py::test_server_hands_over[django-wsgi]",
-    "public/asgi/test_shutdown.py::test_each_end_hands_over[hypercorn-workers]",
-    "public/asgi/test_shutdown.py::test_each_end_hands_over[granian-wsgi]",
-    "public/asgi/test_celery_runs.py::test_end_of_a_worker[prefork main]",
-    "public/asgi/test_pydantic_prompts.py::test_same_prompts_with_all_features",
-    "public/asgi/test_same_prompts_langgraph.py::test_agent",
-    "public/asgi/test_same_prompts_openai_agents.py::test_approvals_beside_other_calls",
+    # One for each kind of fault and ending
+    "public/asgi/test_endings.py::test_failure_has_only_a_text_that_the_model_has_yielded",
+    "public/asgi/test_run_faults.py::test_pause_holds_no_process_and_counts_for_no_limit",
+    "public/asgi/test_run_faults.py::test_longer_outage_leaves_the_run_to_the_next_attempt",
     # Access control and untrusted input
     "public/asgi/test_browser_input.py::test_route_follows_the_cases",
     "public/asgi/test_browser_input.py::test_one_message_is_of_the_server_unless_a_browser_has_posted_it",
