@@ -8,6 +8,8 @@ A graph can count on a new thread for each answer, and add its instructions or d
 what the graph has taken back or replaced, unless the application asks for all.
 
 If the graph has a checkpointer, a replacement such as a summary lasts too, unless it is a system message.
+
+Edits refer to the separate pieces of a continued text. Only the graph's input joins them, after all edits apply.
 """
 
 from collections import Counter
@@ -18,13 +20,19 @@ from typing import Any
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage, messages_from_dict
 
 from .. import ModelRun
-from .._chats.format.endings import request_to_go_on
 from .._chats.format.fields import Json, present
 from .._chats.format.prompts import is_call, result_of
 from .._chats.format.results import name_of
 from ._attempts import is_of_answer
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES, json_of
-from ._langgraph_messages import Models, blocks_or_text, messages_of, plain_form_of, result_message_of
+from ._langgraph_messages import (
+    Models,
+    blocks_or_text,
+    joined_response_of,
+    messages_of,
+    plain_form_of,
+    result_message_of,
+)
 from ._loop import Loop, Step
 
 Key = str | None
@@ -51,6 +59,9 @@ class History:
         # It is None until the graph has begun.
         self._state: list[BaseMessage] | None = None
         self._steered: set[str] = set()
+        self._continuations: set[Key] = set()
+        # Each joined response by its ID, with the two messages that it replaces.
+        self._joins: dict[Key, tuple[BaseMessage, list[BaseMessage]]] = {}
         self._denials = {one.call.id: one for one in run._call.decisions if not one.is_approved}
 
     async def load(self, messages: list[Any]) -> None:
@@ -61,7 +72,20 @@ class History:
         self.before = [*replay.messages]
         replay.add_all(steps[count:])
         self.messages, self._state = replay.messages, None
+        self._continuations = {message.id for message in replay.continuations}
+        # A graph that resumes gets no input, but its checkpoint can have joined responses.
+        self._join(self.before)
+        self._join(self.messages)
         self._steered = {step.message["id"] for step in steps if step.message["role"] == "user"}
+
+    def input(self) -> list[BaseMessage]:
+        """Returns copies of the messages for the graph."""
+        return copies_of(self._join(self.messages))
+
+    def with_joined(self, messages: list[BaseMessage]) -> list[BaseMessage]:
+        """Adds the joined responses that end with one of these messages. A checkpoint can have either form."""
+        ids = {message.id for message in messages}
+        return [*(joined for joined, pieces in self._joins.values() if pieces[-1].id in ids), *messages]
 
     def forget_results(self, call_ids: Iterable[str]) -> None:
         """The graph is about to return other results for these calls of the last response."""
@@ -100,21 +124,40 @@ class History:
         last, self._state = self._state, [*state]
         if last is None:
             # This finds the messages that an earlier attempt has added.
-            self._lasting(state)
+            self._lasting(self._split(state))
         # An equal list is no news. A message that a node has changed in place shows with the next one.
         elif not (len(last) == len(state) and all(a is b for a, b in zip(last, state, strict=True))):
-            await self._edit(state)
+            await self._edit(self._split(state))
 
     async def finish(self) -> None:
         """Keeps what the last steps of an earlier attempt have changed."""
-        if self._state is not None and _common_length(self._state, self.before) < len(self._state):
-            await self._edit(self._state)
+        state = self._split(self._state or [])
+        if _common_length(state, self.before) < len(state):
+            await self._edit(state)
+
+    def _join(self, messages: list[BaseMessage]) -> list[BaseMessage]:
+        joined = messages[:1]
+        for message in messages[1:]:
+            last = joined[-1]
+            are_responses = isinstance(last, AIMessage) and isinstance(message, AIMessage)
+            if are_responses and message.id in self._continuations and not last.tool_calls:
+                joined[-1] = joined_response_of(last, message)
+                self._joins[joined[-1].id] = joined[-1], [last, message]
+            else:
+                joined.append(message)
+        return joined
+
+    # A joined response that the graph has changed stays whole, and so replaces its pieces.
+    def _split(self, state: list[BaseMessage]) -> list[BaseMessage]:
+        is_unchanged = _is_same if self._keeps_hidden else _only_adds
+        split: list[BaseMessage] = []
+        for message in state:
+            joined, pieces = self._joins.get(message.id, (None, []))
+            split += self._split(pieces) if joined and is_unchanged(joined, message) else [message]
+        return split
 
     async def _edit(self, state: list[BaseMessage]) -> None:
         known = self.messages
-        # A checkpoint has the two pieces of a continued text, which the chat has joined. The graph has removed nothing.
-        if request_to_go_on()["id"] in {one.id for one in state} - {one.id for one in known}:
-            return
         count = _common_length(known, state)
         # The chat has the user messages that the answer has taken.
         taken = self._run._call.run.steering.taken - self._steered
@@ -197,6 +240,7 @@ class History:
 class _Replay:
     def __init__(self) -> None:
         self.messages: list[BaseMessage] = []
+        self.continuations: list[BaseMessage] = []
         # An edit waits for the message that was the last one before it: a result, or a user message.
         self._edits: list[Json] = []
         self._answer_id = ""
@@ -206,7 +250,9 @@ class _Replay:
     def add_all(self, steps: list[Step]) -> None:
         for step in steps:
             if step.own is None:
-                for message in messages_of([self._with_own_id(step.message)]):
+                converted = messages_of([self._with_own_id(step.message)])
+                self.continuations += converted[:1] if step.continues else []
+                for message in converted:
                     self.messages.append(message)
                     self._apply_edits()
                 continue
@@ -218,6 +264,7 @@ class _Replay:
                     self._edits.append(item["edit"])
                 else:
                     self.messages.append(self._message_of(item["message"]))
+                    self.continuations += self.messages[-1:] if step.continues else []
                 self._apply_edits()
             for call in step.message["parts"]:
                 if is_call(call) and name_of(call) != INTERRUPT_TOOL and result_of(call) is not None:

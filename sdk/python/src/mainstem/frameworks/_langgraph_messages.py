@@ -44,6 +44,13 @@ def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
     return _signed_response_of(text, reasoning_of(calls, "langgraph"), **fields)
 
 
+def joined_response_of(cut: AIMessage, rest: AIMessage) -> AIMessage:
+    """Returns one message for a response that was cut at the token limit and its continuation."""
+    joined = rest.model_copy(update={"id": f"{rest.id}-joined"})
+    _make_plain(joined, str(cut.text))
+    return joined
+
+
 def _signed_response_of(text: str, reasoning: Any, **fields: Any) -> AIMessage:
     if not reasoning:
         return AIMessage(text, **fields)
@@ -148,7 +155,7 @@ def _model_of(serialized: Json | None, metadata: Json | None, params: Json | Non
 
 
 # A callback cannot replace a message. The graph has a copy, so later turns get the response whole again.
-def _make_plain(message: AIMessage) -> None:
-    plain = _signed_response_of(str(message.text), reasoning_in(message) if message.tool_calls else None)
+def _make_plain(message: AIMessage, prefix: str = "") -> None:
+    plain = _signed_response_of(prefix + str(message.text), reasoning_in(message) if message.tool_calls else None)
     message.content, message.response_metadata = plain.content, plain.response_metadata
     message.additional_kwargs = present({SIGNATURES: message.additional_kwargs.get(SIGNATURES)})

@@ -47,7 +47,7 @@ from ._langgraph_answer import (
     node_of,
     responses_of,
 )
-from ._langgraph_history import History, copies_of
+from ._langgraph_history import History
 from ._langgraph_messages import messages_of, response_of, without_outcome
 from ._langgraph_nodes import Path, nodes_of, tool_nodes_of, with_response
 from ._langgraph_state import STEP_OF_FIELDS
@@ -107,7 +107,8 @@ class Starter:
         """`counters` are values of this run that the thread lacks."""
         run, saver = self._run, self._graph.checkpointer
         is_later = run.continues and run.attempt > 1
-        self._answer.earlier |= {message.id for message in [*messages_of(run.messages), *self._history.messages]}
+        known = self._history.with_joined(self._history.messages)
+        self._answer.earlier |= {message.id for message in [*messages_of(run.messages), *known]}
         if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
             steps = await self._steps()
             start = steps and (await self._continue(steps) if is_later else self._resume(steps))
@@ -130,7 +131,7 @@ class Starter:
             raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
         answer.open = {}
         await self._history.load(self._run.messages)
-        input = {**start.input, "messages": copies_of(self._history.messages)}
+        input = {**start.input, "messages": self._history.input()}
         return Start(self._graph, input, [parts.ToolError(id, INTERRUPTED_TEXT) for id in ids])
 
     # Returns the checkpoints that can have news for the answer, the oldest first. After an approval, none is older than
@@ -182,7 +183,7 @@ class Starter:
         levels = [*_levels_of(await self._graph.aget_state(self._config, subgraphs=True))]
         # In a thread of version 0.3.0, the earlier turns have the IDs of converted messages.
         converted = messages_of([one for one in self._run.messages if not is_of_answer(self._run, one)])
-        before = {one.id for one in [*converted, *self._history.before]}
+        before = {one.id for one in [*converted, *self._history.with_joined(self._history.before)]}
         messages = [one for _, level in levels for one in messages_in(level.values) if one.id not in before]
         count = self._count_known(messages)
         self._repeated = [*self._repeated, *self._unasked_ids([task for _, level in levels for task in level.tasks])]
@@ -276,7 +277,7 @@ class Starter:
         unknown = [id for id, call in self._calls.items() if result_of(call) == POSTPONED_TEXT and id not in ids]
         if calls or unknown or self._pending:
             await self._history.load([_settled(message, unknown) for message in without(run.messages, calls)])
-        history = copies_of(self._history.messages)
+        history = self._history.input()
         first_values: list[Value] = [*self._answer.begin(self._pending)]
         first_values += [parts.ToolError(id, INTERRUPTED_TEXT) for id in unknown]
         self._answer.open = {id: call for id, call in self._answer.open.items() if id not in unknown}

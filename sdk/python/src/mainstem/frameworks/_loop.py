@@ -27,10 +27,10 @@ from contextlib import aclosing
 from typing import Any, TypeVar
 
 from .. import ModelRun
-from .._chats.run.memory import CanTake, HasSecret, Messages, Step
+from .._chats.run.memory import CanTake, HasSecret, Messages, Step, join_steps
 from ._versions import warn_if_untested
 
-__all__ = ["Loop", "Step"]
+__all__ = ["Loop", "Step", "join_steps"]
 
 T = TypeVar("T")
 
@@ -78,6 +78,7 @@ class Loop:
         A step has own messages only while its texts and calls are unchanged. Its results are separate, because they
         can come from a browser, a denial or an interruption. A call of the last step can be open, as in `run.messages`.
         To repeat interrupted calls, find them in the `message` of the last steps, where they have their error.
+        The pieces of a continued text are separate steps; see `join_steps`.
 
         An application can change its model or its version of the framework at any time. So `can_take` gets each step
         with own messages. Unless it returns True, the step loses them, also after an error.

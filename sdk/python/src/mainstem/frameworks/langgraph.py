@@ -199,7 +199,8 @@ class _Attempt:
         run = self._run
         if Thread.fits(self._graph, run):
             remove_superseded(run)
-            thread = Thread(self._graph, run, self._id, copies_of(self._history.before), is_limited=not self._kept.keys)
+            before = copies_of(self._history.with_joined(self._history.before))
+            thread = Thread(self._graph, run, self._id, before, is_limited=not self._kept.keys)
             if await thread.open(exists=bool(run._call.decisions) or (run.continues and run.attempt > 1)):
                 self._thread, self._graph = thread, self._graph.copy({"checkpointer": thread})
         if self._has_saver and run.continues:

@@ -31,9 +31,9 @@ from .._chats.format.fields import Json
 from .._chats.format.prompts import prompt_of
 from ..errors import InvalidRequestError
 from ._attempts import is_of_answer, repeated_ids, stored
-from ._loop import Loop, Step
+from ._loop import Loop, join_steps
 from ._openai_agents.answer import Answer, Parts
-from ._openai_agents.history import FRAMEWORK, History, Response, agent_of, has_secret
+from ._openai_agents.history import FRAMEWORK, History, Response, Step, agent_of, has_secret, is_as_shown
 from .openai import result_item_of
 
 __all__ = ["messages_of", "stream"]
@@ -92,7 +92,7 @@ class _Attempt:
         self._has_ended = self._has_old_results = False
 
     async def parts(self, repeated: list[str]) -> Parts:
-        steps = await self._loop.history()
+        steps = join_steps(await self._loop.history(), is_as_shown)
         of_answer = {i for i, step in enumerate(steps) if is_of_answer(self._run, step.message)}
         history = self._history = History(steps, of_answer, repeated)
         phases = [self._run_calls(repeated), self._check_stop()] if history.answer else []
@@ -105,7 +105,7 @@ class _Attempt:
     # Completes the last step.
     async def _run_calls(self, repeated: list[str]) -> Parts:
         run, last = self._run, self._history.answer[-1]
-        if run.attempt > 1 and last.end.get("refused") == "output":
+        if run.attempt > 1 and "refused" in last.end:
             raise InvalidRequestError("A guardrail has refused the output of the agent. Ask again.")
         self._has_ended = run.attempt > 1 and "is_last" in last.end and self._loop.is_first
         await self._check_input()

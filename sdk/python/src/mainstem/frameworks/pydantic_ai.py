@@ -27,9 +27,9 @@ from .._messages import encode
 from ..errors import InvalidRequestError
 from ._attempts import is_of_answer, reopen, repeated_ids
 from ._content import with_readable_files
-from ._loop import Loop
+from ._loop import Loop, join_steps
 from ._pydantic_ai.edits import without_edits
-from ._pydantic_ai.history import can_load, has_secret, history_of
+from ._pydantic_ai.history import can_load, has_secret, history_of, is_as_shown
 from ._pydantic_ai.steps import Steps
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
@@ -178,6 +178,7 @@ async def _continue(
     stored_steps = await loop.history(can_take=can_load)
     # A history processor can count on the whole chat in each turn, without its own earlier changes.
     stored_steps = [step if is_of_answer(run, step.message) else without_edits(step) for step in stored_steps]
+    stored_steps = join_steps(stored_steps, is_as_shown)
     decisions = options.get("deferred_tool_results") or adapter_of(await reopen(run, repeated)).deferred_tool_results
     decided = [*decisions.approvals, *decisions.calls] if decisions else []
 

@@ -15,12 +15,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from .endings import ending_of
 from .fields import Json, type_of
 from .formats import chunks_of_events
 from .kept_events import KeptEvents
 from .messages import build
 from .records import Format, control_of
-from .seams import seam_of
+from .seams import cut_text_of, is_cut_piece
 
 _RESULT_TYPES = ("tool-output-available", "tool-output-error", "tool-output-denied", "TOOL_CALL_RESULT")
 _CALL_TYPES = ("tool-input-start", "tool-input-delta", "tool-input-available", "tool-input-error")
@@ -37,8 +38,8 @@ class Section:
     notes: list[Json] = field(default_factory=list)
     """The note of the response, and those without parts that follow it. Other parts have none."""
     results: dict[str, Json] = field(default_factory=dict)
-    unjoined: list[Json] = field(default_factory=list)
-    """For a step with a joined text, the notes of its separate responses."""
+    continues: bool = False
+    """The previous section ends with a text that was cut at the token limit."""
 
 
 class Notes:
@@ -105,6 +106,13 @@ def notes_of(steps: list[Json]) -> list[Json]:
     return [note for step in steps if step["type"] == "end" for note in step.get("own", ())]
 
 
+def notes_and_cuts_of(steps: list[Json]) -> list[Json]:
+    """Adds a note with the `cut` text of each run that reached the token limit. Such notes are never stored."""
+    ends = [i + 1 for i, step in enumerate(steps) if ending_of([step]).get("finishReason") == "length"]
+    messages = (build("", steps[:end])[0] for end in ends)
+    return [*notes_of(steps), *({"cut": cut_text_of(message)} for message in messages if message)]
+
+
 def digests_of(message: Json | None) -> list[str]:
     return [digest for part in (message["parts"] if message else ()) if (digest := _digest_of(part))]
 
@@ -114,13 +122,8 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
 
     The answer had `old_count` texts and calls before the run.
     """
-    contents = [part for piece in pieces for part in piece["parts"] if _digest_of(part)]
     digests = [digest for piece in pieces for digest in digests_of(piece)]
-    # The notes would divide a joined step into its two responses again. The step belongs to the later run.
-    for i in (i for i, part in enumerate(contents[:-1]) if seam_of(part) == "joined"):
-        digests[i : i + 2] = "", ""
-        old_count = i if old_count == i + 1 else old_count
-    first, responses, unplaced = _place(digests, [note for note in notes if "parts" in note])
+    first, responses = _place(digests, [note for note in notes if "parts" in note])
     results: dict[str, deque[Json]] = defaultdict(deque)
     for note in notes:
         if "result" in note:
@@ -129,49 +132,34 @@ def sections_of(pieces: list[Json], notes: list[Json], old_count: int) -> list[l
     for piece in pieces:
         sections: list[Section] = []
         # Reasoning and the start of a step belong to the next text or call.
-        waiting, end = [], count
+        waiting, end, continues = [], count, False
         for part in piece["parts"]:
             waiting.append(part)
             if not _digest_of(part):
                 continue
             own = responses.get(count, [])
-            if own or not sections or (count >= end and (sections[-1].notes or count == old_count)):
-                sections.append(Section({**piece, "parts": []}, count >= old_count, own))
-                sections[-1].unjoined = [] if own else unplaced.get(count, [])
+            if own or continues or not sections or (count >= end and (sections[-1].notes or count == old_count)):
+                sections.append(Section({**piece, "parts": []}, count >= old_count, own, continues=continues))
                 end = count + len(own[0]["parts"]) if own else count
             sections[-1].message["parts"] += waiting
             if sections[-1].notes and _has_result(part) and (same := results[_result_digest(part)]):
                 sections[-1].results[part["toolCallId"]] = same.popleft()
-            waiting, count = [], count + 1
+            waiting, count, continues = [], count + 1, is_cut_piece(part)
         if not sections:
             sections.append(Section({**piece, "parts": []}, count >= old_count))
         sections[-1].message["parts"] += waiting
-        for section in sections:
-            if section.unjoined and not _covers_joined_text(section.unjoined, section.message):
-                section.unjoined = []
         divided.append(sections)
     if first and divided:
         divided[0].insert(0, Section({**pieces[0], "parts": []}, not old_count, first))
     return divided
 
 
-def changes_history(message: object) -> bool:
-    """Reports whether an own message is an edit of LangGraph or a refusal of the OpenAI Agents SDK."""
-    return isinstance(message, dict) and ("edit" in message or "refused" in message)
-
-
-def _covers_joined_text(notes: list[Json], message: Json) -> bool:
-    return any(map(seam_of, message["parts"])) and sum(len(note["parts"]) for note in notes) >= len(digests_of(message))
-
-
-# Returns the notes without parts that precede all others, the matching ones by the position of their first part, and
-# the rest by the position that follows the previous match.
-def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int, list[Json]], dict[int, list[Json]]]:
+# Returns the notes without parts that precede all others, and the others by the position of their first part.
+def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int, list[Json]]]:
     places: dict[str, deque[int]] = defaultdict(deque)
     for place, digest in enumerate(digests):
         places[digest].append(place)
     first: list[Json] = []
-    unplaced: dict[int, list[Json]] = defaultdict(list)
     last, placed, end = first, {}, 0
     for note in notes:
         if not (parts := note["parts"]):
@@ -182,10 +170,7 @@ def _place(digests: list[str], notes: list[Json]) -> tuple[list[Json], dict[int,
             starts.popleft()
         if (start := next((one for one in starts if digests[one : one + len(parts)] == parts), None)) is not None:
             placed[start], end = last, start + len(parts)
-        else:
-            last = unplaced[end]
-            last.append(note)
-    return first, placed, unplaced
+    return first, placed
 
 
 def _digest_of(part: Json) -> str | None:

@@ -4,6 +4,8 @@ A page then renders one Markdown document, and a model gets one message. The log
 `seam` in the text's metadata lets a tab or a later attempt join them from the message alone.
 """
 
+from itertools import pairwise
+
 from .fields import Json
 
 
@@ -30,6 +32,34 @@ def join_seams(message: Json) -> Json:
         parts[last:] = [one for one in parts[last + 1 :] if one["type"] != "step-start"]
         parts += [_join_texts(cut, part)] if part["type"] == "text" else [_with_seam(cut, "joined"), part]
     return {**message, "parts": parts}
+
+
+def cut_text_of(message: Json) -> str:
+    """Returns the text with which a message ends, or an empty string."""
+    last = _last_text(message["parts"])
+    return "" if last is None else str(message["parts"][last]["text"])
+
+
+def split_seams(message: Json, cuts: list[str]) -> Json:
+    """Splits each joined text into its pieces. `cuts` has the `cut_text_of` each run that reached the token limit."""
+    parts: list[Json] = []
+    for part in message["parts"]:
+        text = part["text"] if part["type"] == "text" and seam_of(part) and _is_content(part) else ""
+        ends = sorted({len(cut) for cut in cuts if cut and text.startswith(cut)})
+        for start, end in pairwise([0, *ends]):
+            # The provider's metadata belongs to the last piece.
+            fields = part if end == len(text) else {"type": "text", "state": "done"}
+            parts.append(_with_marks({**fields, "text": text[start:end]}, {"seam": "joined", "split": True}))
+        if not ends:
+            parts.append(part)
+        elif rest := text[ends[-1] :]:
+            parts.append({**part, "text": rest})
+    return {**message, "parts": parts}
+
+
+def is_cut_piece(part: Json) -> bool:
+    """Reports whether a part from `split_seams` ends at the token limit."""
+    return "split" in _marks_of(part)
 
 
 def without_superseded(message: Json) -> Json:

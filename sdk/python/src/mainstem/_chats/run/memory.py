@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import Any
 
@@ -11,9 +11,10 @@ from ..._tasks import both
 from ...errors import MainstemError
 from ...errors import PermissionError as DeniedError
 from ..format.fields import Json, type_of
-from ..format.own_messages import Digests, Section, changes_history, digests_of, notes_of, record_of, sections_of
+from ..format.own_messages import Digests, Section, digests_of, notes_and_cuts_of, record_of, sections_of
 from ..format.records import Format
 from ..format.results import OPEN_STATES, tools_of
+from ..format.seams import join_seams, split_seams, with_open_seam
 from ..log.tree import last_nodes
 from ..store.files import file_of
 from ..store.hidden_notes import add_hidden, add_hidden_file, read_hidden
@@ -40,6 +41,8 @@ class Step:
     """With `own`, what the framework has kept for each result. Convert the other results from `message`."""
     is_of_run: bool = False
     """An earlier attempt of this run has made the step, so it counts towards the limits of the loop."""
+    continues: bool = False
+    """The previous step was cut at the token limit. A model should get both as one message."""
 
 
 CanTake = Callable[[Step], bool]
@@ -101,12 +104,13 @@ class Memory:
         for answer_id, group in groupby(answers, lambda piece: _answer_of(piece, notes)):
             pieces, is_current = [*group], answer_id == turn.message_id
             own = [note for note in notes.get(answer_id, ()) if note.get("framework") == self._framework]
-            old = [turn.continued] if is_current else pieces
-            found = sections_of(pieces, own, sum(len(digests_of(one)) for one in old))
+            # Each response has its own note, which says what the framework has kept of it.
+            cuts = [note["cut"] for note in notes.get(answer_id, ()) if "cut" in note]
+            split = [split_seams(piece, cuts) for piece in pieces]
+            old = [turn.continued and split_seams(turn.continued, cuts)] if is_current else split
+            found = sections_of(split, own, sum(len(digests_of(one)) for one in old))
             for section in (section for one in found for section in one):
                 section.is_new &= is_current
-                if section.unjoined and not is_current:
-                    section.notes = section.unjoined
             divided.update(zip(map(id, pieces), found, strict=True))
         for message in messages:
             sections += divided.get(id(message)) or [Section(message, False)]
@@ -179,7 +183,7 @@ class Memory:
         except MainstemError as error:
             logger.warning("The model of %s gets the earlier turns as the browser has them. %s", turn.chat.name, error)
             return {}
-        return {node.id: notes_of(node.steps) for node in reversed(nodes)}
+        return {node.id: notes_and_cuts_of(node.steps) for node in reversed(nodes)}
 
     async def _steps_of(self, sections: list[Section], can_take: CanTake | None) -> list[Step]:
         notes = [note for section in reversed(sections) for note in _notes_in(section)]
@@ -195,16 +199,15 @@ class Memory:
 
         steps = []
         for section in sections:
+            plain = Step(section.message, is_of_run=section.is_new, continues=section.continues)
             own = [*map(messages_of, section.notes)]
             if own and None not in own:
                 results = {id: one for id, note in section.results.items() if (one := messages_of(note)) is not None}
-                step = Step(section.message, [one for some in own for one in some], results, section.is_new)
-                # A joined step is converted to one message, unless that would bring back what a guardrail has removed.
-                needs_own = not section.unjoined or any(map(changes_history, step.own or ()))
-                if needs_own and self._passes(step, can_take):
+                step = replace(plain, own=[one for some in own for one in some], results=results)
+                if self._passes(step, can_take):
                     steps.append(step)
                     continue
-            steps += [Step(section.message, is_of_run=section.is_new)] if section.message["parts"] else []
+            steps += [plain] if section.message["parts"] else []
         return steps
 
     # The first notes are the newest ones. They have precedence, as for the files of messages.
@@ -240,6 +243,21 @@ class Memory:
         except Exception as error:
             logger.warning("The model of %s gets a step as the browser has it. %s", self._turn.chat.name, error)
             return False
+
+
+def join_steps(steps: list[Step], is_as_shown: Callable[[Step], bool]) -> list[Step]:
+    """Joins each cut step with its continuation, in the browser's form.
+
+    That form can have text that a guardrail has removed. So a step with own messages must pass `is_as_shown`.
+    """
+    joined: list[Step] = []
+    for step in steps:
+        if step.continues and all(one.own is None or is_as_shown(one) for one in (joined[-1], step)):
+            parts = [*with_open_seam(joined[-1].message)["parts"], *step.message["parts"]]
+            joined[-1] = Step(join_seams({**step.message, "parts": parts}), is_of_run=step.is_of_run)
+        else:
+            joined.append(step)
+    return joined
 
 
 def _notes_in(section: Section) -> list[Json]:

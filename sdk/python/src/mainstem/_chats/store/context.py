@@ -14,7 +14,7 @@ from ..format.endings import ends_at_limit
 from ..format.fields import Json, present
 from ..format.messages import build, settle_earlier_tools
 from ..format.options import Options
-from ..format.own_messages import notes_of
+from ..format.own_messages import notes_and_cuts_of
 from ..log.log import Log
 from ..log.tree import Node, deleted_ids, nodes_from
 from .chat import Chat
@@ -56,7 +56,7 @@ class Context:
         if messages and messages[-1]["role"] == "assistant" and not messages[-1]["parts"]:
             messages.pop()
         context = Context(messages)
-        context.own = {node.id: notes_of(node.steps) for node in kept}
+        context.own = {node.id: notes_and_cuts_of(node.steps) for node in kept}
         context.ends_at_limit = bool(kept) and ends_at_limit(kept[0].steps)
         if is_cut or len(kept) < len(nodes):
             context.has_older, context._leaf = True, kept[-1].parent
@@ -95,7 +95,7 @@ class Context:
             nodes, is_cut = await _last_turns(self._nodes(log, leaf), limit, chat.options.max_context_bytes)
             # A concurrent call can have loaded them.
             if self._window is window:
-                self.own = self.own and {**{node.id: notes_of(node.steps) for node in nodes}, **self.own}
+                self.own = self.own and {**{node.id: notes_and_cuts_of(node.steps) for node in nodes}, **self.own}
                 self._window, self.has_older = [*_messages_of(nodes), *window], is_cut
                 self._leaf, self._before = nodes[-1].parent if nodes else None, None
 

@@ -327,8 +327,6 @@ class Answer(RunHooks[Any]):
             is_plain = note and all(item.get("type", "message") in ("message", CALL) for item in response.output)
             end = {"kept": [*response.calls, *items] if is_plain else [], "refused": "output"}
             self._settled = set()
-        elif isinstance(error, OutputGuardrailTripwireTriggered) and end:
-            end["refused"] = "text"
         self._loop.hold()
         async for part in self._results(items):
             yield part

@@ -9,7 +9,7 @@ The own messages of a step are entries with these fields:
     kept     The items of the last response with its results, if the SDK has changed them.
     input    What a handoff has left of all items so far. It applies only within its answer. An item has
              `same` in place of a content that an earlier item has.
-    refused  A guardrail has refused the "input", the "output" of a tool, or a final "text".
+    refused  A guardrail has refused the "input" or the "output".
 
 Later turns lack reasoning without `encrypted_content` after 29 days, because OpenAI would refuse the reference. With
 `store=False`, they lack it at once.
@@ -78,6 +78,16 @@ def has_secret(entry: Json) -> bool:
         return True
     is_hosted = any(item.get("type") not in ("message", "reasoning", CALL) for item in entry.get("output", ()))
     return is_hosted or "input" in entry or ("kept" in entry and "refused" not in entry)
+
+
+def is_as_shown(step: Step) -> bool:
+    """Reports whether the SDK has kept the text that the browser shows, and nothing else that affects the loop."""
+    entries = step.own or []
+    # A later attempt must see that its loop has ended.
+    plain = {"output", "origin", "until", "goes_on", *(() if step.is_of_run else ["is_last"])}
+    messages = [item for entry in entries for item in entry.get("output", ()) if item.get("type") == "message"]
+    text = "".join(block.get("text", "") for message in messages for block in message["content"])
+    return text == text_of(step.message["parts"]) and all(entry.keys() <= plain for entry in entries)
 
 
 class History:

@@ -19,6 +19,7 @@ from pydantic_ai import ModelMessage, ModelRequest, ModelResponse, ToolCallPart,
 from ..._chats.format.fields import Json
 from ..._chats.format.results import OPEN_STATES, tools_of
 from ..._chats.run.taken import INTERRUPTED_TEXT
+from .._content import text_of
 from .._loop import Step
 from .edits import edited
 from .stored import load, load_parts
@@ -47,6 +48,14 @@ def can_load(step: Step) -> bool:
                 load({**message, "parts": [part for part in message["parts"] if isinstance(part, dict)]})
     _results_of(step)
     return True
+
+
+def is_as_shown(step: Step) -> bool:
+    """Reports whether Pydantic AI has kept the text that the browser shows, and has not edited the history."""
+    own = step.own or []
+    parts = [part for stored in own if stored["kind"] == "response" for part in stored["parts"]]
+    text = "".join(part["content"] for part in parts if part["part_kind"] == "text")
+    return text == text_of(step.message["parts"]) and all(stored["kind"] != "edit" for stored in own)
 
 
 def has_secret(stored: Json) -> bool:
