@@ -1,4 +1,4 @@
-"""Checks that a failed or cancelled query spares the other answers that share its thread and connection.
+"""Checks that a failed query, a cancelled one and `close_all` spare the other answers that share a connection.
 
 The arguments are the directory of a PostgreSQL server, and a prefix for the chats.
 """
@@ -15,7 +15,7 @@ import django
 import pytest
 from asgiref.sync import sync_to_async
 from django.conf import settings
-from django.db import DatabaseError, connection
+from django.db import DatabaseError, connection, connections, models
 
 from mainstem import Chats, Mainstem, ModelRun, parts
 
@@ -27,6 +27,11 @@ DATABASE = {"HOST": DIRECTORY, "PORT": 5432, "NAME": "postgres", "USER": "postgr
 settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **DATABASE}})
 django.setup()
 blocked, released = threading.Event(), threading.Event()
+
+
+class Row(models.Model):
+    class Meta:
+        app_label, db_table = "rows", "rows"
 
 
 @sync_to_async
@@ -69,12 +74,47 @@ async def answer(chats: Chats, work: Callable[[], Awaitable[object]]) -> None:
     assert parts.text_of((await chats.history(name)).messages[-1]) == "done", work.__name__
 
 
+async def closes_connection() -> None:
+    before = await query("SELECT pg_backend_pid()")
+    await sync_to_async(connections.close_all)()
+    assert await query("SELECT pg_backend_pid()") != before
+
+
+async def check_close_beside_cursors(chats: Chats) -> None:
+    reading, closed = asyncio.Semaphore(0), asyncio.Event()
+
+    async def reads_rows() -> None:
+        ids = []
+        async for row in Row.objects.order_by("id").aiterator(chunk_size=1):
+            ids.append(row.id)
+            reading.release()
+            await closed.wait()
+        await sync_to_async(connections.close_all)()
+        assert ids == [1, 2, 3]
+
+    async def closes_after_query() -> None:
+        await Row.objects.acount()
+        await sync_to_async(connections.close_all)()
+
+    await answer(chats, lambda: query("CREATE TABLE rows AS SELECT generate_series(1, 3) AS id"))
+    # Each shared thread gets an open cursor.
+    readers = []
+    for _ in range(4):
+        readers.append(asyncio.create_task(answer(chats, reads_rows)))
+        await reading.acquire()
+    await answer(chats, closes_after_query)
+    closed.set()
+    await asyncio.gather(*readers)
+
+
 async def main() -> None:
     async with Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90) as client:
         chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
         try:
             await answer(chats, keeps_cursor_after_error)
             await answer(chats, reconnects_after_failover)
+            await check_close_beside_cursors(chats)
+            await answer(chats, closes_connection)
             await answer(chats, cancels_slow_call)
             await answer(chats, lambda: asyncio.sleep(0))
             await answer(chats, lambda: query("SELECT 1"))

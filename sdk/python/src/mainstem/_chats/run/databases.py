@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, TypeVar
 
@@ -25,6 +25,7 @@ _READ_ONLY_CODES = ("25006", 1290, 1792, 1836)
 
 has_own_thread = ContextVar("mainstem_has_own_thread", default=False)
 """True for the models of an ASGI server, where applications rely on a thread and a connection for each request."""
+_user = ContextVar[object]("mainstem_database_user", default=None)
 
 
 class _SharedThread(ThreadPoolExecutor):
@@ -32,7 +33,8 @@ class _SharedThread(ThreadPoolExecutor):
 
     def __init__(self) -> None:
         super().__init__(1, "mainstem-django")
-        self.users: set[object] = set()
+        self.users: dict[object, set[str]] = {}
+        """For each answer, the aliases of the connections that it has used and not closed."""
         self.calls: set[Future[Any]] = set()
         self._thread: threading.Thread | None = None
         self._read_only: set[str] = set()
@@ -49,7 +51,7 @@ class _SharedThread(ThreadPoolExecutor):
         return call
 
     async def leave(self, user: object) -> None:
-        self.users.remove(user)
+        del self.users[user]
         if (self.calls or self._thread) and not self.users:
             closed = super().submit(self._close_if_unused)
             # A cancelled query keeps running, and no answer should wait for it.
@@ -66,7 +68,15 @@ class _SharedThread(ThreadPoolExecutor):
         for connection in import_module("django.db").connections.all(initialized_only=True):
             can_close = connection.connection is not None and not connection.in_atomic_block
             if can_close and (connection.alias in self._read_only or not connection.is_usable()):
-                connection.close()
+                type(connection).close(connection)
+
+    # Replaces `connection.close`, so that one answer cannot close the cursors of another.
+    def _release(self, connection: Any) -> None:
+        self.users.get(_user.get(), set()).discard(connection.alias)
+        is_needed = any(connection.alias in aliases for aliases in self.users.copy().values())
+        # Closing is also how Django aborts a transaction and drops a broken connection.
+        if not (is_needed and connection.connection is not None and connection.autocommit and connection.is_usable()):
+            type(connection).close(connection)
 
     def _watch(self, connection: Any, **_: object) -> None:
         if threading.current_thread() is self._thread:
@@ -74,12 +84,14 @@ class _SharedThread(ThreadPoolExecutor):
             if self._execute not in connection.execute_wrappers:
                 # Django removes the wrappers of the application from the end.
                 connection.execute_wrappers.insert(0, self._execute)
+                connection.close = partial(self._release, connection)
 
-    # After a failover, a connection can be usable and still refuse each write.
     def _execute(self, execute: Callable[..., T], sql: str, params: Any, many: bool, context: dict[str, Any]) -> T:
+        self.users.get(_user.get(), set()).add(context["connection"].alias)
         try:
             return execute(sql, params, many, context)
         except Exception as error:
+            # After a failover, a connection can be usable and still refuse each write.
             state = getattr(getattr(error.__cause__, "diag", None), "sqlstate", None)
             if any(code in _READ_ONLY_CODES for code in (state, *error.args[:1])):
                 self._read_only.add(context["connection"].alias)
@@ -129,13 +141,15 @@ async def _own_thread() -> AsyncIterator[None]:
 @asynccontextmanager
 async def _shared_thread() -> AsyncIterator[None]:
     thread = min(_threads_of(os.getpid()), key=lambda one: (bool(one.calls), len(one.users)))
-    thread.users.add(user := object())
+    user = object()
+    thread.users[user] = set()
     current = import_module("asgiref.sync").SyncToAsync.thread_sensitive_context
-    token = current.set(thread.context)
+    token, user_token = current.set(thread.context), _user.set(user)
     try:
         yield
     finally:
         current.reset(token)
+        _user.reset(user_token)
         await thread.leave(user)
 
 
