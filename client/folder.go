@@ -217,7 +217,7 @@ func (c *Client) deleteListing(ctx context.Context, query url.Values, into any) 
 	case status == http.StatusMethodNotAllowed:
 		return errOlderServer
 	case status == http.StatusBadRequest && (query.Has("block") || query.Has("unblock")):
-		if target, urlErr := c.urlOf("any"); urlErr == nil && c.lacks(ctx, target, "blocks") {
+		if target, urlErr := c.urlOf("any"); urlErr == nil && c.isKnownToLack(ctx, target, "blocks") {
 			return fmt.Errorf("%w: %w", errNoBlocks, err)
 		}
 	}

@@ -71,7 +71,7 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 	info, err := c.patch(ctx, name, http.Header{"Stream-Labels": {string(change)}})
 	target, _ := c.urlOf(name) // An invalid name has no response.
 	// An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-	if s := responseIn(err).Status; (s == http.StatusBadRequest || s == http.StatusForbidden) && c.lacks(ctx, target, "labels") {
+	if s := responseIn(err).Status; (s == http.StatusBadRequest || s == http.StatusForbidden) && c.isKnownToLack(ctx, target, "labels") {
 		err = errNoLabels
 	}
 	return info, err
@@ -79,20 +79,37 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 
 // reportIgnoredLabels follows each successful request.
 func (c *Client) reportIgnoredLabels(ctx context.Context, r request) {
-	if c.labelsIgnored != nil && r.header.Get("Stream-Labels") != "" && !c.sentLabels.Swap(true) && c.lacks(ctx, r.url, "labels") {
+	if c.labelsIgnored != nil && r.header.Get("Stream-Labels") != "" && !c.sentLabels.Swap(true) && c.isKnownToLack(ctx, r.url, "labels") {
 		c.labelsIgnored(errNoLabels)
 	}
 }
 
-// lacks reports whether the server names its extensions, and one of them is missing.
+// lacks is probeExtension for a caller that waits for an extension: during an outage, the extension counts as missing. After
+// any other error it returns false, and the caller's next request reports that error.
 func (c *Client) lacks(ctx context.Context, target, extension string) bool {
+	isMissing, err := c.probeExtension(ctx, target, extension)
+	return isMissing || isOutage(err) && ctx.Err() == nil
+}
+
+// isKnownToLack is probeExtension for a caller that only explains an error or warns.
+func (c *Client) isKnownToLack(ctx context.Context, target, extension string) bool {
+	isMissing, _ := c.probeExtension(ctx, target, extension)
+	return isMissing
+}
+
+// probeExtension reports whether the server names its extensions, and one of them is missing. A proxy that refuses OPTIONS or
+// strips the header hides the extensions, which is no error.
+func (c *Client) probeExtension(ctx context.Context, target, extension string) (isMissing bool, err error) {
 	res, err := c.do(ctx, request{method: http.MethodOptions, url: target, idempotent: true})
+	if status := responseIn(err).Status; status == http.StatusNotImplemented || status != 0 && !isOutage(err) {
+		return false, nil
+	}
 	if err != nil {
-		return false
+		return false, err
 	}
 	defer res.Body.Close()
 	extensions := res.Header.Get("Stream-Extensions")
-	return extensions != "" && !slices.Contains(strings.Split(extensions, ", "), extension)
+	return extensions != "" && !slices.Contains(strings.Split(extensions, ", "), extension), nil
 }
 
 // ListLabeled is like List, but returns only the streams that match all filters. A filter is KEY=VALUE without escapes,

@@ -11,7 +11,7 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
-import { sleep, within } from "./streams.ts"
+import { noop, sleep, within } from "./streams.ts"
 import { times, writeTimes } from "./times.ts"
 import { type Wake, type WebhookRequest, WebhookVerifier } from "./webhooks.ts"
 import { type CreateOptions, leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
@@ -187,7 +187,7 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(async (error: unknown) => {
       // An older node takes the request for a trim, and names a header or a scope that the caller does not need.
       const isRefused = error instanceof InvalidRequestError || error instanceof PermissionError
-      if (!isRefused || !(await lacks(this.connection, "labels", name))) throw error
+      if (!isRefused || !(await lacks(this.connection, "labels", name).catch(noop))) throw error
       throw new InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.", { cause: error })
     })
   }
@@ -335,7 +335,8 @@ export class Mainstem extends Reader {
   /** Explains why an older node refuses the parameter of a request. */
   #needingBlocks<T>(request: Promise<T>): Promise<T> {
     return request.catch(async (error: unknown) => {
-      if (!(error instanceof InvalidRequestError) || !(await lacks(this.connection, "blocks", "any"))) throw error
+      if (!(error instanceof InvalidRequestError)) throw error
+      if (!(await lacks(this.connection, "blocks", "any").catch(noop))) throw error
       throw new InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.", { cause: error })
     })
   }

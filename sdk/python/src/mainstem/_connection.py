@@ -436,10 +436,16 @@ class Connection:
 
 
 async def lacks(extension: str, connection: Connection, path: str) -> bool:
-    """Reports whether the cluster names its extensions, and this one is missing."""
+    """Reports whether the cluster names its extensions, and this one is missing.
+
+    It raises an error during an outage. A proxy that refuses OPTIONS or strips the header hides the extensions, so
+    the result is False.
+    """
     try:
         extensions = (await connection.request(Request("OPTIONS", path))).headers.get("Stream-Extensions")
-    except MainstemError:
+    except MainstemError as error:
+        if not error.status or is_temporary(error.status):
+            raise
         return False
     return extensions is not None and extension not in extensions.split(", ")
 

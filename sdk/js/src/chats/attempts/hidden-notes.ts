@@ -81,7 +81,11 @@ export class HiddenNotes {
     const { mainstem } = this.#chat
     if (checked.has(mainstem)) return
     checked.add(mainstem)
-    if (await lacks(mainstem["connection"], "backend-streams", this.#name)) this.#warn("Upgrade the nodes.")
+    try {
+      if (await lacks(mainstem["connection"], "backend-streams", this.#name)) this.#warn("Upgrade the nodes.")
+    } catch {
+      checked.delete(mainstem) // The note is stored, and the next one probes again.
+    }
   }
 
   #warn(remedy: string): void {

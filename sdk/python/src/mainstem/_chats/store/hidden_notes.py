@@ -10,7 +10,7 @@ from contextlib import aclosing, suppress
 from ..._connection import JSON, NO_RULES, Request, lacks
 from ..._messages import array_of, encode
 from ..._reader import batches
-from ...errors import NotFoundError
+from ...errors import MainstemError, NotFoundError
 from ..format.fields import Json
 from .chat import Chat
 from .files import BACKEND_PREFIX, NOTES_FILE
@@ -34,8 +34,9 @@ async def add_hidden_file(chat: Chat, data: bytes, *, is_spare: bool) -> Json:
     """Stores the JSON of large messages, and returns the fields for their note."""
     connection, id = chat.mainstem._connection, secrets.token_hex(32)
     await chat.files.put(BACKEND_PREFIX + id, data, "application/json", is_spare=is_spare)
-    if await lacks("backend-streams", connection, connection.path_of(chat.log_name)):
-        warn_of_old_nodes()
+    with suppress(MainstemError):  # The file is stored, and the next one probes again.
+        if await lacks("backend-streams", connection, connection.path_of(chat.log_name)):
+            warn_of_old_nodes()
     return {"hidden": id, "size": len(data)}
 
 
