@@ -88,7 +88,7 @@ func endToEndHeaders(h http.Header) http.Header {
 var uncachedHeaders = []string{
 	"Accept", "Accept-Encoding", "Accept-Language", "Cache-Control", "Connection", "Content-Length", "Content-Type",
 	"If-None-Match", "Last-Event-Id", "Pragma", "Producer-Epoch", "Producer-Seq", "Stream-Seq", "Traceparent", "Tracestate",
-	"User-Agent",
+	"User-Agent", "Stream-Message-Id", "Stream-Message-Ids",
 }
 
 // requestHash identifies requests for which the service must return the same decision.

@@ -167,9 +167,17 @@ paths:
           in: header
           description: Must be greater than in the previous append, compared as text.
           schema: {type: string}
+        - name: Stream-Message-Id
+          in: header
+          description: Deduplicates the append. It has 1 to 1,024 bytes after percent-decoding, and excludes producer headers.
+          schema: {type: string}
+        - name: Stream-Message-Ids
+          in: header
+          description: Up to 256 message IDs, each with its number of JSON messages or else of bytes, as in `a=1,b=2`.
+          schema: {type: string}
         - name: Stream-Ticket
           in: header
-          description: Requests a ticket for POST /v1/appends. Needs a body and Producer-Id.
+          description: Requests a ticket for POST /v1/appends. Needs a body, and Producer-Id or a message ID.
           schema: {type: string, enum: [new]}
         - name: Stream-Timing
           in: header
@@ -209,6 +217,9 @@ paths:
         '204':
           description: The append is stored, the stream is closed, or the producer has repeated an append.
           headers:
+            Stream-Duplicate:
+              description: For each message ID, `true` if it was a duplicate and `false` if not, with commas between them.
+              schema: {type: string}
             Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
@@ -2254,13 +2265,14 @@ components:
     AppendPart:
       description: One append of a shared request.
       type: object
-      required: [stream, ticket, producer_id, producer_epoch, producer_seq, body]
+      required: [stream, ticket, body]
       properties:
         stream: {type: string, description: 'The name, with the escapes of a path.'}
         ticket: {type: string, description: Stream-Ticket of a single append of this producer to this stream.}
         producer_id: {type: string}
         producer_epoch: {type: integer, format: int64, minimum: 0}
         producer_seq: {type: integer, format: int64, minimum: 0}
+        message_ids: {type: string, description: 'As Stream-Message-Ids. Without it, the three producer fields are required.'}
         incarnation: {type: string, description: As Stream-Incarnation.}
         content_type: {type: string, description: 'The type of the stream, if it is not application/json.'}
         labels: {type: string, description: As Stream-Labels.}
@@ -2270,7 +2282,8 @@ components:
       type: object
       required: [status]
       properties:
-        status: {type: integer, format: int64, description: '200 if the part is stored, and 204 for a repetition.'}
+        status: {type: integer, format: int64, description: '200 if the part is stored, and 204 for a repetition or with message IDs.'}
+        duplicate: {type: string, description: As Stream-Duplicate.}
         next_offset: {$ref: '#/components/schemas/Offset'}
         next_index: {type: integer, format: int64}
         problem: {$ref: '#/components/schemas/Problem'}

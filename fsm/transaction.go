@@ -42,6 +42,7 @@ type transaction struct {
 	changedInEntry []*cachedStream // streams whose state must be stored because of the current entry
 	isWakeEvent    bool            // the current command appends a wake event
 	producers      map[producerKey]stream.ProducerState
+	ids            map[stream.IDKey]stream.IDRecord
 	group          group // commands since the last commit
 
 	records        []pendingRecord // records of the current entry
@@ -102,6 +103,7 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		sessions:    sessions,
 		streams:     newWriterCache(engine, cachedStreams),
 		producers:   map[producerKey]stream.ProducerState{},
+		ids:         map[stream.IDKey]stream.IDRecord{},
 		recordIndex: map[uint64]int{},
 
 		prefixes:       map[stream.Offset]stream.StoredAppend{},
@@ -201,6 +203,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 			changed.stream.putProducer(p)
 		}
 	}
+	t.changeIDs()
 	for _, w := range t.change.Writes {
 		t.setLastRecord(w, t.addAppend(w))
 	}
@@ -433,6 +436,7 @@ func (t *transaction) stage() []committedStream {
 	}
 	clear(t.producers)
 	clear(t.prefixes)
+	t.stageIDs()
 	t.stageRows(t.batch)
 	t.stageUsage(t.batch)
 	t.stageBlocks()

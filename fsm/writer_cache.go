@@ -35,7 +35,7 @@ func indexEntriesOf(s *stream.State) (e indexEntries) {
 	if s == nil {
 		return e
 	}
-	e.expiry, e.trim, e.leased = s.IndexedDeadline, s.TrimAt, s.Lease.Active()
+	e.expiry, e.trim, e.leased = s.IndexedDeadline, s.NextTrim(), s.Lease.Active()
 	if s.IsCompacted() {
 		e.compaction = s.Compaction.DueAt
 	}

@@ -32,9 +32,10 @@ type appendRequest struct {
 // appendResult is the result of a successful append.
 type appendResult struct {
 	stream.Outcome
-	status int
-	lease  *uint64 // in seconds; nil if the response states none
-	ticket string  // "" for none
+	status     int
+	lease      *uint64 // in seconds; nil if the response states none
+	ticket     string  // "" for none
+	duplicates string  // Stream-Duplicate; "" without IDs
 }
 
 // performAppend appends to a stream (§5.2, §5.2.1, §5.3), for a single request and for a part of a shared one.
@@ -55,6 +56,12 @@ func (s *Server) performAppend(ctx context.Context, a *appendRequest) (r appendR
 		}
 		if a.wantsTicket {
 			r.ticket = s.newTicket(appendSubject(cmd.Name, cmd.Producer.ID), ticketLifetime)
+		}
+	}
+	if len(cmd.IDs) > 0 {
+		r.duplicates = duplicateList(len(cmd.IDs), r.DuplicateIDs)
+		if a.wantsTicket {
+			r.ticket = s.newTicket(appendSubject(cmd.Name, ""), ticketLifetime)
 		}
 	}
 	r.lease = s.effectiveLease(ctx, cmd.Name, cmd.Lease, r.Closed, r.Duplicate)
@@ -82,6 +89,9 @@ func (r *appendResult) addTo(lines *header.Lines) {
 	if p := r.Producer; p != nil {
 		lines.AddNumber(header.ProducerEpoch, p.Epoch)
 		lines.AddNumber(header.ProducerSeq, p.LastSeq)
+	}
+	if r.duplicates != "" {
+		lines.Add(header.Duplicate, r.duplicates)
 	}
 	if r.lease != nil {
 		lines.AddNumber(header.Lease, *r.lease)
@@ -146,6 +156,9 @@ func (s *Server) parseAppendCommand(c *request.Context, cmd *stream.Append) (err
 	if cmd.Producer, err = parseProducer(h); err != nil {
 		return err
 	}
+	if cmd.IDs, err = parseMessageIDs(h); err != nil {
+		return err
+	}
 	if err = s.parseAppendCondition(c, cmd); err != nil {
 		return err
 	}
@@ -173,10 +186,16 @@ func setAppendBody(ctx context.Context, permit *admit.Permit, cmd *stream.Append
 	if cmd.Body.Empty() {
 		return &stream.Rejection{Code: stream.EmptyArray}
 	}
+	if rej := cmd.CheckIDs(); rej != nil {
+		return rej
+	}
 	return nil
 }
 
 func acceptEmptyBody(cmd *stream.Append) error {
+	if rej := cmd.CheckIDs(); rej != nil {
+		return rej
+	}
 	switch {
 	case cmd.Close || cmd.Lease != nil:
 	case cmd.Labels != "":

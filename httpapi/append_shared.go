@@ -37,9 +37,10 @@ const (
 type appendPart struct {
 	Stream      string      `json:"stream"`
 	Ticket      string      `json:"ticket"`
-	ProducerID  string      `json:"producer_id"`
-	Epoch       json.Number `json:"producer_epoch"`
-	Seq         json.Number `json:"producer_seq"`
+	ProducerID  string      `json:"producer_id,omitempty"`
+	Epoch       json.Number `json:"producer_epoch,omitempty"`
+	Seq         json.Number `json:"producer_seq,omitempty"`
+	MessageIDs  *string     `json:"message_ids,omitempty"` // as in Stream-Message-Ids; replaces the producer
 	Incarnation string      `json:"incarnation,omitempty"`
 	ContentType string      `json:"content_type,omitempty"`
 	Labels      string      `json:"labels,omitempty"` // as in Stream-Labels
@@ -51,6 +52,7 @@ type partResult struct {
 	Status     int             `json:"status"`
 	NextOffset string          `json:"next_offset,omitempty"`
 	NextIndex  json.Number     `json:"next_index,omitempty"`
+	Duplicate  string          `json:"duplicate,omitempty"` // as in Stream-Duplicate
 	Problem    json.RawMessage `json:"problem,omitempty"`
 }
 
@@ -70,7 +72,7 @@ func (s *Server) appendShared(c *request.Context) error {
 	if !canShare(c) {
 		return problem.CannotShare
 	}
-	if err := c.RefuseCondition(); err != nil {
+	if err := cmp.Or(c.RefuseCondition(), refuseMessageIDs(c.Fields())); err != nil {
 		return err
 	}
 	r := &sharedRequest{Context: c, server: s, ticketKey: s.ticketKey()}
@@ -130,7 +132,7 @@ func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult
 		out, err := s.performAppend(ctx, &a)
 		switch rejection, _ := err.(*stream.Rejection); {
 		case err == nil:
-			result.NextOffset = out.Next.String()
+			result.NextOffset, result.Duplicate = out.Next.String(), out.duplicates
 			if out.NextIndex.IsSet() {
 				result.NextIndex = json.Number(out.NextIndex.String())
 			}
@@ -166,8 +168,10 @@ func (r *sharedRequest) parseSender(p *appendPart) (cmd stream.Append, incarnati
 	if err := r.Require(request.Permission{Action: auth.Append, Stream: cmd.Name}); err != nil {
 		return cmd, 0, err
 	}
-	if cmd.Producer, err = stream.ParseProducer(&p.ProducerID, (*string)(&p.Epoch), (*string)(&p.Seq)); err != nil {
-		return cmd, 0, err
+	if p.MessageIDs == nil || p.ProducerID != "" || p.Epoch != "" || p.Seq != "" {
+		if cmd.Producer, err = stream.ParseProducer(&p.ProducerID, (*string)(&p.Epoch), (*string)(&p.Seq)); err != nil {
+			return cmd, 0, err
+		}
 	}
 	if p.Incarnation != "" {
 		incarnation, err = parseIncarnationValue(p.Incarnation)
@@ -181,6 +185,11 @@ func (r *sharedRequest) parse(p *appendPart, a *appendRequest) (err error) {
 		return err
 	}
 	a.cmd.If = optionalCondition(stream.Condition{Incarnation: incarnation})
+	if p.MessageIDs != nil {
+		if a.cmd.IDs, err = stream.ParseMessageIDs(*p.MessageIDs); err != nil {
+			return err
+		}
+	}
 	if p.Labels != "" {
 		if a.cmd.Labels, err = stream.ParseLabels(p.Labels); err != nil {
 			return err

@@ -35,6 +35,9 @@ func (i immediateBackend) Info(stream.Name) (stream.Info, bool, error) {
 func (immediateBackend) Producer(stream.Name, string) (stream.ProducerState, bool, error) {
 	return stream.ProducerState{}, false, nil
 }
+func (immediateBackend) RemembersIDs(stream.Name, []stream.MessageID) (bool, error) {
+	return false, nil
+}
 func (immediateBackend) FolderUsage(stream.Name) (stream.Usage, error) { return stream.Usage{}, nil }
 func (immediateBackend) EachBlock(*stream.Digest, func(stream.Digest, stream.Block) bool) error {
 	return nil

@@ -39,6 +39,9 @@ func (s *Server) create(c *request.Context) error {
 
 func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream.Create, err error) {
 	h, fields := c.Request().Header, c.Fields()
+	if err := refuseMessageIDs(fields); err != nil {
+		return cmd, err
+	}
 	if cmd.Name, cmd.If, err = s.streamAndCondition(c); err != nil {
 		return cmd, err
 	}

@@ -28,18 +28,23 @@ func extensionsOf(cfg *Config) []string {
 	return []string{strings.Join(names, ", ")}
 }
 
-// currentExtensions adds labels, blocks and consumers as soon as all members support them. An older node ignores Stream-Labels,
-// so a client cannot find this out from a write.
+// currentExtensions adds the extensions that need a feature level as soon as all members support it. An older node
+// ignores Stream-Labels and Stream-Message-Id, so a client must find this out before a write.
 func (s *Server) currentExtensions() []string {
-	switch {
-	case s.cluster.Supports(stream.QueueFeatureLevel) && s.cfg.Subscriptions != nil:
-		return []string{s.extensions[0] + ", labels, blocks, consumers"}
-	case s.cluster.Supports(stream.BlocksFeatureLevel):
-		return []string{s.extensions[0] + ", labels, blocks"}
-	case s.cluster.Supports(stream.LabelsFeatureLevel):
-		return []string{s.extensions[0] + ", labels"}
+	names := s.extensions[0]
+	if s.cluster.Supports(stream.LabelsFeatureLevel) {
+		names += ", labels"
 	}
-	return s.extensions
+	if s.cluster.Supports(stream.BlocksFeatureLevel) {
+		names += ", blocks"
+	}
+	if s.cluster.Supports(stream.QueueFeatureLevel) && s.cfg.Subscriptions != nil {
+		names += ", consumers"
+	}
+	if s.cluster.Supports(stream.MessageIDsFeatureLevel) {
+		names += ", message-ids"
+	}
+	return []string{names}
 }
 
 // preflight responds to OPTIONS.

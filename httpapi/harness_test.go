@@ -177,6 +177,10 @@ func (n *testNode) Producer(name stream.Name, id string) (stream.ProducerState, 
 	return n.database().Producer(name, id)
 }
 
+func (n *testNode) RemembersIDs(name stream.Name, ids []stream.MessageID) (bool, error) {
+	return n.database().RemembersIDs(name, ids)
+}
+
 func (n *testNode) FolderUsage(folder stream.Name) (stream.Usage, error) {
 	return n.database().FolderUsage(folder)
 }

@@ -34,6 +34,7 @@ import (
 //	p incarnation id    producer
 //	q time name         compaction index: time at which a stream must be compacted
 //	r                   last number that was allocated before the last recovery or restore
+//	r incarnation p id  message ID, by its digest, in the table that begins at position p
 //	s name              state of a stream; its tail can be old, see streams.go
 //	t time name         retention index: time at which a stream must be trimmed
 //	u number            subscription
@@ -65,6 +66,7 @@ const (
 	prefixProducer     = 'p'
 	prefixCompaction   = 'q'
 	prefixBranch       = 'r'
+	prefixMessageID    = prefixBranch // with longer keys
 	prefixStream       = 's'
 	prefixTrim         = 't'
 	prefixSubscription = 'u'

@@ -61,14 +61,15 @@ type LoadedBytes struct {
 
 // Append adds data to the end of a stream, closes the stream, or both (§5.2, §5.3).
 //
-// Bound: one state, one producer and subs.ImmediateUpdatesMax subscriptions. It stores the bytes of
-// the command. If it creates its stream, it also reads the blocks as Create does.
+// Bound: one state, one producer, two keys for each ID, and subs.ImmediateUpdatesMax subscriptions. It stores the
+// bytes of the command. If it creates its stream, it also reads the blocks as Create does.
 type Append struct {
 	Name        Name
 	ContentType ContentType // type of Body; "" if Body is empty
 	Body        Payload
 	Seq         string // Stream-Seq; "" if absent
 	Producer    *Producer
+	IDs         []MessageID // nil for none
 	Close       bool
 	CloseReason CloseReason   // applies only if the command closes the stream
 	IfMatch     *Offset       // required tail; nil for any, the zero offset for an empty stream
@@ -120,7 +121,7 @@ type ChecksumRange struct {
 type SubscriptionCommand struct{ Encoded []byte }
 
 // Trim removes the oldest data of a stream: everything before To, and everything that the retention
-// of the stream does not keep.
+// of the stream does not keep. It also drops expired message IDs.
 //
 // Bound: two states, and one record for each step of a binary search. Storage needs a limited number of
 // keys for each freed range, and writes the records at its ends again.

@@ -42,7 +42,7 @@ func appendFields(b []byte, c Command) []byte {
 	case Create:
 		return appendPackedFields(appendCloseReason(appendLabels(appendCreate(b, c), c.Labels), c.CloseReason), &c)
 	case Append:
-		return appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason)
+		return appendMessageIDs(appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason), c.IDs)
 	case SetLabels:
 		return appendLabels(b, c.Labels)
 	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
@@ -321,6 +321,7 @@ func (d *decoder) append(name Name) Append {
 	}
 	c.Body = d.payload(flags&flagPacked != 0)
 	c.Labels, c.CloseReason = d.labels(), d.closeReason()
+	c.IDs = d.messageIDs()
 	return c
 }
 

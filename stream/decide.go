@@ -11,6 +11,7 @@ import (
 type View interface {
 	UsageView
 	BlockView
+	IDView
 	// Stream returns the state of a stream, or nil if it does not exist. The caller must not change
 	// it.
 	Stream(Name) *State
@@ -65,6 +66,8 @@ type View interface {
 type Change struct {
 	Streams           []StreamChange
 	Producers         []ProducerChange
+	IDs               []IDChange
+	DroppedIDs        []IDTable
 	Writes            []Write
 	Rows              []RowChange
 	Copies            []CopyChange
@@ -112,6 +115,7 @@ func (c *Change) Reset() {
 	c.Streams, c.Producers = c.Streams[:0], c.Producers[:0]
 	c.Writes, c.Dropped, c.Allocated, c.OpensSession = c.Writes[:0], c.Dropped[:0], 0, false
 	c.ErasedIncarnation, c.Block = 0, nil
+	c.IDs, c.DroppedIDs = c.IDs[:0], nil
 	c.Freed, c.Cleared, c.Rows, c.Copies = c.Freed[:0], nil, nil, nil
 }
 

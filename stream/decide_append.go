@@ -1,6 +1,6 @@
 package stream
 
-// append implements §5.2, §5.2.1 and §5.3. It checks in this order: incarnation, closed, content type,
+// append implements §5.2, §5.2.1 and §5.3. It checks in this order: incarnation, IDs, closed, content type,
 // messages, producer, tags, Stream-Seq, lease, checkpoint, labels, limits. A repeated append of a producer
 // succeeds although the tail has moved, because its tags were true when the append was accepted.
 func (d *decision) append(c Append) (Outcome, *Rejection) {
@@ -11,6 +11,32 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if c.If != nil && c.If.Incarnation != 0 && c.If.Incarnation != s.Incarnation {
 		return Outcome{}, &Rejection{Code: Replaced}
 	}
+	if len(c.IDs) > 0 {
+		return d.appendWithIDs(c, s)
+	}
+	return d.appendTo(c, s)
+}
+
+// appendWithIDs appends the messages whose IDs are new. If there are none, it only renews the TTL and the lease.
+func (d *decision) appendWithIDs(c Append, s *State) (Outcome, *Rejection) {
+	if rej := c.CheckIDs(); rej != nil {
+		return Outcome{}, rej
+	}
+	duplicates := d.removeDuplicates(&c, s)
+	if len(c.IDs) == 0 {
+		d.renewTTL(c.Name, s)
+		d.renewLease(c.Name)
+		return Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed, Duplicate: true, DuplicateIDs: duplicates}, nil
+	}
+	out, rej := d.appendTo(c, s)
+	if rej == nil {
+		out.DuplicateIDs = duplicates
+	}
+	return out, rej
+}
+
+// appendTo continues append after the check of the IDs.
+func (d *decision) appendTo(c Append, s *State) (_ Outcome, rej *Rejection) {
 	if c.Checkpoint != "" && c.Body.Empty() {
 		return Outcome{}, checkpointWithoutData()
 	}
@@ -96,6 +122,9 @@ func (d *decision) checkSize(c *Append, s, next *State, isNewProducer bool) *Rej
 
 // accept executes an append that has passed all checks.
 func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
+	if len(c.IDs) > 0 {
+		d.rememberIDs(&s, c.IDs)
+	}
 	if !c.Body.Empty() {
 		d.write(&s, StoredAppend{Data: c.Body.Data, Messages: c.Body.Messages, At: d.now, Packed: c.Body.Packed})
 	}

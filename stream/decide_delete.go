@@ -23,9 +23,11 @@ func (d *decision) delete(c Delete) (Outcome, *Rejection) {
 // A chain from before BoundsFeatureLevel can have any length. The first source beyond ForkSourcesMax
 // therefore enters the expiry index, and the next command continues with it.
 func (d *decision) deleteOrKeepForForks(name Name, s *State) {
+	soft := *s
+	soft.SoftDeleted = true
+	d.dropForgottenIDs(&soft)
 	if s.ForkCount > 0 {
-		soft := *s
-		soft.SoftDeleted, soft.Deadline, soft.IndexedDeadline, soft.TrimAt = true, 0, 0, 0
+		soft.Deadline, soft.IndexedDeadline, soft.TrimAt = 0, 0, 0
 		soft.Lease, soft.Labels = s.Lease.ended(), ""
 		if soft.IsCompacted() {
 			soft.editCompaction().DueAt = 0

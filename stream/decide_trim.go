@@ -25,8 +25,11 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 	if next.Earliest > s.Earliest {
 		next.Compaction = nil
 	}
-	d.freeAndClear(&next)
-	if !next.EqualExceptEnd(s) {
+	if s.IDs == nil || !s.IsCompacted() { // Only its IDs bring a compacted stream here. Compact frees its records.
+		d.freeAndClear(&next)
+	}
+	d.dropForgottenIDs(&next)
+	if !next.EqualExceptEnd(s) || s.IDs != nil { // A Rewind can have postponed the expiry of the IDs.
 		d.put(c.Name, next)
 	}
 	d.releaseTrimmedPin(&next)

@@ -11,7 +11,7 @@ import (
 //
 // The function checks the encoding, the feature level and the range of every value. It does not
 // check whether JSON messages are valid JSON. checkSubscription checks the content of a
-// SubscriptionCommand. It does not allocate for an Append with a common content type.
+// SubscriptionCommand. It does not allocate for an Append with a common content type and no IDs.
 func CheckEnvelope(envelope []byte, checkSubscription func(encoded []byte) error) error {
 	h, rest, err := ParseHeader(envelope)
 	switch {
@@ -122,6 +122,9 @@ func checkAppend(b []byte, level byte) error {
 	}
 	if reason := d.closeReason(); reason != NoCloseReason {
 		required = max(required, reason.featureLevel())
+	}
+	if d.messageIDs() != nil {
+		required = max(required, MessageIDsFeatureLevel)
 	}
 	if d.hasTag(tagCondition) {
 		d.condition()

@@ -13,7 +13,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 11
+	FeatureLevel = 12
 	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
 	// with that level must be able to use everything that this version stores.
 	OldestHeldFeatureLevel = 9
@@ -125,6 +125,9 @@ func fieldsFeatureLevel(c Command) byte {
 		}
 		return flagsFeatureLevel(c.flags())
 	case Append:
+		if len(c.IDs) > 0 {
+			return MessageIDsFeatureLevel
+		}
 		if c.CloseReason != NoCloseReason {
 			return c.CloseReason.featureLevel()
 		}

@@ -8,8 +8,9 @@ type Outcome struct {
 	NextIndex          Index  // after Create and Append: the number of the next message
 	Incarnation        uint64 // after Create, from ConditionsFeatureLevel on
 	Closed             bool
-	Created            bool // the command created the stream
-	Duplicate          bool // the command was executed before
+	Created            bool   // the command created the stream
+	Duplicate          bool   // the command was executed before
+	DuplicateIDs       []byte // indexes of the Append.IDs whose messages were not stored again
 	ContentType        ContentType
 	Producer           *ProducerState // state after the command, if it had producer headers
 	Session            uint64         // number of the opened session, of the epoch after BeginUploads, or the end of a block
@@ -36,6 +37,8 @@ const (
 	resultIndex = resultRejected | resultClosed
 	// resultIncarnation and Outcome.Incarnation precede both.
 	resultIncarnation = resultRejected | resultCreated
+	// resultDuplicateIDs and Outcome.DuplicateIDs come first.
+	resultDuplicateIDs = resultRejected | resultDuplicate
 )
 
 // AppendResult appends the encoding of r to b. Results are stored in sessions and returned to the
@@ -50,6 +53,9 @@ func AppendResult(b []byte, r Result) []byte {
 		return binary.AppendUvarint(b, rej.Received)
 	}
 	o := r.Outcome
+	if len(o.DuplicateIDs) > 0 {
+		b = appendBytes(append(b, resultDuplicateIDs), o.DuplicateIDs)
+	}
 	if o.Incarnation != 0 {
 		b = binary.AppendUvarint(append(b, resultIncarnation), o.Incarnation)
 	}
@@ -124,7 +130,12 @@ func (d *decoder) results() []Result {
 func (d *decoder) result() Result {
 	var next Index
 	var incarnation uint64
+	var duplicates []byte
 	flags := d.byte()
+	if flags == resultDuplicateIDs {
+		duplicates = append(duplicates, d.bytes()...) // the input may be reused
+		flags = d.byte()
+	}
 	if flags == resultIncarnation {
 		incarnation, flags = d.uvarint(), d.byte()
 	}
@@ -144,7 +155,8 @@ func (d *decoder) result() Result {
 		Next:      d.offset(),
 		NextIndex: next,
 
-		Incarnation: incarnation,
+		Incarnation:  incarnation,
+		DuplicateIDs: duplicates,
 	}
 	o.ContentType = d.contentType()
 	if flags&resultProducer != 0 {

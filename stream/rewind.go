@@ -119,6 +119,10 @@ func (r Rewind) AdjustState(s *State, now Time) *State {
 			next.Deadline, s = s.Lifetime.deadline(at), &next
 		}
 	}
+	if s.IDs != nil {
+		next := *s
+		next.IDs, s = s.IDs.adjusted(r, now), &next
+	}
 	if s.IsCompacted() && s.Compaction.RetentionStart > now {
 		next := *s
 		next.editCompaction().RetentionStart, s = r.To, &next
@@ -133,7 +137,7 @@ func (s *State) Reschedule(name Name, now Time, compact Compact) (commands []Com
 		(s.Deadline != s.HeldUntil || s.HeldUntil > s.Lifetime.deadline(now).Add(s.Lifetime.ReadMargin())) {
 		commands = append(commands, Touch{name})
 	}
-	if s.TrimAt > now+s.Retention.maxAge() {
+	if s.TrimAt > now+s.Retention.maxAge() || s.IDs != nil && max(s.IDs.OpenFirst.At, s.IDs.SealedLast.At) > now {
 		commands = append(commands, Trim{Name: name})
 	}
 	if s.IsCompacted() && s.Compaction.DueAt > now+compactDelayMax {

@@ -25,6 +25,7 @@ type State struct {
 	SoftDeleted     bool      // the data is only kept for forks (§4.2)
 	Lease           Lease
 	Compaction      *Compaction // nil unless the stream is compacted or inherits rows
+	IDs             *IDTables   // nil without message IDs; a fork inherits none
 
 	Retention        Retention
 	Earliest         uint64 // start of the records that can be read
@@ -81,7 +82,7 @@ func (s *State) EqualExceptEnd(o *State) bool {
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) && slices.Equal(s.Pins, o.Pins) &&
 		s.Retention == o.Retention && s.TrimAt == o.TrimAt && s.Earliest == o.Earliest &&
 		s.FreedTo == o.FreedTo && s.RetainedForForks == o.RetainedForForks && s.ErasedTo == o.ErasedTo &&
-		equalPointees(s.Compaction, o.Compaction) && slices.Equal(s.Aliases, o.Aliases)
+		equalPointees(s.Compaction, o.Compaction) && slices.Equal(s.Aliases, o.Aliases) && equalPointees(s.IDs, o.IDs)
 }
 
 // equalPointees compares the values of two pointers. States that were read from storage have

@@ -75,7 +75,7 @@ func AppendState(b []byte, s *State) []byte {
 	if s.HeldUntil != 0 {
 		b = binary.AppendVarint(append(b, tagHeldUntil), int64(s.HeldUntil))
 	}
-	return appendCloseReason(appendLabels(b, s.Labels), s.CloseReason)
+	return appendIDTables(appendCloseReason(appendLabels(b, s.Labels), s.CloseReason), s.IDs)
 }
 
 // hasRetentionFields reports whether a field that belongs to retention or trimming is set.
@@ -170,6 +170,7 @@ func DecodeState(b []byte) (State, error) {
 		s.HeldUntil = Time(d.varint())
 	}
 	s.Labels, s.CloseReason = d.labels(), d.closeReason()
+	s.IDs = d.idTables()
 	return s, d.done()
 }
 

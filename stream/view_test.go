@@ -71,6 +71,9 @@ func (r *replica) StoredBytes() (n uint64) {
 	return n
 }
 
+// FindID finds nothing. Package fsm tests message IDs.
+func (r *replica) FindID(IDKey) (IDRecord, bool) { return IDRecord{}, false }
+
 func (r *replica) Producer(incarnation uint64, id string) (ProducerState, bool) {
 	p, ok := r.producers[producerKey{incarnation, id}]
 	return p, ok

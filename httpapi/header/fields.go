@@ -18,6 +18,8 @@ const (
 	IncarnationField
 	LabelsField
 	LeaseField
+	MessageIDField
+	MessageIDsField
 	ProducerEpochField
 	ProducerIDField
 	ProducerSeqField
@@ -34,7 +36,7 @@ var fieldNames = [fieldCount]string{
 	ContentTypeField: ContentType, ExpectedOffsetField: ExpectedOffset, IfMatchField: IfMatch, IfNoneMatchField: IfNoneMatch,
 	IncarnationField: Incarnation, LabelsField: Labels, LeaseField: Lease, ProducerEpochField: ProducerEpoch,
 	ProducerIDField: ProducerID, ProducerSeqField: ProducerSeq, RulesField: Rules, SeqField: Seq, TicketField: Ticket,
-	TimingField: Timing, WillField: Will,
+	TimingField: Timing, WillField: Will, MessageIDField: MessageID, MessageIDsField: MessageIDs,
 }
 
 var fieldsByName = func() map[string]Field {

@@ -75,6 +75,9 @@ const (
 	Labels           = "Stream-Labels"
 	CloseReason      = "Stream-Close-Reason"
 	CloseCause       = "Stream-Close-Cause"
+	MessageID        = "Stream-Message-Id"
+	MessageIDs       = "Stream-Message-Ids"
+	Duplicate        = "Stream-Duplicate"
 )
 
 // None is the value of a header that removes or disables something.
@@ -100,7 +103,7 @@ var (
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
-		"Stream-TTL-After-Close", "Stream-Rules",
+		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Message-Id", "Stream-Message-Ids",
 		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")
 	CORSResponse = strings.Join([]string{
@@ -111,7 +114,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
 		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
-		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
+		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause", "Stream-Duplicate",
 	}, ", ")
 )
 

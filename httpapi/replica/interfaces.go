@@ -44,6 +44,9 @@ type Database interface {
 	// Producer returns the state of a producer of a stream; ok is false if there is no such producer.
 	Producer(name stream.Name, id string) (p stream.ProducerState, ok bool, err error)
 
+	// RemembersIDs reports whether a stream remembers all these message IDs.
+	RemembersIDs(name stream.Name, ids []stream.MessageID) (bool, error)
+
 	// ReadWithin returns data from a position. The chunk ends at the end of an append and has at most
 	// limit bytes, unless it consists of one larger append. It reserves memory before it copies data,
 	// and returns stream.ErrNoMemory if that fails. It reserves nothing for data that readers share.

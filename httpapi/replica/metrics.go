@@ -21,7 +21,7 @@ func newMetrics(r prometheus.Registerer) metrics {
 		ttlRenewals: counter("mainstem_http_ttl_renewals_total",
 			"Commands that renew the TTL of a stream after reads."),
 		producerDuplicates: counter("mainstem_producer_duplicates_total",
-			"Appends of producers that were already stored and were ignored."),
+			"Appends with producer headers or message IDs that were already stored and were ignored."),
 		producerFenced: counter("mainstem_producer_fences_total",
 			"Appends of producers that were rejected because of an old epoch."),
 	}

@@ -273,6 +273,11 @@ func (k *quotaCheck) exactGrowth() (growth stream.Usage, err error) {
 			addsNothing = p.Epoch < last.Epoch || p.Epoch == last.Epoch && p.Seq <= last.LastSeq
 		}
 	}
+	if a, ok := w.cmd.(stream.Append); ok && len(a.IDs) > 0 && !addsNothing {
+		if addsNothing, err = k.replica.cfg.Database.RemembersIDs(w.name, a.IDs); err != nil {
+			return growth, k.replica.checked(err)
+		}
+	}
 	switch {
 	case addsNothing && w.mayCreate: // If the stream is deleted first, the write replaces it.
 		return stream.Usage{Bytes: w.dataBytes - min(w.dataBytes, s.StoredBytes())}, nil

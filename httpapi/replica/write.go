@@ -74,7 +74,7 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 			out, err = w.propose(ctx, w.cmd, growth.dataBytes)
 		}
 		// The log evaluates the condition together with the change. In a cluster with an old node, this node does so.
-		if errors.Is(err, problem.UpgradeUnfinished) && stream.ConditionOf(w.cmd) != nil {
+		if errors.Is(err, problem.UpgradeUnfinished) && stream.ConditionOf(w.cmd) != nil && !hasIDs(w.cmd) {
 			out, err = w.proposeWithoutCondition(ctx, growth.dataBytes)
 		}
 		room = room.release()
@@ -96,6 +96,12 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 		r.metrics.producerDuplicates.Inc()
 	}
 	return out, err
+}
+
+// hasIDs reports whether a command can be a duplicate, for which a false condition does not count.
+func hasIDs(cmd stream.Command) bool {
+	a, _ := cmd.(stream.Append)
+	return len(a.IDs) > 0
 }
 
 // Announce is Consensus.Announce.

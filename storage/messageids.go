@@ -1,0 +1,52 @@
+package storage
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"mainstem/stream"
+)
+
+const idKeyLen = 1 + 8 + 8 + len(stream.IDDigest{})
+
+// PutID stores the record of a message ID.
+func (b *Batch) PutID(key stream.IDKey, r stream.IDRecord) {
+	b.value = stream.AppendIDRecord(b.value[:0], r)
+	b.put(appendIDKey(b.key[:0], key), b.value)
+}
+
+// DropIDs removes the committed records of a table.
+func (b *Batch) DropIDs(t stream.IDTable) error {
+	return b.deleteStored(keyRange{appendIDTable(nil, t), successor(appendIDTable(nil, t))})
+}
+
+// FindID returns the record of a message ID. Most IDs are new, so it uses an iterator: Get ignores the Bloom filters
+// of the last level, and would load a block for each missing key.
+func (e *Engine) FindID(key stream.IDKey) (r stream.IDRecord, ok bool, err error) {
+	in, err := e.acquire()
+	if err != nil {
+		return r, false, err
+	}
+	defer in.release()
+	it, err := in.db.NewIter(&pebble.IterOptions{UseL6Filters: true})
+	if err != nil {
+		return r, false, wrapError("read a message ID", e.cfg.Dir, err)
+	}
+	ok = it.SeekPrefixGE(appendIDKey(make([]byte, 0, idKeyLen), key)) // The prefix of a key is the whole key.
+	if ok {
+		if r, err = stream.DecodeIDRecord(it.Value()); err != nil {
+			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+	}
+	return r, ok, wrapError("read a message ID", e.cfg.Dir, cmp.Or(e.cfg.closeIterator(it), err))
+}
+
+func appendIDTable(b []byte, t stream.IDTable) []byte {
+	return appendNumbers(append(b, prefixMessageID), t.Incarnation, t.From)
+}
+
+func appendIDKey(b []byte, key stream.IDKey) []byte {
+	return append(appendIDTable(b, key.IDTable), key.Digest[:]...)
+}
