@@ -91,6 +91,7 @@ type Client struct {
 	choice       atomic.Uint64 // number of changes of the node; see nodeAt
 	readsLocally atomic.Bool   // reads use the replica of the current node
 	sentLabels   atomic.Bool
+	supportsIDs  atomic.Bool // The last append with an ID was confirmed.
 }
 
 // New returns a client. It returns an error if a URL is invalid, and does not connect to the

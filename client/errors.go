@@ -70,7 +70,7 @@ type unknownOutcomeError struct {
 func (e *unknownOutcomeError) Error() string {
 	remedy := "read the stream before you repeat the append, or use a producer"
 	if e.hasProducer {
-		remedy = "read the stream, or repeat the append with the same producer, epoch and sequence number"
+		remedy = "read the stream, or repeat the append with the same producer, epoch and sequence number, or with the same ID"
 	}
 	return "outcome unknown: the server may or may not have stored the data (" + e.cause.Error() + "); " + remedy
 }

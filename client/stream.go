@@ -47,6 +47,9 @@ type Info struct {
 	// Incomplete means that the lifetime, the retention and Compact are unknown; see Client.Head.
 	Incomplete bool `json:"incomplete,omitempty"`
 
+	// Duplicate means that an append has stored nothing, because the stream remembers its AppendOptions.ID.
+	Duplicate bool `json:"duplicate,omitempty"`
+
 	// Deprecated: Use Earliest.
 	Horizon string `json:"horizon,omitempty"`
 	// Deprecated: Use TTLSeconds and RetentionAgeSeconds. List does not set these fields.
@@ -59,8 +62,8 @@ func infoFromHeader(name string, h http.Header) Info {
 		return n
 	}
 	info := Info{
-		NextIndex: indexFromHeader(h, "Stream-Next-Index"),
-		Name:      name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
+		NextIndex: indexFromHeader(h, "Stream-Next-Index"), Duplicate: isTrue(h.Get("Stream-Duplicate")),
+		Name: name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
@@ -214,12 +217,16 @@ type AppendOptions struct {
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 	Labels      Labels    // change together with the append
 	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
+
+	// ID deduplicates the append across processes, for seven days or until its data is trimmed; see Info.Duplicate. It has
+	// up to 1,024 bytes, and replaces Producer. "" means no ID. Only Mainstem supports it.
+	ID string
 }
 
 // Append appends data to a stream and returns the new tail. If the content type is application/json,
 // data is one message or an array of messages. Without data, Append can only close the stream.
 //
-// If the outcome is unknown, the error matches ErrOutcomeUnknown. With a Producer, Append repeats the
+// If the outcome is unknown, the error matches ErrOutcomeUnknown. With a Producer or an ID, Append repeats the
 // request, and can then return a tail that lies after the appends of other clients. Its outcome remains unknown only
 // if no node responds in time, or if the repetition fails before the server can recognize it, as in a closed stream.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
@@ -227,11 +234,12 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 	return info.Next, err
 }
 
-// AppendWithInfo is like Append. The result has Name, Next, NextIndex and Closed.
+// AppendWithInfo is like Append. The result has Name, Next, NextIndex, Closed and Duplicate.
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
 	onlyCloses := options.Close && len(data) == 0
+	isIdentified := options.Producer != nil || options.ID != ""
 	return c.change(ctx, name, request{method: http.MethodPost, header: options.header(), body: data,
-		idempotent: options.Producer != nil || onlyCloses, isAppend: options.Producer != nil})
+		idempotent: isIdentified || onlyCloses, isAppend: isIdentified})
 }
 
 func (options AppendOptions) header() http.Header {
@@ -240,6 +248,7 @@ func (options AppendOptions) header() http.Header {
 	setUnlessEmpty(h, "Stream-Labels", string(options.Labels))
 	setUnlessEmpty(h, "Content-Type", options.ContentType)
 	setUnlessEmpty(h, "Stream-Seq", options.Seq)
+	setUnlessEmpty(h, "Stream-Message-Id", url.PathEscape(options.ID))
 	if p := options.Producer; p != nil {
 		h.Set("Producer-Id", p.ID)
 		h.Set("Producer-Epoch", strconv.FormatUint(p.Epoch, 10))
@@ -286,7 +295,11 @@ func (c *Client) change(ctx context.Context, name string, r request) (_ Info, er
 	if r.url, err = c.urlOf(name); err != nil {
 		return Info{}, err
 	}
-	res, err := c.do(ctx, r)
+	do := c.do
+	if r.header["Stream-Message-Id"] != nil {
+		do = c.doWithID
+	}
+	res, err := do(ctx, r)
 	if err != nil {
 		return Info{}, err
 	}

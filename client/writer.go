@@ -159,7 +159,7 @@ func (w *Writer) Append(data []byte, options AppendOptions) (Info, error) {
 	w.appending.Lock()
 	defer w.appending.Unlock()
 	options.ContentType = cmp.Or(options.ContentType, w.contentType)
-	hasProducer := options.Producer != nil
+	hasProducer := options.Producer != nil || options.ID != ""
 	if !hasProducer {
 		options.Producer = &w.appender
 		defer func() { w.appender.Epoch++ }()

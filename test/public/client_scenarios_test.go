@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,12 +27,14 @@ import (
 // step is a step of sdk/client-scenarios.json. sdk/client-scenarios.md describes its fields.
 type step struct {
 	Create *struct {
-		TTLSeconds int
-		Labels     map[string]string
+		ContentType string
+		TTLSeconds  int
+		Labels      map[string]string
 	}
 	Append, Stop    []any
 	Headers, Labels map[string]string
 	Checkpoint      string
+	ID, ContentType string
 	Together, Race  []step
 	Read            *position
 	Info            json.RawMessage
@@ -41,6 +44,8 @@ type step struct {
 
 	Error, Others string
 	IsUnknown     bool
+	IsDuplicate   bool
+	Text, Hex     string
 	Index         *uint64
 	Stored        int
 	Messages      []any
@@ -143,7 +148,7 @@ func (s *scene) swapFaults(faults []json.RawMessage) (old []json.RawMessage) {
 func (s *scene) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fault := json.RawMessage("[]")
 	s.mu.Lock()
-	if len(s.faults) > 0 && r.Method != http.MethodGet && r.Method != http.MethodHead {
+	if len(s.faults) > 0 && r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodOptions {
 		fault, s.faults = s.faults[0], s.faults[1:]
 	}
 	if string(fault) == `"delayed"` {
@@ -224,7 +229,7 @@ func (s *scene) act(c *client.Client, st step) (err error) {
 			return differs(err == nil, st.WasOpen == nil || *st.WasOpen)
 		}
 	case st.Create != nil:
-		_, _, err = c.Create(ctx, s.name, client.CreateOptions{ContentType: "application/json",
+		_, _, err = c.Create(ctx, s.name, client.CreateOptions{ContentType: cmp.Or(st.Create.ContentType, "application/json"),
 			TTL: time.Duration(st.Create.TTLSeconds) * time.Second, Labels: labelsOf(st.Create.Labels)})
 	case st.Delete:
 		return c.Delete(ctx, s.name)
@@ -254,19 +259,25 @@ func (s *scene) append(c *client.Client, st step) error {
 	h := st.Headers
 	epoch, _ := strconv.ParseUint(h["Producer-Epoch"], 10, 64) // 0 without the header
 	seq, _ := strconv.ParseUint(h["Producer-Seq"], 10, 64)
-	var data []byte
-	if len(st.Append) > 0 {
+	options := client.AppendOptions{
+		ContentType: cmp.Or(st.ContentType, h["Content-Type"], "application/json"), Checkpoint: st.Checkpoint,
+		Labels: labelsOf(st.Labels), IfMatch: h["If-Match"], Seq: h["Stream-Seq"], Close: h["Stream-Closed"] == "true", ID: st.ID,
+	}
+	if st.ID == "" {
+		options.Producer = &client.Producer{ID: cmp.Or(h["Producer-Id"], rand.Text()), Epoch: epoch, Seq: seq}
+	}
+	data, _ := hex.DecodeString(st.Hex)
+	count := len(st.Append)
+	if options.ContentType != "application/json" {
+		data, count = fmt.Append(data, st.Append...), 1
+	} else if count > 0 {
 		data, _ = json.Marshal(st.Append) // The messages come from JSON.
 	}
-	info, err := c.AppendWithInfo(s.t.Context(), s.name, data, client.AppendOptions{
-		ContentType: "application/json", Checkpoint: st.Checkpoint, Labels: labelsOf(st.Labels),
-		Producer: &client.Producer{ID: cmp.Or(h["Producer-Id"], rand.Text()), Epoch: epoch, Seq: seq},
-		IfMatch:  h["If-Match"], Seq: h["Stream-Seq"], Close: h["Stream-Closed"] == "true",
-	})
-	if err != nil || st.Index == nil {
+	info, err := c.AppendWithInfo(s.t.Context(), s.name, data, options)
+	if err = cmp.Or(err, differs(info.Duplicate, st.IsDuplicate)); err != nil || st.Index == nil {
 		return err
 	}
-	return differs(*info.NextIndex-uint64(len(st.Append)), *st.Index)
+	return differs(*info.NextIndex-uint64(count), *st.Index)
 }
 
 func (s *scene) race(c *client.Client, st step) error {
@@ -289,6 +300,16 @@ func (s *scene) read(c *client.Client, st step) error {
 	read := c.Read
 	if st.Read.Live {
 		read = c.Follow
+	}
+	if st.Text+st.Hex != "" {
+		var data []byte
+		for chunk, err := range read(s.t.Context(), s.name, st.Read.String()) {
+			if err != nil {
+				return err
+			}
+			data = append(data, chunk.Data...)
+		}
+		return differs(hex.EncodeToString(data), st.Hex+hex.EncodeToString([]byte(st.Text)))
 	}
 	got := []any{}
 	for message, err := range client.Messages[any](read(s.t.Context(), s.name, st.Read.String())) {

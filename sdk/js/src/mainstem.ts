@@ -4,10 +4,12 @@ import { consume, type ConsumeOptions, consumerOf, webhook, type WebhookOptions 
 import type { Consumer, MessageHandler } from "./consumer-visit.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { lacks } from "./extensions.ts"
-import { checkedHeaders } from "./headers.ts"
+import { checkedHeaders, contentTypeOf } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
+import { escapeId } from "./message-ids.ts"
 import { canonicalName, escapeName } from "./names.ts"
-import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
+import { jsonType } from "./payload.ts"
+import { encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
@@ -26,6 +28,32 @@ export interface AppendOptions extends WriteOptions {
    * @defaultValue only a [rule](guides/rules.md) creates the stream.
    */
   create?: boolean | CreateOptions
+  /**
+   * A [message ID](http-api.md#message-ids) of up to 1,024 bytes. If the stream remembers it, the call is a
+   * duplicate: it stores nothing, and returns `undefined` in place of an index. So any process can safely
+   * retry the call. In `appendAll`, the ID covers all messages.
+   *
+   * ```ts
+   * const index = await mainstem.append(streamName, "Shipped", { id: "order-17-shipped" })
+   * if (index === undefined) console.log("The stream already had this message.")
+   * ```
+   *
+   * A compacted stream deduplicates too, but has no indexes, so the result is always `undefined`.
+   *
+   * @defaultValue none.
+   */
+  id?: string | undefined
+  /**
+   * The content type of a stream that is not JSON. The message is then a string or a `Uint8Array`, and is
+   * stored unchanged. `create` uses this type too.
+   *
+   * ```ts
+   * await mainstem.append("logs/7", "done\n", { contentType: "text/plain", create: true })
+   * ```
+   *
+   * @defaultValue `"application/json"`.
+   */
+  contentType?: string | undefined
   /**
    * Further headers for the `POST` of this call, such as a [condition](http-api.md#conditions) or
    * `Stream-Seq`. If the server refuses the condition, this call throws a `ConflictError`, and the calls
@@ -110,7 +138,7 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Creates a JSON stream, and returns its `offset`, `nextIndex` and `closed`. The call also succeeds if an
+   * Creates a stream, and returns its `offset`, `nextIndex` and `closed`. The call also succeeds if an
    * open stream with the same configuration exists. If the existing stream is closed or has another
    * configuration, the call throws a `ConflictError`.
    */
@@ -123,7 +151,7 @@ export class Mainstem extends Reader {
    * writer continues it. It has the options of `mainstem.create`, and also `leaseSeconds` and `will`.
    */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
-    const response = await this.#put(name, options, leaseHeaders(options))
+    const response = await this.#put(name, options, leaseHeaders(options, contentTypeOf(options)))
     return new Writer(this.connection, this.#sharing, name, options, response)
   }
 
@@ -149,12 +177,15 @@ export class Mainstem extends Reader {
    * `append`, and returns the index of the first message.
    */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
-    if (!messages.length) return undefined
-    const texts = messages.map(encode)
+    const settings = options.create === true ? {} : options.create
+    const contentType = contentTypeOf(options, settings ? contentTypeOf(settings) : jsonType)
+    const encoded = encodeAll(messages, contentType)
+    if (!encoded.length) return undefined
+    const id = options.id === undefined ? undefined : escapeId(options.id)
     // A rule would create the stream without the settings of `create`.
     const followsRules = options.create === undefined || options.create === true
     const headers = { ...headersOf(options), ...(!followsRules && noRules) }
-    const callerHeaders = checkedHeaders(options.headers)
+    const callerHeaders = { ...checkedHeaders(options.headers), "Content-Type": contentType }
     // Two spellings of one name must share the producer, or its epochs would fence each other.
     const key = canonicalName(name)
     let producer = this.#producers.get(key)
@@ -168,9 +199,8 @@ export class Mainstem extends Reader {
       })
       this.#producers.set(key, producer)
     }
-    const settings = options.create === true ? {} : options.create
-    const create = settings ? () => this.create(name, settings).catch(ignoreExisting) : undefined
-    return producer.add(texts, { headers, callerHeaders, create, collect: options.collect })
+    const create = settings ? () => this.create(name, { ...settings, contentType }).catch(ignoreExisting) : undefined
+    return producer.add(encoded, { headers, callerHeaders, create, id, collect: options.collect })
   }
 
   /**
@@ -343,10 +373,10 @@ export class Mainstem extends Reader {
 
   #put(name: string, options: CreateOptions, lease?: Record<string, string>): Promise<Reply> {
     const headers: Record<string, string> = {
-      "Content-Type": "application/json",
       ...lease,
       ...checkedHeaders(options.headers),
       ...labelHeaders(options.labels),
+      "Content-Type": contentTypeOf(options),
     }
     if (options.ttlSeconds !== undefined) headers["Stream-TTL"] = `${options.ttlSeconds}`
     const created = this.connection.stream(name, { method: "PUT", headers })

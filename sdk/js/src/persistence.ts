@@ -1,4 +1,5 @@
 // Decides how a persistent read continues after an error.
+import type { Connection } from "./connection.ts"
 import {
   GoneError,
   MainstemError,
@@ -7,6 +8,7 @@ import {
   UnavailableError,
   WrongUrlError,
 } from "./errors.ts"
+import { escapeName } from "./names.ts"
 
 /**
  * Reports whether the same read can succeed later. Before `hasContact`, a response of another server or an error of the
@@ -23,4 +25,23 @@ export function canPass(error: unknown, hasContact: boolean, renewsToken: boolea
 /** Reports whether all that the stream still has is new to the read. A compacted stream would repeat its rows. */
 export function isOvertaken(error: unknown): boolean {
   return error instanceof GoneError && error.reason !== "COMPACTED"
+}
+
+/** Reports whether the cluster has lost the append at this offset, in a restore or a recovery. */
+export function isLost(error: unknown, offset: string): boolean {
+  return error instanceof MainstemError && error.reason === "INVALID_OFFSET" && /^\d{16}_\d{16}$/.test(offset)
+}
+
+/** Returns the end of the data that has survived. Appends since the restore have higher offsets than the lost ones. */
+export async function survivingEnd(connection: Connection, name: string, lost: string, signal: AbortSignal) {
+  for (let before = "now"; ;) {
+    const page = await connection.json<{ offset: string; nextOffset: string }[]>(
+      `${connection.basePath}${escapeName(name)}?before=${before}&limit=1000&view=appends`,
+      { signal },
+    )
+    if (!page[0]) return "-1"
+    const last = page.filter(({ nextOffset }) => nextOffset < lost).pop()
+    if (last) return last.nextOffset
+    before = page[0].offset
+  }
 }

@@ -2,6 +2,8 @@
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, MainstemError, NotFoundError, shareWithCopies } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
+import { IdList, withIds } from "./message-ids.ts"
+import { bodyOf, bytesOf, type Encoded, isJson, jsonType } from "./payload.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
 import { times } from "./times.ts"
@@ -54,10 +56,14 @@ export interface AddOptions {
   /** Creates the stream if the append does not find it. */
   create?: (() => Promise<unknown>) | undefined
   collect?: boolean | undefined
+  /** The message ID of the call, from `escapeId`. */
+  id?: string | undefined
 }
 
 interface Append {
-  messages: string[]
+  messages: Encoded[]
+  /** Either all its calls have an ID, or none. IDs replace the producer, whose record would outlive the messages. */
+  ids?: IdList
   length: number
   headers: Record<string, string>
   /** The `callerHeaders` of all its calls, as JSON. */
@@ -71,7 +77,7 @@ interface Append {
   wasCollected?: boolean
   isSent?: boolean
   /** `nextIndex` is the number of the message after this append. */
-  outcome?: { nextIndex?: number | undefined; error?: Error }
+  outcome?: Partial<Stored> & { error?: Error }
   /** The wait that the callers of collected messages share. */
   collected?: Promise<NonNullable<Append["outcome"]>>
   /** Wakes the callers. */
@@ -140,9 +146,9 @@ export class Producer {
   }
 
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
-  async add(messages: string[], options: AddOptions): Promise<number | undefined> {
+  async add(messages: Encoded[], options: AddOptions): Promise<number | undefined> {
     if (this.#error) throw this.#error
-    const { headers, callerHeaders = {}, create, collect } = options
+    const { headers, callerHeaders = {}, create, collect, id } = options
     const callerKey = JSON.stringify(callerHeaders)
     const isAlone = Object.keys(callerHeaders).some((name) => /^(If|Stream|Producer)-/.test(name))
     const length = messages.reduce((sum, message) => sum + message.length, 0)
@@ -150,7 +156,7 @@ export class Producer {
     // A checkpoint and a condition refer to the start of an append. A second change of labels would replace the first.
     const isFirst =
       "Stream-Checkpoint" in headers || "If-Match" in headers || ("Stream-Labels" in headers && !append?.isHeld)
-    const mayShare = !isFirst && !isAlone && !this.#isPrivate && append?.callerKey === callerKey
+    const mayShare = !isFirst && !isAlone && !this.#isPrivate && append?.callerKey === callerKey && fitsIds(append, id)
     if (!append || append.isSent || append.length + length > appendLengthMax || !mayShare) {
       this.#endCollecting(append)
       append = { messages: [], length: 0, headers: {}, callerKey, isAlone, wasQueued: !!append, waiters: new Set() }
@@ -159,17 +165,21 @@ export class Producer {
     }
     if (!collect || "Stream-Labels" in headers) this.#endCollecting(append)
     const position = append.messages.length
+    const isBytes = typeof messages[0] === "object"
+    const call = id ? (append.ids ??= new IdList()).add(id, isBytes ? length : messages.length) : 0
     for (const message of messages) append.messages.push(message)
     append.length += length
     append.create ??= create
     this.backlog += length
     Object.assign(append.headers, callerHeaders, headers)
     const sharesWait = append.isHeld && !this.#options.isShared
-    const { nextIndex, error } = await (sharesWait
+    const { nextIndex, duplicates, error } = await (sharesWait
       ? (append.collected ??= this.#outcomeOf(append))
       : this.#outcomeOf(append))
     if (error) throw error
-    return nextIndex === undefined ? undefined : nextIndex - append.messages.length + position
+    if (nextIndex === undefined || duplicates?.[call]) return undefined
+    if (isBytes) return nextIndex - 1 // Such a stream counts appends.
+    return nextIndex - (append.ids?.storedFrom(call, duplicates!) ?? append.messages.length - position)
   }
 
   /** Sends the collected messages, and waits until all messages are stored. */
@@ -231,7 +241,7 @@ export class Producer {
     const pulse = setInterval(() => this.#pulses++, times.momentMs) // shows the other callers that this one is alive
     const outcome: Append["outcome"] = await this.#post(append).then(
       // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
-      (stored) => (this.#options.isShared && stored.status === 204 ? {} : stored),
+      (stored) => (this.#options.isShared && stored.status === 204 && !append.ids ? {} : stored),
       async (error: Error) => ({ error: (await this.#options.explain?.(error)) ?? error }),
     )
     clearInterval(pulse)
@@ -246,7 +256,7 @@ export class Producer {
 
   #advance(append: Append, error: Error | undefined): void {
     if (error && !isRefusal(append, error)) return this.fail(error)
-    if (hasOwnProducer(append)) return
+    if (append.ids || hasOwnProducer(append)) return
     if (!error) return void this.#seq++
     // A delayed try of the refused append can still be stored. The next one with its number would be a duplicate.
     this.#epoch = this.#options.nextEpoch()
@@ -262,25 +272,31 @@ export class Producer {
   async #post(append: Append): Promise<Stored> {
     const create = this.#seq === 0 && append.create
     const headers = {
-      "Content-Type": "application/json",
+      "Content-Type": jsonType,
       ...append.headers,
-      ...(!hasOwnProducer(append) && this.headers),
+      ...(append.ids ? { "Stream-Message-Ids": append.ids.header } : !hasOwnProducer(append) && this.headers),
     }
-    // The server splits the outer array, so a message that is an array remains one message.
-    const body = append.messages.length ? `[${append.messages.join()}]` : null
+    const body = bodyOf(append.messages)
     const keepsToken = !this.#options.isShared
     const name = this.#name
     const { wasQueued, wasCollected = false, isAlone } = append
-    const post = () =>
+    const store = () =>
       this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected, isAlone }, (headers) =>
         this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
       )
+    const post = append.ids ? () => withIds(this.#connection, name, store) : store
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
       await create()
       return post()
     })
   }
+}
+
+// The checkpoint and the labels of a duplicate must not take effect with the messages of another call.
+function fitsIds({ ids, headers }: Append, id: string | undefined): boolean {
+  if (!ids || !id) return !ids && !id
+  return ids.hasRoom(id) && !("Stream-Checkpoint" in headers || "Stream-Labels" in headers)
 }
 
 function hasOwnProducer({ headers }: Append): boolean {
@@ -292,6 +308,12 @@ function isRefusal(append: Append, error: Error): boolean {
   const reason = (error instanceof MainstemError && error.reason) || ""
   if (reason.includes("PRODUCER") || reason === "MALFORMED") return hasOwnProducer(append)
   return append.isAlone && conditionReasons.includes(reason)
+}
+
+/** Encodes messages for a content type. It omits empty text and bytes. */
+export function encodeAll(messages: unknown[], contentType: string): Encoded[] {
+  if (contentType === jsonType || isJson(contentType)) return messages.map(encode)
+  return messages.map((message) => bytesOf(message, contentType)).filter((bytes) => bytes.length)
 }
 
 export function encode(message: unknown): string {

@@ -4,7 +4,7 @@ import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError 
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
 import { canonicalName, escapeName } from "./names.ts"
-import { canPass, isOvertaken } from "./persistence.ts"
+import { canPass, isLost, isOvertaken, survivingEnd } from "./persistence.ts"
 import { type Reply, WholeReply } from "./replies.ts"
 import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
 import { childOf, noop, sleep } from "./streams.ts"
@@ -62,6 +62,7 @@ export interface ReadOptions extends Abortable {
    * - It outlasts an outage of any length, also if the `token` function fails or returns an expired token
    *   meanwhile. So it does not report a `url` at which nothing responds.
    * - If retention has removed unread messages, it continues with the oldest one that is left.
+   * - After a cluster restore, it continues with the first message that was appended since.
    *
    * The read still throws if the token is invalid or lacks the right, or if the `token` function throws an
    * `AuthenticationError`.
@@ -273,6 +274,19 @@ export class Reader {
     for await (const { messages, closed } of this.#batches<ArrayBuffer>(name, options, true)) {
       const text = decoder.decode(messages[0], { stream: !closed })
       if (text) yield text
+    }
+  }
+
+  /**
+   * Reads like `text`, but yields the bytes unchanged. A piece can contain several appends.
+   *
+   * ```ts
+   * for await (const bytes of reader.readBytes(streamName)) process.stdout.write(bytes)
+   * ```
+   */
+  async *readBytes(name: string, options: ReadOptions = {}): AsyncGenerator<Uint8Array, void> {
+    for await (const { messages } of this.#batches<ArrayBuffer>(name, options, true)) {
+      if (messages[0]) yield new Uint8Array(messages[0])
     }
   }
 
@@ -496,8 +510,12 @@ export class Reader {
     const end = childOf(options.signal)
     const { signal } = end
     try {
-      for (let failures = 0, hasContact = false; ;) {
+      for (let failures = 0, hasContact = false, lost: string | undefined; ;) {
         try {
+          if (lost === reading.offset) {
+            reading.offset = await survivingEnd(this.connection, name, lost, signal)
+            first = 0
+          }
           for await (const batch of live ? this.#live<T>(reading, signal) : this.#stored<T>(reading, { signal })) {
             if (signal.aborted) return
             failures = 0
@@ -514,7 +532,8 @@ export class Reader {
           return
         } catch (error) {
           if (signal.aborted) return
-          if (!persistent || !(isOvertaken(error) || canPass(error, hasContact, this.#renewsToken))) throw error
+          if (persistent && isLost(error, reading.offset)) lost = reading.offset
+          else if (!persistent || !(isOvertaken(error) || canPass(error, hasContact, this.#renewsToken))) throw error
           const isMissing = error instanceof NotFoundError
           // An offset stays until a node refuses it, so a mistaken 404 repeats no message.
           if (isOvertaken(error) || (isMissing && /now|:/.test(reading.offset))) {

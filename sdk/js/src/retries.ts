@@ -12,9 +12,9 @@ export function defaultRetryMs(hasContact: boolean): number {
   return hasContact ? times.outageMs : times.contactMs
 }
 
-/** The server recognises a repeated append only by its producer headers or by the closed stream. */
+/** The server recognises a repeated append only by its producer headers, its IDs or the closed stream. */
 export function isRepeatable(method: string | undefined, headers: Headers): boolean {
-  return method !== "POST" || headers.has("Producer-Id") || headers.has("Stream-Closed")
+  return method !== "POST" || ["Producer-Id", "Stream-Message-Ids", "Stream-Closed"].some((name) => headers.has(name))
 }
 
 /** A full disk (507) needs an operator, so the caller learns of it at once. */

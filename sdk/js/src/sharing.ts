@@ -11,7 +11,7 @@ import { times, writeTimes } from "./times.ts"
 export interface Post {
   name: string
   headers: Record<string, string>
-  body: string | null
+  body: string | Uint8Array | null
   keepsToken: boolean
   /** The append has waited for the previous one of its producer, so the caller does not await each write. */
   wasQueued: boolean
@@ -21,10 +21,12 @@ export interface Post {
   isAlone: boolean
 }
 
-/** The result of a successful append. Status 204 is a duplicate, or an append without messages. */
+/** The result of a successful append. Without IDs, status 204 is a duplicate, or an append without messages. */
 export interface Stored {
   status: number
   nextIndex: number | undefined
+  /** For each message ID, whether it was a duplicate. */
+  duplicates: boolean[] | undefined
 }
 
 /** What is known about one producer of one stream. The times are those of `performance.now`. */
@@ -40,6 +42,7 @@ interface Lane {
 interface PartResult {
   status: number
   next_index?: number
+  duplicate?: string
   problem?: { reason?: string }
 }
 
@@ -68,7 +71,7 @@ export const isWorker = (): boolean => runtime.navigator?.userAgent === "Cloudfl
  * single append. Older nodes return none.
  *
  * A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
- * make safe. Errors and repetitions thus remain with the single requests.
+ * or IDs make safe. Errors and repetitions thus remain with the single requests.
  */
 export class Sharing {
   /** The appends of different callers may travel in one request. */
@@ -124,7 +127,7 @@ export class Sharing {
       if (shares && lane.ticket && now < lane.renewAt) {
         const result = await this.#add(post, lane.ticket, post.wasCollected || lane.streak >= 2)
         if (result?.status === 200 || result?.status === 204) {
-          return { status: result.status, nextIndex: result.next_index }
+          return { status: result.status, nextIndex: result.next_index, duplicates: duplicatesOf(result.duplicate) }
         }
         if (result) {
           lane.ticket = null
@@ -218,21 +221,31 @@ export class Sharing {
 // Rules never apply to a part.
 function fitsPart({ headers, body }: Post): boolean {
   if (!body || body.length > bodyLengthMax || headers["Content-Type"] !== "application/json") return false
-  return Object.keys(headers).every((name) => /^(Content-Type|Producer-\w+|Stream-(Incarnation|Rules))$/.test(name))
+  return Object.keys(headers).every((name) =>
+    /^(Content-Type|Producer-\w+|Stream-(Incarnation|Rules|Message-Ids))$/.test(name),
+  )
 }
 
 function fieldsOf({ post: { name, headers, body }, ticket }: Part): object {
   return {
     stream: escapeName(name),
     ticket,
-    producer_id: headers["Producer-Id"],
-    producer_epoch: Number(headers["Producer-Epoch"]),
-    producer_seq: Number(headers["Producer-Seq"]),
+    ...(headers["Producer-Id"] && {
+      producer_id: headers["Producer-Id"],
+      producer_epoch: Number(headers["Producer-Epoch"]),
+      producer_seq: Number(headers["Producer-Seq"]),
+    }),
+    message_ids: headers["Stream-Message-Ids"],
     incarnation: headers["Stream-Incarnation"],
     body,
   }
 }
 
 function storedOf(response: Reply): Stored {
-  return { status: response.status, nextIndex: infoOf(response).nextIndex }
+  const duplicates = duplicatesOf(response.headers.get("Stream-Duplicate"))
+  return { status: response.status, nextIndex: infoOf(response).nextIndex, duplicates }
+}
+
+function duplicatesOf(list: string | null | undefined): boolean[] | undefined {
+  return list?.split(",").map((value) => value.trim() === "true")
 }

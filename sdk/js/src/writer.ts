@@ -8,8 +8,10 @@ import {
   type MainstemError,
   PermissionError,
 } from "./errors.ts"
+import { contentTypeOf } from "./headers.ts"
 import { labelHeaders, type LabelOptions, type Labels } from "./labels.ts"
-import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
+import { bodyOf, type Encoded, isJson, jsonType } from "./payload.ts"
+import { encode, encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import type { Sharing } from "./sharing.ts"
@@ -18,6 +20,13 @@ import { times } from "./times.ts"
 
 /** The options of `mainstem.create`. */
 export interface CreateOptions {
+  /**
+   * The content type of the stream, such as `"text/plain"`. Unless it is JSON, a writer takes strings and
+   * `Uint8Array`s and stores them unchanged, and its `will` must be one line of printable ASCII.
+   *
+   * @defaultValue `"application/json"`.
+   */
+  contentType?: string | undefined
   /**
    * The nodes delete the stream when nobody has read or written it for this time.
    *
@@ -121,7 +130,8 @@ export class Writer<T = unknown> {
   readonly #ended = new AbortController()
   readonly #connection: Connection
   readonly #producer: Producer
-  readonly #will: string[]
+  readonly #contentType: string
+  readonly #will: Encoded[]
   readonly #lease: Record<string, string>
   readonly #renewing: Promise<void> | undefined
   #closing: Promise<void> | undefined
@@ -153,16 +163,17 @@ export class Writer<T = unknown> {
     // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a browser.
     this.#failure = incarnation ? { "Stream-Close-Reason": "lease_expired" } : {}
     this.#offset = incarnation ? undefined : infoOf(put).offset
-    this.#will = options.will === undefined ? [] : [encode(options.will)]
+    this.#contentType = contentTypeOf(options)
+    this.#will = encodeAll(options.will === undefined ? [] : [options.will], this.#contentType)
     this.#producer = new Producer(connection, name, {
       id: options.attempt ? "attempt" : crypto.randomUUID(),
       nextEpoch: () => options.attempt?.epoch ?? 0,
       sharing,
-      headers: this.#binding,
+      headers: { ...this.#binding, ...(!isJson(this.#contentType) && { "Content-Type": this.#contentType }) },
       explain: (error) => this.#explain(error),
       onIdle: (error) => (error ? this.#abort(error) : this.#readAfterPause()),
     })
-    this.#lease = leaseHeaders(options)
+    this.#lease = leaseHeaders(options, this.#contentType)
     if (this.#lease["Stream-Lease"]) this.#renewing = this.#renew(options, put.status === 201)
   }
 
@@ -180,12 +191,13 @@ export class Writer<T = unknown> {
    * ```
    */
   write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
-    return this.#add([encode(message)], headersOf(options), options.collect)
+    const encoded = encodeAll([message], this.#contentType)
+    return encoded.length ? this.#add(encoded, headersOf(options), options.collect) : Promise.resolve(undefined)
   }
 
   /** @internal Appends all messages or none, with further headers. */
   async writeAll(messages: T[], headers: Record<string, string>): Promise<void> {
-    await this.#add(messages.map(encode), headers)
+    await this.#add(encodeAll(messages, this.#contentType), headers)
   }
 
   /**
@@ -218,7 +230,7 @@ export class Writer<T = unknown> {
   async claim(message: T): Promise<boolean> {
     try {
       // Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
-      this.#claiming = this.#add([encode(message)], { "If-Match": '"-1"' })
+      this.#claiming = this.#add(encodeAll([message], this.#contentType), { "If-Match": '"-1"' })
       await this.#claiming
       return true
     } catch (error) {
@@ -240,7 +252,7 @@ export class Writer<T = unknown> {
    */
   close(last?: T, { labels, failed }: CloseOptions = {}): Promise<void> {
     const headers = { ...labelHeaders(labels), ...(failed && this.#failure) }
-    return this.#close(last === undefined ? [] : [encode(last)], headers)
+    return this.#close(encodeAll(last === undefined ? [] : [last], this.#contentType), headers)
   }
 
   /**
@@ -315,7 +327,7 @@ export class Writer<T = unknown> {
     }
   }
 
-  #add(messages: string[], headers: Record<string, string>, collect?: boolean): Promise<number | undefined> {
+  #add(messages: Encoded[], headers: Record<string, string>, collect?: boolean): Promise<number | undefined> {
     const stored = this.#closing
       ? Promise.reject(new ClosedError(`The writer of ${this.name} has ended. Write before close.`))
       : this.#producer.add(messages, { headers, collect })
@@ -323,7 +335,7 @@ export class Writer<T = unknown> {
     return stored
   }
 
-  #close(messages: string[], headers: Record<string, string>): Promise<void> {
+  #close(messages: Encoded[], headers: Record<string, string>): Promise<void> {
     return (this.#closing ??= this.#add(messages, { ...headers, "Stream-Closed": "true" }).then(() => this.#end()))
   }
 
@@ -360,8 +372,8 @@ export class Writer<T = unknown> {
     const binding = this.#attempt
       ? { ...this.#producer.headers, ...labelHeaders({ outcome: "failed" }) }
       : this.#binding
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#failure, ...binding }
-    const body = this.#will.length ? `[${this.#will.join()}]` : null
+    const headers = { "Content-Type": this.#contentType, "Stream-Closed": "true", ...this.#failure, ...binding }
+    const body = bodyOf(this.#will)
     this.#request({ method: "POST", headers, body }).catch(noop)
   }
 
@@ -373,7 +385,7 @@ export class Writer<T = unknown> {
     let text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
     const hasExpired = async () => {
       const page = await this.#request({ signal: AbortSignal.timeout(times.patienceMs) }, "?before=now&limit=1")
-      const last = JSON.stringify(((await page.json()) as unknown[]).at(-1))
+      const last = isJson(this.#contentType) && JSON.stringify(((await page.json()) as unknown[]).at(-1))
       const reason = page.headers.get("Stream-Close-Reason")
       if (page.headers.get("Stream-Close-Cause") === "failure") text = `A client has closed ${this.name} as failed.`
       return reason ? reason === "lease_expired" : !!will && last === will
@@ -434,11 +446,17 @@ export class Writer<T = unknown> {
   }
 }
 
-export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<string, string> {
+export function leaseHeaders(
+  { leaseSeconds = 10, will }: LeaseOptions,
+  contentType = jsonType,
+): Record<string, string> {
   if (leaseSeconds === 0) return {}
   const headers: Record<string, string> = { "Stream-Lease": `${leaseSeconds}` }
   const escape = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
-  if (will !== undefined) headers["Stream-Will"] = `[${encode(will)}]`.replace(/[^ -~]/g, escape)
+  if (will === undefined) return headers
+  if (isJson(contentType)) headers["Stream-Will"] = `[${encode(will)}]`.replace(/[^ -~]/g, escape)
+  else if (typeof will === "string" && /^[ -~]+$/.test(will)) headers["Stream-Will"] = will
+  else throw new InvalidRequestError(`The will is invalid for ${contentType}. Pass printable ASCII without a newline.`)
   return headers
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
-import { text } from "node:stream/consumers"
+import { buffer } from "node:stream/consumers"
 import { describe, it } from "node:test"
 import data from "../../../client-scenarios.json" with { type: "json" }
 import { type AppendOptions, type CreateOptions, type Mainstem, MainstemError } from "../../src/index.ts"
@@ -30,6 +30,9 @@ interface Step extends Omit<AppendOptions, "create"> {
   error?: string
   index?: number | null
   messages?: unknown[]
+  isDuplicate?: boolean
+  text?: string
+  hex?: string
   wasOpen?: boolean
   won?: boolean[]
   tenants?: (string | null)[]
@@ -57,15 +60,18 @@ class Scene {
 
   async proxy(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method } = request
-    const body = (await text(request)) || undefined
+    const received = await buffer(request)
+    const body = received.length ? new Uint8Array(received) : undefined
     const headers = request.headers as Record<string, string>
     const url = urls[0]! + request.url!
     const send = async () => {
       const reply = await fetch(url, { method, headers, body, redirect: "manual" })
       return { reply, bytes: Buffer.from(await reply.arrayBuffer()) }
     }
-    if (body) this.tenants.push(...(JSON.parse(body) as unknown[]).map(() => headers.tenant ?? null))
-    const fault = method === "GET" ? [] : (this.faults.shift() ?? [])
+    if (body && headers["content-type"] === "application/json") {
+      this.tenants.push(...(JSON.parse(received.toString()) as unknown[]).map(() => headers.tenant ?? null))
+    }
+    const fault = method === "GET" || method === "OPTIONS" ? [] : (this.faults.shift() ?? [])
     // A redirect to another server removes the header Authorization.
     if (fault === "moved") return void response.writeHead(301, { Location: `${url}?token=${apiKey}` }).end()
     if (fault === "lost") await send()
@@ -95,8 +101,17 @@ class Scene {
   async act(client: Mainstem, step: Step): Promise<void> {
     const { name } = this
     if (step.append) {
-      const { headers, labels, checkpoint, creates } = step
-      const index = await client.appendAll(name, step.append, { headers, labels, checkpoint, create: creates })
+      const { headers, labels, checkpoint, creates, id, contentType } = step
+      const messages = step.hex ? [Buffer.from(step.hex, "hex")] : step.append
+      const index = await client.appendAll(name, messages, {
+        id,
+        contentType,
+        headers,
+        labels,
+        checkpoint,
+        create: creates,
+      })
+      if (id) assert.equal(index === undefined, !!step.isDuplicate)
       if (step.index !== undefined) assert.equal(index ?? null, step.index)
     } else if (step.race) {
       const results = await Promise.allSettled(step.race.map((call) => this.act(client, call)))
@@ -105,7 +120,10 @@ class Scene {
     } else if (step.read) {
       const { live = false, ...position } = step.read
       const from = (Object.keys(position).length ? position : "start") as ReadOptions["from"]
-      assert.deepEqual(await all(client.messages(name, { from, live })), step.messages)
+      if (step.text) assert.equal((await all(client.text(name, { from, live }))).join(""), step.text)
+      else if (step.hex)
+        assert.equal(Buffer.concat(await all(client.readBytes(name, { from, live }))).toString("hex"), step.hex)
+      else assert.deepEqual(await all(client.messages(name, { from, live })), step.messages)
     } else if (step.info !== undefined) {
       const info = await client.info(name)
       const got = info ? { nextIndex: info.nextIndex, closed: info.closed, labels: info.labels } : null

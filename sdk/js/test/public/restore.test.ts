@@ -4,8 +4,8 @@ import { mkdtempSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it } from "node:test"
 import { Site, withSite, Worker } from "./attempts.ts"
-import { command, directory, startNode } from "./cluster.ts"
-import { timeout, until } from "./support.ts"
+import { command, connect, directory, startNode } from "./cluster.ts"
+import { all, timeout, until } from "./support.ts"
 
 describe("a restore", { timeout }, () => {
   it("ends each run as lost, and leaves its chat usable", async (t) => {
@@ -39,6 +39,30 @@ describe("a restore", { timeout }, () => {
       await until("the next answer", async () => (await site.ended()).texts.at(-1) === "done")
       assert.deepEqual(next.errors, [])
     }
+  })
+
+  it("keeps message IDs, and a persistent feed continues with the new messages", async () => {
+    const [backups, restored] = [mkdtempSync(join(directory, "backups-")), mkdtempSync(join(directory, "restored-"))]
+    const old = await startNode({})
+    let current = old
+    let outage = new AbortController()
+    const send: typeof fetch = (url, init) =>
+      fetch((url as string).replace(old, current), { ...init, signal: AbortSignal.any([init!.signal!, outage.signal]) })
+    const mainstem = connect({ url: old, token: undefined, fetch: send })
+    const notify = (id: string) => mainstem.append("feed", id, { id, create: true })
+    await notify("kept")
+    await command("backup", "create", backups, "--url", old)
+    await notify("lost")
+    const feed = mainstem.messages("feed", { from: { index: 1 }, persistent: true })
+    assert.equal((await feed.next()).value, "lost")
+
+    await command("backup", "restore", backups, "--data-dir", restored, "--node-id", "a")
+    current = await startNode({}, restored)
+    outage.abort()
+    outage = new AbortController()
+    assert.deepEqual([await notify("kept"), await notify("new"), await notify("newer")], [undefined, 1, 2])
+    await mainstem.stop("feed")
+    assert.deepEqual(await all(feed), ["new", "newer"])
   })
 
   it(

@@ -16,7 +16,7 @@ from ._consumer import subscription
 from ._consumer.visit import Consumer, Handler, OnError
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
-from ._messages import array_of, checkpoint_headers, encode, listed
+from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, listed
 from ._names import escape_name, key_of
 from ._producer import Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
@@ -165,6 +165,7 @@ class Mainstem:
         ttl_seconds: int | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> StreamInfo:
         """Creates an empty stream, and returns its `StreamInfo`.
 
@@ -178,9 +179,10 @@ class Mainstem:
         ```
 
         Args:
-            ttl_seconds, labels, headers: As in [`writer`](#mainstemwriter).
+            ttl_seconds, labels, headers, content_type: As in [`writer`](#mainstemwriter).
         """
-        return _reader.info_of(await _put(self._connection, name, _settings(ttl_seconds, headers, labels)))
+        settings = {**_settings(ttl_seconds, headers, labels), "Content-Type": _type_of(content_type, headers)}
+        return _reader.info_of(await _put(self._connection, name, settings))
 
     def writer(
         self,
@@ -191,6 +193,7 @@ class Mainstem:
         ttl_seconds: int | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> WriterContext:
         """Creates a stream, and returns a `Writer` for it.
 
@@ -224,19 +227,25 @@ class Mainstem:
             labels: The [labels](http-api.md#labels) of the new stream. Labels are short values that `list` returns
                 and filters by.
             headers: Further headers for the request that creates the stream, such as `Stream-Retention-Age`.
+            content_type: The type of a stream that is not JSON, such as `"text/plain"`. A writer then takes `str` and
+                `bytes` and stores them unchanged, and its `will` must be one line of printable ASCII.
         """
-        return WriterContext(self._prepare_writer(Writer, name, will, lease_seconds, ttl_seconds, labels, headers))
+        return WriterContext(
+            self._prepare_writer(Writer, name, will, lease_seconds, ttl_seconds, labels, headers, content_type)
+        )
 
     async def append(
         self,
         name: str,
         message: object,
         *,
+        id: str | None = None,
         create: bool | None = None,
         ttl_seconds: int | None = None,
         checkpoint: str | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> int | None:
         """Appends one message exactly once, and leaves the stream open. It holds no lease.
 
@@ -252,6 +261,18 @@ class Mainstem:
         its message.
 
         Args:
+            id: A [message ID](http-api.md#message-ids) of up to 1,024 bytes. If the stream remembers it, the call is
+                a duplicate: it stores nothing, and returns `None` in place of an index. So any process can safely
+                retry the call. In `append_all`, the ID covers all messages.
+
+                ```python
+                if await mainstem.append(name, "Shipped", id="order-17", create=True) is None:
+                    print("The stream already had this message.")
+                ```
+
+                A compacted stream deduplicates too, but has no indexes, so the result is always `None`.
+            content_type: The type of a stream that is not JSON, such as `"text/plain"`. The message is then a `str`
+                or `bytes`, and is stored unchanged. `create` uses this type too.
             create: With `True`, the client creates the stream if it is missing. With `None`, a missing stream raises
                 `NotFoundError`, unless a [rule](guides/rules.md) with `create_on_append` creates it. With `False`,
                 it raises this error in spite of such a rule.
@@ -268,6 +289,8 @@ class Mainstem:
         return await self.append_all(
             name,
             [message],
+            id=id,
+            content_type=content_type,
             create=create,
             ttl_seconds=ttl_seconds,
             checkpoint=checkpoint,
@@ -280,11 +303,13 @@ class Mainstem:
         name: str,
         messages: Iterable[object],
         *,
+        id: str | None = None,
         create: bool | None = None,
         ttl_seconds: int | None = None,
         checkpoint: str | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> int | None:
         """Appends several messages, which are stored together or not at all. It returns the index of the first one.
 
@@ -293,12 +318,13 @@ class Mainstem:
         ```
 
         Args:
-            create, ttl_seconds, checkpoint, labels, headers: As in [`append`](#mainstemappend).
+            id, create, ttl_seconds, checkpoint, labels, headers, content_type: As in [`append`](#mainstemappend).
         """
         if not isinstance(create, bool | None) or (ttl_seconds is not None and not create):
             raise InvalidRequestError("To create a missing stream, pass create=True, and optionally ttl_seconds.")
         settings = _settings(ttl_seconds, None)
-        texts = [encode(message) for message in listed(messages)]
+        kind, escaped_id = _type_of(content_type, headers), "" if id is None else escape_id(id)
+        texts = [text for message in listed(messages) if (text := encode_as(message, kind))]
         if not texts:
             return None
         # A rule would create the stream without the settings.
@@ -308,13 +334,15 @@ class Mainstem:
 
         async def put() -> None:
             try:
-                await _put(local.connection, name, settings)
+                await _put(local.connection, name, {**settings, "Content-Type": kind})
             except ConflictError as error:
                 # Otherwise another client has just created the stream.
                 if error.reason in ("PATH_SOFT_DELETED", "FOLDER_BLOCKED"):
                     raise
 
-        return await local.producer(name).add(texts, all_headers, create=put if create else None, alone=bool(headers))
+        return await local.producer(name).add(
+            texts, all_headers, create=put if create else None, alone=bool(headers), content_type=kind, id=escaped_id
+        )
 
     async def set_labels(self, name: str, labels: Labels) -> None:
         """Changes [labels](http-api.md#labels) of a stream, also of a closed one.
@@ -395,7 +423,7 @@ class Mainstem:
 
                 The read waits for a missing stream, and then reads it from its start. It does the same if the stream
                 expires or is deleted later. If retention has removed unread messages, it continues with the oldest
-                one that is left.
+                one that is left. After a cluster restore, it continues with the first message appended since.
 
                 The read outlasts an outage of any length, also if the `token` function fails or returns an expired
                 token meanwhile. So it does not report a `url` at which nothing responds. It still raises an error if
@@ -467,6 +495,31 @@ class Mainstem:
         async with aclosing(_reader.texts(_reader.in_time(source, timeout_seconds))) as texts:
             async for text in texts:
                 yield text
+
+    async def read_bytes(
+        self,
+        name: str,
+        *,
+        live: bool = True,
+        persistent: bool = False,
+        timeout_seconds: float | None = None,
+        **position: "Unpack[Position]",
+    ) -> AsyncGenerator[bytes, None]:
+        """Reads like `text`, but yields the bytes unchanged. A piece can contain several appends.
+
+        ```python
+        data = b"".join([piece async for piece in mainstem.read_bytes("logs/1", live=False)])
+        ```
+
+        Args:
+            live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
+                As in [`messages`](#mainstemmessages).
+        """
+        source = _reader.read(self._connection, name, position, live=live, persistent=persistent, is_text=True)
+        async with aclosing(_reader.in_time(source, timeout_seconds)) as batches:
+            async for batch in batches:
+                for piece in batch.messages:
+                    yield piece
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
         """Returns the newest messages of a stream as a `Page`, with the oldest of them first.
@@ -790,10 +843,12 @@ class Mainstem:
         ttl_seconds: int | None,
         labels: Labels | None,
         headers: Mapping[str, str] | None,
+        content_type: str | None = None,
     ) -> Callable[[], Coroutine[Any, Any, W]]:
-        last = [] if will is None else [encode(will)]
-        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds)
-        settings = {**lease.headers(), **_settings(ttl_seconds, headers, labels)}
+        content_type = _type_of(content_type, headers)
+        last = [] if will is None else [encode_as(will, content_type)]
+        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds, content_type=content_type)
+        settings = {**lease.headers(), **_settings(ttl_seconds, headers, labels), "Content-Type": content_type}
 
         async def create() -> W:
             local = self._local
@@ -851,6 +906,11 @@ def _settings(
     if ttl_seconds is not None:
         settings["Stream-TTL"] = str(_whole_seconds("ttl_seconds", ttl_seconds))
     return settings
+
+
+def _type_of(content_type: str | None, headers: Mapping[str, str] | None) -> str:
+    """Returns the content type that a call has chosen, with its option or with a header."""
+    return checked_headers({"Content-Type": content_type} if content_type else headers).get("Content-Type", JSON_TYPE)
 
 
 def _whole_seconds(option: str, value: object) -> int:

@@ -57,7 +57,7 @@ NO_RULES = {"Stream-Rules": "none"}
 
 @dataclass
 class Request:
-    """A request that can be repeated. Each POST therefore has producer headers or closes its stream."""
+    """A request that can be repeated. Each POST therefore has producer headers or IDs, or closes its stream."""
 
     method: str
     path: str
@@ -162,6 +162,7 @@ class Cluster:
         self.ssl = ssl
         self.current = 0
         self.was_contacted = False
+        self.has_confirmed_ids = False
         # Gets a response with status 413 and the size of its request. If it returns True, the request is repeated.
         self.make_room: Callable[[Connection, Response, int], Awaitable[bool]] | None = None
         self.full_at = -math.inf

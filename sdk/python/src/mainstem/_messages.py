@@ -9,8 +9,12 @@ import re
 import uuid
 from collections.abc import Iterable, Mapping
 from typing import Any
+from urllib.parse import quote
 
 from .errors import InvalidRequestError
+
+JSON_TYPE = "application/json"
+_ID_BYTES_MAX = 1024
 
 
 class _Encoded(bytes):
@@ -27,6 +31,21 @@ def encode(message: object) -> bytes:
         raise InvalidRequestError(f"A message is no JSON value ({cause}). Convert or remove this part.") from cause
     # A model can split a surrogate pair between two tokens. Each half becomes an escape of JSON.
     return _Encoded(text, "utf-8", "backslashreplace")
+
+
+def is_json(content_type: str) -> bool:
+    return content_type == JSON_TYPE or content_type.partition(";")[0].strip().lower() == JSON_TYPE
+
+
+def encode_as(message: object, content_type: str) -> bytes:
+    """Returns a message as a stream of this type stores it. Only JSON is never empty."""
+    if is_json(content_type):
+        return encode(message)
+    if isinstance(message, str):
+        return message.encode(errors="replace")
+    if isinstance(message, bytes | bytearray | memoryview):
+        return bytes(message)
+    raise InvalidRequestError(f"A message for {content_type} is not text or bytes. Pass a str or bytes.")
 
 
 def decode(data: bytes, **parsers: Any) -> Any:
@@ -55,6 +74,17 @@ def listed(messages: Iterable[object]) -> list[object]:
 def array_of(messages: list[bytes]) -> bytes:
     """Returns the body of an append. The server splits the outer array, so a list remains one message."""
     return b"[%b]" % b",".join(messages) if messages else b""
+
+
+def body_of(messages: list[bytes], content_type: str) -> bytes:
+    return array_of(messages) if is_json(content_type) else b"".join(messages)
+
+
+def escape_id(id: object) -> str:
+    """Returns a message ID in the form for its header."""
+    if isinstance(id, str) and not re.search(r"[\ud800-\udfff]", id) and 0 < len(id.encode()) <= _ID_BYTES_MAX:
+        return quote(id, safe="")
+    raise InvalidRequestError("The id is invalid. Pass a str of 1 to 1,024 bytes.")
 
 
 def checkpoint_headers(checkpoint: str | None) -> dict[str, str]:

@@ -7,13 +7,19 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._connection import JSON, Connection, Request, Response, closed_client
-from ._messages import array_of
+from . import _times
+from ._connection import Connection, Request, Response, closed_client, lacks
+from ._messages import JSON_TYPE, body_of, is_json
 from ._sharing import Lane
-from .errors import MainstemError, NotFoundError
+from .errors import InvalidRequestError, MainstemError, NotFoundError
 
 # An append grows up to this size. A larger message is sent alone.
 _APPEND_BYTES_MAX = 128 * 1024
+# A node accepts 256 IDs in an append, and many proxies refuse a header above 8 KiB.
+_IDS_MAX = 256
+_IDS_LENGTH_MAX = 4096
+# A new cluster needs a moment to reach its feature level.
+_PROBES_MAX = 4
 # The reasons with which the server refuses a condition.
 _CONDITION_REASONS = ("TAIL_MOVED", "CONDITION_FAILED", "STREAM_REPLACED", "SEQUENCE_CONFLICT")
 
@@ -22,6 +28,10 @@ Stored = asyncio.Future[int | None]
 
 @dataclass
 class _Append:
+    content_type: str
+    # Stream-Message-Ids. Either all calls have an ID, or none. IDs replace the producer, whose record would outlive the
+    # messages.
+    ids: str = ""
     messages: list[bytes] = field(default_factory=list)
     size: int = 0
     headers: dict[str, str] = field(default_factory=dict)
@@ -38,6 +48,29 @@ class _Append:
     @property
     def has_own_producer(self) -> bool:
         return self.is_alone and any(f"Producer-{name}" in self.headers for name in ("Id", "Epoch", "Seq"))
+
+    def takes(self, content_type: str, id: str) -> bool:
+        if self.is_complete or content_type != self.content_type or bool(id) != bool(self.ids):
+            return False
+        if not id:
+            return True
+        # The checkpoint and the labels of a duplicate must not take effect with the messages of another call.
+        has_effects = "Stream-Checkpoint" in self.headers or "Stream-Labels" in self.headers
+        return not has_effects and len(self.callers) < _IDS_MAX and len(self.ids) + len(id) < _IDS_LENGTH_MAX
+
+    def indexes(self, next_index: int, duplicates: list[str]) -> list[int | None]:
+        """Returns the result of each call. `duplicates` has the values of Stream-Duplicate."""
+        indexes: list[int | None] = []
+        end, later = len(self.messages), 0
+        for call in reversed(range(len(self.callers))):
+            start = self.callers[call][1]
+            if self.ids and duplicates[call].strip() == "true":
+                indexes.append(None)
+            else:
+                later += end - start
+                indexes.append(next_index - (later if is_json(self.content_type) else 1))  # Others count appends.
+            end = start
+        return indexes[::-1]
 
     def is_refusal(self, error: Exception) -> bool:
         """Reports whether the server has refused a condition of the caller, or the headers of its own producer."""
@@ -77,6 +110,7 @@ class Producer:
         explain: Callable[[Exception], Awaitable[Exception]] | None = None,
         epochs: Iterator[int] | None = None,
         lane: Lane | None = None,
+        content_type: str = JSON_TYPE,
     ) -> None:
         """`headers` has the ID, and without `epochs` also the epoch.
 
@@ -104,6 +138,7 @@ class Producer:
         self._is_shared = epochs is not None
         self._epochs = epochs
         self._lane = lane
+        self._content_type = content_type
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
         self._sending: asyncio.Task[None] | None = None
@@ -123,15 +158,20 @@ class Producer:
         *,
         create: Callable[[], Awaitable[object]] | None = None,
         alone: bool = False,
+        content_type: str = "",
+        id: str = "",
     ) -> Stored:
-        """Queues messages for one append. The result is the number of the first one."""
+        """Queues messages for one append. The result is the number of the first one. `id` is escaped."""
         if self._error:
             return rejected(self._connection.loop.create_future(), self._error)
         # A checkpoint and a condition refer to the start of an append. A second change of labels replaces the first.
         may_label = self.collects and not any(append.headers for append in self._appends)
         needs_start = "Stream-Checkpoint" in headers or "If-Match" in headers
         is_first = alone or needs_start or ("Stream-Labels" in headers and not may_label)
-        append = self._reserve(sum(map(len, messages)), is_first=is_first)
+        size = sum(map(len, messages))
+        append = self._reserve(size, content_type or self._content_type, id, is_first=is_first)
+        if id:
+            append.ids += f"{append.ids and ','}{id}={len(messages) if is_json(append.content_type) else size}"
         stored = self._result(append)
         append.is_complete = append.is_alone = alone
         append.messages += messages
@@ -142,8 +182,8 @@ class Producer:
 
     def put(self, message: bytes) -> None:
         """Queues a message without the cost of a result. `stored` and `on_idle` report a failure."""
-        if not self._error:
-            self._reserve(len(message), is_first=False).messages.append(message)
+        if message and not self._error:
+            self._reserve(len(message), self._content_type, "", is_first=False).messages.append(message)
             self._start()
 
     async def stored(self) -> None:
@@ -163,10 +203,10 @@ class Producer:
         if self._sending:
             self._sending.cancel()
 
-    def _reserve(self, size: int, *, is_first: bool) -> _Append:
+    def _reserve(self, size: int, content_type: str, id: str, *, is_first: bool) -> _Append:
         append = self._appends[-1] if self._appends else None
-        if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
-            self._appends.append(append := _Append())
+        if not append or is_first or not append.takes(content_type, id) or append.size + size > _APPEND_BYTES_MAX:
+            self._appends.append(append := _Append(content_type))
             if self.collects:
                 self._end_wait()
         append.size += size
@@ -247,37 +287,63 @@ class Producer:
 
     def _refuse(self, append: _Append, error: Exception) -> None:
         # A delayed try of this append can still be stored. The next append with its number would count as a duplicate.
-        if not append.has_own_producer:
+        if not append.has_own_producer and not append.ids:
             self._begin_epoch()
         self.backlog -= append.size
         for stored, _ in append.callers:
             rejected(stored, error)
 
     def _settle(self, append: _Append, response: Response) -> None:
-        if not append.has_own_producer:
+        if not append.has_own_producer and not append.ids:
             self.seq += 1
         self.backlog -= append.size
         next_index = response.headers.get("Stream-Next-Index")
         # The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
-        if self._is_shared and response.status == 204:
+        if self._is_shared and response.status == 204 and not append.ids:
             next_index = None
-        for stored, position in append.callers:
+        duplicates = response.headers.get("Stream-Duplicate", "").split(",")
+        indexes = append.indexes(int(next_index), duplicates) if next_index else None
+        for call, (stored, _) in enumerate(append.callers):
             if not stored.done():
-                stored.set_result(int(next_index) - len(append.messages) + position if next_index else None)
+                stored.set_result(indexes[call] if indexes else None)
 
     async def _post(self, append: _Append, *, is_busy: bool) -> Response:
-        headers = {**JSON, **append.headers, **({} if append.has_own_producer else self.headers)}
-        request = Request("POST", self._path, headers, array_of(append.messages), keeps_token=not self._is_shared)
+        headers = {**append.headers, "Content-Type": append.content_type}
+        if append.ids:
+            headers["Stream-Message-Ids"] = append.ids
+        elif not append.has_own_producer:
+            headers |= self.headers
+        body = body_of(append.messages, append.content_type)
+        request = Request("POST", self._path, headers, body, keeps_token=not self._is_shared)
         if self._lane:
             response = await self._lane.store(headers, request.body) if self._is_part(append) else None
             return response or await self._lane.send_alone(request, is_busy=is_busy)
+        send = self._send_with_ids if append.ids else self._connection.stream
         try:
-            return await self._connection.stream(request)
+            return await send(request)
         except NotFoundError:
             if self.seq or not append.create:
                 raise
         await append.create()
-        return await self._connection.stream(request)
+        return await send(request)
+
+    # An older node would ignore the IDs.
+    async def _send_with_ids(self, request: Request) -> Response:
+        cluster, probes = self._connection.cluster, 0
+        while not cluster.has_confirmed_ids and await lacks("message-ids", self._connection, self._path):
+            probes += 1
+            if probes == _PROBES_MAX:
+                remedy = "Upgrade all its nodes, and remove cluster.max_feature_level."
+                raise InvalidRequestError(f"The cluster does not support message IDs. {remedy}")
+            await asyncio.sleep(_times.BACKOFF_SECONDS_MAX)
+        response = await self._connection.stream(request)
+        is_confirmed = cluster.has_confirmed_ids = "Stream-Duplicate" in response.headers
+        if not is_confirmed:
+            raise InvalidRequestError(
+                "The append was stored, but the server has not confirmed its ID, so it may be a duplicate. "
+                "Upgrade all nodes, and let each proxy pass Stream-Message-Ids and Stream-Duplicate."
+            )
+        return response
 
 
 def rejected(stored: Stored, error: Exception) -> Stored:

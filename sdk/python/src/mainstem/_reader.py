@@ -3,6 +3,7 @@
 import asyncio
 import codecs
 import random
+import re
 import time
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing, suppress
@@ -141,8 +142,11 @@ async def read(
     """Returns the batches from exactly a position on. A persistent read continues after each error that can pass."""
     offset, first = _offset_of(position), position.get("index") or 0
     pause, has_contact = _times.BACKOFF_SECONDS, False
+    is_lost = False
     while True:
         try:
+            if is_lost:
+                offset, first, is_lost = await _surviving_end(connection, name, offset), 0, False
             if offset == "now" and live:
                 offset = await _end_of(connection, name)
             async with aclosing(batches(connection, name, {"offset": offset}, live, is_text=is_text)) as source:
@@ -154,11 +158,13 @@ async def read(
             is_missing = isinstance(error, NotFoundError)
             # All that the stream still has is new to this read. A compacted stream would repeat its rows.
             is_overtaken = isinstance(error, GoneError) and error.reason != "COMPACTED"
-            if not (persistent and (is_missing or is_overtaken or _can_pass(error, connection, has_contact))):
+            if persistent and error.reason == "INVALID_OFFSET" and re.fullmatch(r"\d{16}_\d{16}", offset):
+                is_lost = True
+            elif not (persistent and (is_missing or is_overtaken or _can_pass(error, connection, has_contact))):
                 raise
         # An offset stays until a node refuses it, so a mistaken 404 repeats no message.
         if is_overtaken or (is_missing and (offset == "now" or ":" in offset)):
-            offset, first = "-1", 0
+            offset, first, is_lost = "-1", 0, False
         await asyncio.sleep(pause)
         pause = min(2 * pause, _times.BACKOFF_SECONDS_MAX)
         if is_missing:
@@ -347,6 +353,16 @@ async def _end_of(connection: Connection, name: str) -> str:
         return info_of(await connection.stream(request)).offset
     except NotFoundError:
         return "-1"
+
+
+# Returns the end of the data that has survived a restore. Appends since then have higher offsets than the lost ones.
+async def _surviving_end(connection: Connection, name: str, lost: str) -> str:
+    path, before = f"{connection.path_of(name)}?limit=1000&view=appends", "now"
+    while page := (await connection.request(Request("GET", f"{path}&before={before}"))).json():
+        if kept := [append["nextOffset"] for append in page if append["nextOffset"] < lost]:
+            return str(kept[-1])
+        before = page[0]["offset"]
+    return "-1"
 
 
 # Waits until a stream exists. Unlike a read of the stream, a live listing can wait without a rule.

@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from . import _times
-from ._connection import JSON, NO_RULES, Request, Response, closed_client
+from ._connection import NO_RULES, Request, Response, closed_client
 from ._labels import Labels, label_headers
-from ._messages import array_of, checkpoint_headers, encode
+from ._messages import JSON_TYPE, array_of, body_of, checkpoint_headers, encode_as, is_json
 from ._producer import Producer, Stored, rejected
 from ._sharing import Lane, Sharing
 from ._sources import pull
@@ -42,12 +42,19 @@ class Lease:
     ttl_seconds: int | None = None
     # No user closes the stream, so its heartbeats are only as frequent as the lease needs.
     is_quiet: bool = False
+    # The type of the stream, and so of the will.
+    content_type: str = JSON_TYPE
 
     def headers(self) -> dict[str, str]:
         if not self.seconds:
             return {}
         headers = {"Stream-Lease": str(self.seconds)}
-        if self.will:
+        if self.will and not is_json(self.content_type):
+            if not re.fullmatch(b"[ -~]+", self.will[0]):
+                remedy = "Pass printable ASCII without a newline."
+                raise InvalidRequestError(f"The will is invalid for {self.content_type}. {remedy}")
+            headers["Stream-Will"] = self.will[0].decode()
+        elif self.will:
             text = array_of(self.will).decode()
             headers["Stream-Will"] = re.sub("[^ -~]+", lambda match: json.dumps(match[0])[1:-1], text)
         return headers
@@ -92,7 +99,8 @@ class Writer:
             headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", **(producer or {})},
             on_idle=self._on_idle,
             explain=self._explain,
-            lane=Lane(sharing, self._path),
+            lane=Lane(sharing, self._path) if is_json(lease.content_type) else None,
+            content_type=lease.content_type,
         )
         # `InnerWriter` sets these three.
         self._on_abort: Callable[[], None] = lambda: None
@@ -137,7 +145,7 @@ class Writer:
                 [read can begin](#checkpoint-of-messages).
             labels: Labels that change together with this message.
         """
-        return self._add([encode(message)], checkpoint_headers(checkpoint) | label_headers(labels))
+        return self._add([self._encode(message)], checkpoint_headers(checkpoint) | label_headers(labels))
 
     async def flush(self) -> None:
         """Waits until all queued messages are stored.
@@ -164,7 +172,7 @@ class Writer:
         ```
         """
         # Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
-        self._claiming = self._add([encode(message)], {"If-Match": '"-1"'})
+        self._claiming = self._add([self._encode(message)], {"If-Match": '"-1"'})
         try:
             await asyncio.shield(self._claiming)
         except (ConflictError, ClosedError):
@@ -192,7 +200,7 @@ class Writer:
                 await writer.close({"error": "The model is overloaded."}, failed=True)
                 ```
         """
-        await asyncio.shield(self._close([] if last is None else [encode(last)], labels, failed=failed))
+        await asyncio.shield(self._close([] if last is None else [self._encode(last)], labels, failed=failed))
 
     async def fail(self) -> None:
         """Appends the will and closes the stream at once, without waiting for the lease to expire.
@@ -253,7 +261,7 @@ class Writer:
 
         def take(value: object) -> Stored | None:
             nonlocal size
-            text = encode(value)
+            text = self._encode(value)
             size += len(text) + MESSAGE_BYTES
             if size <= BACKLOG_BYTES_MAX and not self._closing:
                 self._producer.put(text)
@@ -265,6 +273,9 @@ class Writer:
         await pull(source, take, self.aborted)
         if self.error:
             raise self.error
+
+    def _encode(self, message: object) -> bytes:
+        return encode_as(message, self._lease.content_type)
 
     def _is_stop(self, error: BaseException) -> bool:
         return error is self.error and isinstance(error, ClosedError) and not isinstance(error, LeaseExpiredError)
@@ -284,6 +295,10 @@ class Writer:
         if self._closing and not self.error:
             error = ClosedError(f"The writer of {self.name} has ended. Write before close.")
             return rejected(self._connection.loop.create_future(), error)
+        if messages == [b""] and not headers and not self.error:
+            skipped: Stored = self._connection.loop.create_future()  # The server refuses an empty append.
+            skipped.set_result(None)
+            return skipped
         return self._producer.add(messages, headers)
 
     def _close(
@@ -308,10 +323,11 @@ class Writer:
 
     # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
     async def _close_after_rejection(self) -> None:
-        headers = {**JSON, **_FAILED, **(self._producer.headers if self._can_be_fenced else self._binding)}
+        sender = self._producer.headers if self._can_be_fenced else self._binding
+        headers = {"Content-Type": self._lease.content_type, **_FAILED, **sender}
         labelled = headers | label_headers(self._failure_labels)
         # A full stream or folder has no room for the will either. The end of a lease also omits such a will.
-        for body in array_of(self._lease.will), *[b""] * (labelled != headers):
+        for body in body_of(self._lease.will, self._lease.content_type), *[b""] * (labelled != headers):
             with suppress(InvalidRequestError):
                 await self._request(Request("POST", self._path, labelled, body))
                 return
@@ -367,7 +383,7 @@ class Writer:
                     return f"A client has closed {self.name} as failed."
                 if reason := page.headers.get("Stream-Close-Reason"):
                     return expiry if reason == "lease_expired" else None
-                if self._lease.will:
+                if self._lease.will and is_json(self._lease.content_type):
                     return expiry if page.json()[-1:] == [json.loads(self._lease.will[0])] else None
         # The token cannot read, or the stream has neither a reason nor a will.
         return expiry if is_overdue else None
@@ -468,6 +484,10 @@ class InnerWriter(Writer):
         """Lets a stop abort the writer at once while nothing is written, instead of at the next heartbeat."""
         if self._renewing and not self._renewing.done() and not self._watching:
             self._watching = self._connection.start(self._read_in_pauses())
+
+    def encode(self, message: object) -> bytes:
+        """Encodes a message for `add` and `put`. Any thread can call it."""
+        return self._encode(message)
 
     def add(self, messages: list[bytes], headers: dict[str, str]) -> Stored:
         """Like `write`, for encoded messages that share one append."""

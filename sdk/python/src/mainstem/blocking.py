@@ -34,7 +34,7 @@ from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
 from ._consumer.visit import Handler, OnError
 from ._credentials import Token
 from ._labels import Labels, label_headers
-from ._messages import checkpoint_headers, encode, is_one, listed
+from ._messages import checkpoint_headers, is_one, listed
 from ._reader import Position
 from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
@@ -120,10 +120,11 @@ class Mainstem:
         ttl_seconds: int | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> "Writer":
         """Creates a stream with a lease, and returns its writer. Use it in a `with` block."""
         inner = self._client._prepare_writer(
-            _writer.InnerWriter, name, will, lease_seconds, ttl_seconds, labels, headers
+            _writer.InnerWriter, name, will, lease_seconds, ttl_seconds, labels, headers, content_type
         )
         thread = self._thread
 
@@ -137,11 +138,13 @@ class Mainstem:
         name: str,
         messages: Iterable[object],
         *,
+        id: str | None = None,
         create: bool | None = None,
         ttl_seconds: int | None = None,
         checkpoint: str | None = None,
         labels: Labels | None = None,
         headers: Mapping[str, str] | None = None,
+        content_type: str | None = None,
     ) -> int | None:
         """Like `mainstem.Mainstem.append_all`."""
         # An iterable can block or use the database connection of this thread.
@@ -150,6 +153,8 @@ class Mainstem:
             self._client.append_all(
                 name,
                 values,
+                id=id,
+                content_type=content_type,
                 create=create,
                 ttl_seconds=ttl_seconds,
                 checkpoint=checkpoint,
@@ -232,6 +237,7 @@ class Mainstem:
     stop = _call(_client.Mainstem.stop)
     read = _iterate(_client.Mainstem.read)
     text = _iterate(_client.Mainstem.text)
+    read_bytes = _iterate(_client.Mainstem.read_bytes)
     page = _call(_client.Mainstem.page)
     info = _call(_client.Mainstem.info)
     list = _iterate(_client.Mainstem.list)
@@ -272,7 +278,7 @@ class Writer:
     ) -> Future[int | None]:
         """Like `mainstem.Writer.write`. It does not block."""
         # The caller gets the errors of the arguments, and can change the message after the call.
-        text = encode(message)
+        text = self._writer.encode(message)
         headers = checkpoint_headers(checkpoint) | label_headers(labels)
         stored = _Stored(functools.partial(self._thread.call, self._writer.hurry))
 
@@ -337,7 +343,7 @@ class Writer:
         size = 0
         with values_of(source) as values:
             for value in () if self.error else values:
-                text = encode(value)
+                text = self._writer.encode(value)
                 size += len(text) + _writer.MESSAGE_BYTES
                 if size > _writer.BACKLOG_BYTES_MAX or self.error or self._writer.closing:
                     result_of(self.write(text))

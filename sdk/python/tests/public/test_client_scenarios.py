@@ -33,9 +33,9 @@ class Scene:
         proxy.handle = self.handle
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        if body := await request.read():
+        if (body := await request.read()) and request.content_type == "application/json":
             self.tenants += [request.headers.get("Tenant")] * len(json.loads(body))
-        fault = self.faults.pop(0) if self.faults and request.method != "GET" else []
+        fault = self.faults.pop(0) if self.faults and request.method not in ("GET", "OPTIONS") else []
         if fault == "moved":
             return web.Response(status=301, headers={"Location": self.proxy.target + request.raw_path})
         if fault == "lost":
@@ -67,9 +67,12 @@ class Scene:
         name = self.name
         match step:
             case {"append": messages}:
-                options = {key: step.get(key) for key in ("headers", "labels", "checkpoint")}
+                options = {key: step.get(key) for key in ("headers", "labels", "checkpoint", "id")}
+                options["content_type"] = step.get("contentType")
+                messages = [bytes.fromhex(step["hex"])] if "hex" in step else messages
                 index = await client.append_all(name, messages, create=step.get("creates"), **options)
                 assert index == step.get("index", index)
+                assert "id" not in step or (index is None) == step.get("isDuplicate", False)
             case {"together": calls}:
                 await asyncio.gather(*(self.check(client, call) for call in calls))
             case {"race": calls}:
@@ -77,6 +80,10 @@ class Scene:
                 for error in filter(None, results):
                     check_error(error, step["others"])
                 assert results.count(None) == step["stored"]
+            case {"read": options, "text": text}:
+                assert "".join(await collect(client.text(name, **{"live": False, **options}))) == text
+            case {"read": options, "hex": digits}:
+                assert b"".join(await collect(client.read_bytes(name, **{"live": False, **options}))).hex() == digits
             case {"read": options}:
                 assert await collect(client.messages(name, **{"live": False, **options})) == step["messages"]
             case {"info": expected}:
@@ -90,6 +97,7 @@ class Scene:
                 writer = await client.writer(name, lease_seconds=0)
                 assert await asyncio.gather(*map(writer.claim, messages)) == step["won"]
             case {"create": options}:
+                options["content_type"] = options.pop("contentType", None)
                 await client.create(name, ttl_seconds=options.pop("ttlSeconds", None), **options)
             case {"delete": _}:
                 await client.delete(name)

@@ -10,7 +10,7 @@ import pytest
 from mainstem import Chats
 
 from cluster import PROGRAM, VARIABLES, Node, free_address
-from support import Connect, values_of
+from support import Connect, collect, values_of
 
 
 @pytest.fixture
@@ -58,3 +58,20 @@ async def test_a_job_that_was_reserved_in_the_backup_is_lost(
     history = await new.history(name)
     assert [part["text"] for one in history.messages for part in one["parts"]] == ["q1", "q2", "a"]
     assert list(history.outcomes.values()) == ["lost"]
+
+
+async def test_ids_stay_and_a_persistent_feed_continues_with_the_new_messages(
+    start: Callable[[str], str], connect: Connect, tmp_path: Path, name: str
+) -> None:
+    url = start("old")
+    old = connect(url, token=None)
+    await old.append(name, "kept", id="kept", create=True)
+    await backup("create", tmp_path / "backups", "--url", url)
+    await old.append(name, "lost")
+    offset = (await old.info(name)).offset
+
+    await backup("restore", tmp_path / "backups", "--data-dir", tmp_path / "new", "--node-id", "a")
+    new = connect(start("new"), token=None)
+    assert await collect(new.messages(name, offset=offset, live=False, persistent=True)) == []
+    assert [await new.append(name, id, id=id) for id in ("kept", "new", "newer")] == [None, 1, 2]
+    assert await collect(new.messages(name, offset=offset, live=False, persistent=True)) == ["new", "newer"]
