@@ -37,6 +37,8 @@ type backupRestore struct {
 	losses      *migrate.Losses
 	prefix      string
 	onConflict  conflictPolicy
+	onReplay    replayPolicy
+	guard       *replayGuard
 	into        *target
 	destination server // set by check
 }
@@ -56,7 +58,7 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"backup. Without --into or --context, the URL variables or the current " +
 			"context select the server. " + migrate.NotCopied +
 			" `mainstem import --help` explains --on-conflict replace.\n\n" +
-			objectstore.LocationHelp,
+			replayHelp + objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem \\\n" +
 			"    --node-id a --peer-addr 10.0.0.1:4438\n" +
 			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ \\\n" +
@@ -77,6 +79,7 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	addFlagAlias(f, "token", "auth")
 	f.StringVar(&r.prefix, "prefix", "", "`PREFIX` for the names of the restored streams")
 	r.onConflict.addFlag(cmd, conflictFail)
+	r.onReplay.addFlag(cmd)
 	return cmd
 }
 
@@ -101,6 +104,8 @@ func (r *backupRestore) check() (err error) {
 		return errors.New("--data-dir needs --node-id, the ID of the first node of the new cluster")
 	case r.dataDir != "" && r.tierURL != "":
 		return errors.New("--data-dir reads no archived data; pass --tier-url to `mainstem serve` instead")
+	case r.dataDir != "" && r.onReplay != replayWarn:
+		return errors.New("--on-replay needs --streams; a new cluster gets the cursors of the backup")
 	case r.dataDir != "":
 		return settings.CheckAddress(r.peerAddr)
 	}
@@ -163,6 +168,9 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 			return fmt.Errorf("--streams %s: %w", text, err)
 		}
 	}
+	if r.guard, err = r.onReplay.newGuard(ctx, r.into, to, r.note); err != nil {
+		return err
+	}
 	matches := func(name stream.Name) bool {
 		return slices.ContainsFunc(patterns, func(p stream.Pattern) bool { return p.Match(name) })
 	}
@@ -222,7 +230,7 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 		})
 	}
 	copied := migrate.Stream{Name: name, Options: options, Messages: messages, Losses: r.losses}
-	restored, err = r.onConflict.create(ctx, to, copied, r.progress)
+	restored, err = r.onConflict.create(ctx, to, copied, r.guard, r.progress)
 	if restored {
 		r.checkLosses(s)
 	}

@@ -35,22 +35,28 @@ func (p conflictPolicy) check() error {
 }
 
 // create creates a stream on a server. It returns false if it keeps an existing stream.
-func (p conflictPolicy) create(ctx context.Context, c *client.Client, s migrate.Stream,
+func (p conflictPolicy) create(ctx context.Context, c *client.Client, s migrate.Stream, guard *replayGuard,
 	warnings io.Writer) (created bool, err error) {
 	exists, err := streamExists(ctx, c, s.Name)
 	switch {
-	case err != nil:
+	case err != nil || exists && p == conflictSkip:
 		return false, err
-	case !exists:
-		_, err = s.Create(ctx, c)
-	case p == conflictSkip:
-		return false, nil
-	case p == conflictReplace:
-		_, err = replaceStream(ctx, c, s, func(err error) { fmt.Fprintln(textWriter{warnings}, err) })
-	default:
-		err = migrate.ExistsError(s.Name)
+	case exists && p == conflictFail:
+		return false, migrate.ExistsError(s.Name)
 	}
-	return err == nil, err
+	if err := guard.BeforeCopy(s.Name); err != nil {
+		return false, err
+	}
+	var tail string
+	if exists {
+		tail, err = replaceStream(ctx, c, s, func(err error) { fmt.Fprintln(textWriter{warnings}, err) })
+	} else {
+		tail, err = s.Create(ctx, c)
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, guard.AfterCopy(ctx, s.Name, tail)
 }
 
 // streamExists returns false for a deleted stream, and an error if such a stream blocks the name.

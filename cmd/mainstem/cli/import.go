@@ -20,8 +20,10 @@ type importer struct {
 	*streamCommands
 	input      string // file; "" for the standard input
 	onConflict conflictPolicy
+	onReplay   replayPolicy
 
 	client                      *client.Client
+	guard                       *replayGuard
 	losses                      *migrate.Losses
 	imported, skipped, messages int
 }
@@ -40,7 +42,7 @@ func newImportCommand(in Invocation) *cobra.Command {
 			"If a stream of a file cannot be imported completely, the command deletes it and fails. You can then " +
 			"repeat the import with --on-conflict skip. The command skips a stream if its expiry time has passed, " +
 			"or if its TTL has passed since the export.\n\n" +
-			serverImportHelp + replaceHelp + exitCodeHelp,
+			serverImportHelp + replaceHelp + replayHelp + exitCodeHelp,
 		Example: "  mainstem import --input streams.json\n" +
 			"  mainstem import --input rooms.json.gz --on-conflict replace\n" +
 			"  mainstem import --from https://old.example/v1/stream --names names.txt --follow",
@@ -52,13 +54,14 @@ func newImportCommand(in Invocation) *cobra.Command {
 			if !cmd.Flags().Changed("on-conflict") {
 				i.onConflict = conflictFail
 			}
-			return remote.run(cmd.Context(), names, i.onConflict)
+			return remote.run(cmd.Context(), names, i.onConflict, i.onReplay)
 		},
 	}
 	i.addFlags(cmd)
 	i.addJSONFlag(cmd)
 	cmd.Flags().StringVarP(&i.input, "input", "i", "", "`FILE` to read (default: the standard input)")
 	i.onConflict.addFlag(cmd, conflictSkip)
+	i.onReplay.addFlag(cmd)
 	remote.addSourceFlags(cmd)
 	return cmd
 }
@@ -97,6 +100,9 @@ func (i *importer) run(ctx context.Context) (err error) {
 		if export, err = migrate.OpenExport(reader); err != nil {
 			return fmt.Errorf("%w; nothing was imported", err)
 		}
+	}
+	if i.guard, err = i.onReplay.newGuard(ctx, i.target, i.client, i.note); err != nil {
+		return err
 	}
 	if i.onConflict == conflictFail { // Check all names before the first stream is created.
 		if err := i.checkNames(ctx, export); err != nil {
@@ -186,7 +192,7 @@ func (i *importer) importStream(ctx context.Context, s migrate.ExportedStream, m
 	}
 	count := 0
 	created, err := i.onConflict.create(ctx, i.client, migrate.Stream{Name: name, Options: options, Losses: i.losses,
-		Messages: observed(messages, func([]byte) { count++ })}, i.progress)
+		Messages: observed(messages, func([]byte) { count++ })}, i.guard, i.progress)
 	switch {
 	case created:
 		i.imported, i.messages = i.imported+1, i.messages+count

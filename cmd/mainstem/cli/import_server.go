@@ -7,8 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -90,7 +92,7 @@ func fileExists(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func (s *serverImport) run(ctx context.Context, names []string, onConflict conflictPolicy) (err error) {
+func (s *serverImport) run(ctx context.Context, names []string, onConflict conflictPolicy, onReplay replayPolicy) (err error) {
 	if err := onConflict.check(); err != nil {
 		return err
 	}
@@ -117,6 +119,11 @@ func (s *serverImport) run(ctx context.Context, names []string, onConflict confl
 	}
 	if cfg.Positions, err = migrate.OpenPositions(s.resumeFile, from); err != nil {
 		return fmt.Errorf("--resume: %w", err)
+	}
+	// The guard and the migration print from different goroutines.
+	s.progress = &lockedWriter{w: s.progress}
+	if cfg.Guard, err = onReplay.newGuard(ctx, s.target, cfg.Target, s.note); err != nil {
+		return err
 	}
 	status, err := migrate.Run(ctx, cfg)
 	s.show(status)
@@ -215,4 +222,16 @@ func (s *serverImport) show(status migrate.Status) {
 			status.Streams, status.Skipped, status.Missing, status.Failed, formatBytes(status.Bytes))
 	}
 	s.shown = status
+}
+
+// lockedWriter makes a writer safe for concurrent use.
+type lockedWriter struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (l *lockedWriter) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.w.Write(p)
 }

@@ -19,6 +19,7 @@ import (
 	"mainstem/cmd/mainstem/migrate"
 	"mainstem/internal/textfile"
 	"mainstem/node/settings"
+	"mainstem/stream"
 )
 
 // streamAppend holds the flags of `stream append`.
@@ -29,7 +30,7 @@ type streamAppend struct {
 	createMissing     bool
 	batchSize         string
 	seq, ifMatch      string
-	producer          string
+	producer, id      string
 	epoch             uint64
 	resume            string
 	checkpoint        string
@@ -52,7 +53,7 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			"it appends what it has read, and exits with 1; --lines drops an unfinished last line. The exception is " +
 			"text with --lease, which is meant for a stream with one writer: the command stores that line too, and sends " +
 			"a progress bar (a line with a carriage return) as it is drawn.\n\n" +
-			"Data on the command line, and JSON without --lines, are repeated only with --producer. Otherwise, the " +
+			"Data on the command line, and JSON without --lines, are repeated only with --id or --producer. Otherwise, the " +
 			"exit code is 6 if the node may have received the append.\n\n" +
 			"With --producer, you can repeat the whole command with the same file. It skips as many appends as an earlier " +
 			"run has stored, and prints a warning. With --resume, it does not send them again. Omit --producer for a " +
@@ -70,6 +71,9 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 			}
 			if cmd.Flags().Changed("lease") && (a.lease < time.Second || a.lease%time.Second != 0) {
 				return errors.New("--lease: use a whole number of seconds, such as 30s")
+			}
+			if cmd.Flags().Changed("id") {
+				return a.runWithID(cmd.Context(), args[0], args[1:])
 			}
 			a.close = a.close || a.lease > 0
 			return a.run(cmd.Context(), args[0], args[1:])
@@ -94,6 +98,10 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.Uint64Var(&a.epoch, "epoch", 0, "epoch of the producer, a `NUMBER`; the server rejects lower epochs from then on")
 	f.StringVar(&a.resume, "resume", "", "`FILE` for the progress of the transfer; it is removed at the end")
 	f.StringVar(&a.seq, "seq", "", "`VALUE` of the header Stream-Seq; only for data that fits into one append")
+	f.StringVar(&a.id, "id", "", "message `ID`: send all data as one append, which the stream ignores if it remembers this ID")
+	for _, other := range []string{"lines", "batch-size", "lease", "producer"} {
+		cmd.MarkFlagsMutuallyExclusive("id", other)
+	}
 	cmd.MarkFlagsMutuallyExclusive("lease", "if-match") // The lease would begin before the condition is checked.
 	return cmd
 }
@@ -140,7 +148,7 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	if err != nil {
 		return err
 	}
-	advice := "add --create, or create it with `mainstem stream create " + name + "`"
+	advice := creationAdvice(name)
 	if err := a.prepareStream(ctx, c, name); err != nil {
 		return explainMissingStream(err, name, advice)
 	}
@@ -162,6 +170,67 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 		return a.printResult(result, "there was no more data to append to %s", name)
 	}
 	return a.printResult(result, "appended to %s; its tail is %s", name, next)
+}
+
+// runWithID sends the whole input as one append, because an ID covers one append.
+func (a *streamAppend) runWithID(ctx context.Context, name string, words []string) error {
+	if a.id == "" || len(a.id) > stream.MessageIDBytesMax {
+		return fmt.Errorf("--id: use 1 to %d bytes", stream.MessageIDBytesMax)
+	}
+	if _, err := a.check(); err != nil {
+		return err
+	}
+	c, err := a.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := a.prepareStream(ctx, c, name); err != nil {
+		return explainMissingStream(err, name, creationAdvice(name))
+	}
+	data, err := a.readWhole(ctx, words)
+	if err != nil {
+		return err
+	}
+	if err := a.createIfMissing(ctx, c, name); err != nil {
+		return err
+	}
+	info, err := c.AppendWithInfo(ctx, name, data, client.AppendOptions{ID: a.id, ContentType: a.contentType, Seq: a.seq,
+		IfMatch: a.ifMatch, Close: a.close, Checkpoint: a.checkpoint, Labels: a.labels})
+	if err != nil {
+		return explainMissingStream(err, name, creationAdvice(name))
+	}
+	info.ContentType = a.contentType
+	if info.Duplicate {
+		return a.printResult(info, "duplicate: %s already has this ID; its tail is %s", name, info.Next)
+	}
+	return a.printResult(info, "appended to %s; its tail is %s", name, info.Next)
+}
+
+// readWhole returns the input as the body of one append.
+func (a *streamAppend) readWhole(ctx context.Context, words []string) ([]byte, error) {
+	opened, _, err := a.openInput(ctx, a.file, words)
+	if err != nil {
+		return nil, err
+	}
+	defer opened.Close()
+	var in io.Reader = opened
+	if isJSON(a.contentType) {
+		in = textfile.NewReader(in)
+	}
+	data, err := io.ReadAll(io.LimitReader(in, settings.BodyBytesMax+1))
+	switch {
+	case isInterrupted(ctx, err):
+		return nil, interruptedError(0)
+	case len(data) > settings.BodyBytesMax:
+		return nil, errors.New("the data does not fit into one append, as --id requires; use --producer")
+	case err == nil && isJSON(a.contentType):
+		err = checkDocument(data)
+	}
+	return data, err
+}
+
+func creationAdvice(name string) string {
+	return "add --create, or create it with `mainstem stream create " + name + "`"
 }
 
 // createIfMissing creates the stream if --create is set. Later calls do nothing.

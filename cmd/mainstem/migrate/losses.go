@@ -10,7 +10,7 @@ import (
 // NotCopied describes what each copy lacks, for the help of the commands. Losses reports what only some copies lack.
 const NotCopied = "A copy has the data, the content type, the lifetime, the retention, the labels and the close of its " +
 	"original, with the reason of the close. It has new offsets and times, and indexes that begin at 0. It has no " +
-	"checkpoints, producers, subscriptions or lease, and the copy of a fork is independent of its source."
+	"checkpoints, producers, message IDs, subscriptions or lease, and the copy of a fork is independent of its source."
 
 // Loss describes something that a reader of the original can observe, and a reader of the copy cannot.
 type Loss string

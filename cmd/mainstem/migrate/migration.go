@@ -33,8 +33,9 @@ type Config struct {
 	Names     []string       // nil selects the streams that the source lists
 	Prefix    string         // of the listed streams
 	Positions *Positions
-	Parallel  int  // number of streams that are copied at the same time; at least 1
-	Follow    bool // repeat the pass over all streams until the context ends
+	Guard     Guard // can be nil
+	Parallel  int   // number of streams that are copied at the same time; at least 1
+	Follow    bool  // repeat the pass over all streams until the context ends
 
 	// Skip keeps a stream of the target that differs from the source.
 	Skip bool
@@ -47,6 +48,12 @@ type Config struct {
 	// The calls do not overlap.
 	Progress func(Status)
 	Problem  func(error)
+}
+
+// Guard is called around each update of a copy, concurrently for different streams. An error fails the stream.
+type Guard interface {
+	BeforeCopy(name string) error
+	AfterCopy(ctx context.Context, name, tail string) error
 }
 
 // Status counts the streams by the result of their last check.
@@ -245,7 +252,7 @@ func (m *migration) syncStream(ctx context.Context, name string, e *entry, liste
 	case m.isCurrent(e, info):
 		return nil
 	default:
-		err = m.copy(ctx, e, info)
+		err = m.guardedCopy(ctx, e, info)
 	}
 	switch {
 	case err == nil:
@@ -293,6 +300,19 @@ func (m *migration) isCurrent(e *entry, info client.Info) bool {
 		(e.policy == nil || *e.policy == policyOf(info)) &&
 		m.Positions.get(info.Name).Source == info.Next &&
 		(info.TTLSeconds == nil || time.Since(e.at) < Seconds(*info.TTLSeconds)/3)
+}
+
+func (m *migration) guardedCopy(ctx context.Context, e *entry, info client.Info) error {
+	if m.Guard == nil {
+		return m.copy(ctx, e, info)
+	}
+	if err := m.Guard.BeforeCopy(info.Name); err != nil {
+		return err
+	}
+	if err := m.copy(ctx, e, info); err != nil {
+		return err
+	}
+	return m.Guard.AfterCopy(ctx, info.Name, m.Positions.get(info.Name).Target)
 }
 
 func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error {
