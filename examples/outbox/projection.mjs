@@ -1,0 +1,15 @@
+import { db, mainstem } from "./clients.mjs"
+
+const name = process.argv[2] ?? "totals-1"
+
+async function project({ account, version, amount }) {
+  await db.query(
+    `INSERT INTO totals AS t VALUES ($1, $2, $3, 1, $4)
+     ON CONFLICT (projection, account) DO UPDATE
+     SET version = $3, deposits = t.deposits + 1, total = t.total + $4
+     WHERE t.version < $3`,
+    [name, account, version, amount],
+  )
+}
+
+await mainstem.consume(name, "deposits/*", project, { shared: true, leaseSeconds: 10 })

@@ -1,0 +1,21 @@
+CREATE TABLE accounts (
+  id      text PRIMARY KEY,
+  version integer NOT NULL,
+  balance bigint NOT NULL
+);
+
+CREATE TABLE outbox (
+  position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  id       uuid NOT NULL DEFAULT gen_random_uuid(),
+  stream   text NOT NULL,
+  event    jsonb NOT NULL
+);
+
+CREATE TABLE totals (
+  projection text,
+  account    text,
+  version    integer NOT NULL,
+  deposits   integer NOT NULL,
+  total      bigint NOT NULL,
+  PRIMARY KEY (projection, account)
+);
