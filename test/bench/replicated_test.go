@@ -17,6 +17,7 @@ other servers are equally durable.
 - Each writer has its own connection and stream, and waits for each acknowledgement. The writers use all nodes, without a delay on
   their connections. A single writer uses a follower.
 - One Go program drives all servers, with ´net/http´ for Mainstem and the official clients for the others. It does not batch appends.
+- *With IDs*, each append has a random [message ID](http-api.md#message-ids).
 - In NATS, a writer's stream is a subject of one JetStream stream. *3 streams* divides the subjects so that every node is a leader.
   In etcd, each message is a key.
 - p50 and p99 are the append latency. With *live readers*, they are the time from the start of an append to its delivery through SSE,
@@ -47,9 +48,15 @@ func replicatedSection() section {
 	live := load("live readers", 9)
 	live.run, live.config.Duration, live.compared = runDelayed("-live", "-interval=30ms"), 3*time.Second, 1
 	return section{title: "Three nodes", text: replicatedText, columns: true, leads: true, check: checkDelays, rows: []row{
-		load("1 writer", 1), load("16 writers", 16), load("64 writers", 64, natsDurableSharded),
-		load("256 writers", 256, natsDurableSharded, natsDefaultSharded), live,
+		load("1 writer", 1), load("16 writers", 16, delayedWithIDs), load("64 writers", 64, natsDurableSharded),
+		load("256 writers", 256, natsDurableSharded, natsDefaultSharded, delayedWithIDs), live,
 	}}
+}
+
+func startWithIDs(t *testing.T) running {
+	s := starter(delayedNodes, "")(t)
+	s.loadFlags = append(s.loadFlags, "-ids")
+	return s
 }
 
 // runDelayed returns a function that measures appends with the usual delays, and further flags of the load generator.

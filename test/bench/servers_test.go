@@ -95,6 +95,7 @@ const (
 	// These have three nodes with delays.
 	delayedNodes       = "Mainstem"
 	delayedWithKey     = "Mainstem with a key"
+	delayedWithIDs     = "Mainstem with IDs"
 	natsDurable        = "NATS, durable"
 	natsDurableSharded = "NATS, durable, 3 streams"
 	natsDefault        = "NATS, default"
@@ -120,6 +121,7 @@ func servers(dir string) map[string]startFunc {
 
 		delayedNodes:       starter(delayedNodes, ""),
 		delayedWithKey:     starter(delayedWithKey, ""),
+		delayedWithIDs:     startWithIDs,
 		natsDurable:        natsStarter(syncAlways, 1),
 		natsDurableSharded: natsStarter(syncAlways, 3),
 		natsDefault:        natsStarter("", 1),

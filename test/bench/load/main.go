@@ -29,6 +29,7 @@ var (
 	duration    = flag.Duration("duration", time.Hour, "length of the measurement")
 	messages    = flag.Int("messages", 0, "if not 0, stop after this many messages of each writer")
 	live        = flag.Bool("live", false, "give each stream a live reader, and measure the latency up to this reader")
+	ids         = flag.Bool("ids", false, "give each append to Mainstem a random message ID")
 	readEvery   = flag.Int("read-every", 1, "read back every nth stream, or none with 0")
 )
 

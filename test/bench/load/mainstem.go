@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -29,7 +31,10 @@ func (c mainstemClient) create(ctx context.Context, stream int) error {
 }
 
 func (c mainstemClient) append(ctx context.Context, stream int, message []byte) error {
-	_, _, err := c.do(ctx, http.MethodPost, stream, "", message)
+	header, _, err := c.do(ctx, http.MethodPost, stream, "", message)
+	if err == nil && *ids && header.Get("Stream-Duplicate") != "false" {
+		return errors.New("the server has not confirmed a new ID")
+	}
 	return err
 }
 
@@ -85,6 +90,9 @@ func (c mainstemClient) open(ctx context.Context, method string, stream int, que
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
+	if *ids && method == http.MethodPost {
+		req.Header.Set("Stream-Message-Id", rand.Text())
+	}
 	if *token != "" {
 		req.Header.Set("Authorization", "Bearer "+*token)
 	}

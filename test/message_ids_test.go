@@ -1,0 +1,59 @@
+package test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+func TestMessageIDsLevelOffWithRetention(t *testing.T) {
+	harness.ReleaseTier(t)
+	harness.Parallel(t, harness.Busy)
+	const rounds, perAppend, messageBytes = 20, 200, 32
+	perRound := 2000
+	if harness.Soak() {
+		perRound = 100_000
+	}
+	// With a short log and small caches, the IDs would dominate the footprint if they stayed.
+	n := harness.StartCluster(t, 1, "--raft-segment-bytes", "1MiB", "--raft-snapshot-bytes", "4MiB", "--raft-trailing-bytes", "4MiB",
+		"--mem-table-bytes", "1MiB", "--cache-bytes", "8MiB").Leader()
+	c := n.Client()
+	retention := harness.Headers("Content-Type", "text/plain", "Stream-Retention-Bytes", fmt.Sprint(perRound/2*messageBytes))
+	if a, err := c.Create("feed", retention, ""); err != nil || a.Status != 201 {
+		t.Fatal(a, err)
+	}
+	send := func(first int, isDuplicate bool) {
+		ids := make([]string, perAppend)
+		for i := range ids {
+			ids[i] = fmt.Sprint(first+i, "=", messageBytes)
+		}
+		h := harness.Headers("Content-Type", "text/plain", "Stream-Message-Ids", strings.Join(ids, ","))
+		a, err := c.Append("feed", h, strings.Repeat("x", perAppend*messageBytes))
+		if err != nil || strings.Count(a.Header.Get("Stream-Duplicate"), fmt.Sprint(isDuplicate)) != perAppend {
+			t.Fatalf("IDs from %d: got %v, %v, want duplicates: %t", first, a, err, isDuplicate)
+		}
+	}
+	var peaks [2]footprint // of each half
+	for round := range rounds {
+		for first := round * perRound; first < (round+1)*perRound; first += perAppend {
+			send(first, false)
+		}
+		var now footprint
+		harness.Eventually(t, time.Minute, "the removal of old IDs", func() (err error) {
+			if now, err = footprintOf(n); err == nil && int(now.keys) > perRound*7/4 {
+				err = fmt.Errorf("got %+v", now)
+			}
+			return err
+		})
+		send((round+1)*perRound-perAppend, true)
+		t.Logf("%d IDs: %+v", (round+1)*perRound, now)
+		peak := &peaks[2*round/rounds]
+		peak.disk, peak.resident = max(peak.disk, now.disk), max(peak.resident, now.resident)
+	}
+	if peaks[1].disk > peaks[0].disk+16<<20 || peaks[1].resident > peaks[0].resident+24<<20 {
+		t.Errorf("got the peak %+v in the second half, want about that of the first, %+v", peaks[1], peaks[0])
+	}
+}
