@@ -1,7 +1,7 @@
 // The entry point for servers.
 export * from "./browser.ts"
-export type { ConsumeOptions, WebhookOptions } from "./consumer.ts"
-export type { MessageHandler, MessageInfo } from "./consumer-visit.ts"
+export type { MessageHandler, MessageInfo } from "./consumer/handler.ts"
+export type { ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
 export { LeaseExpiredError } from "./errors.ts"
 export type { LabelOptions } from "./labels.ts"
 export { type AppendOptions, type DeleteOptions, type Deletion, Mainstem } from "./mainstem.ts"

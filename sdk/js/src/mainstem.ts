@@ -1,7 +1,8 @@
 // The client for servers: it creates, appends to and deletes streams.
 import { Connection, type ConnectionOptions } from "./connection.ts"
-import { consume, type ConsumeOptions, consumerOf, webhook, type WebhookOptions } from "./consumer.ts"
-import type { Consumer, MessageHandler } from "./consumer-visit.ts"
+import { consume, consumerOf, webhook } from "./consumer/consume.ts"
+import type { Consumer, MessageInfo } from "./consumer/handler.ts"
+import type { ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { lacks } from "./extensions.ts"
 import { checkedHeaders, contentTypeOf } from "./headers.ts"
@@ -317,7 +318,7 @@ export class Mainstem extends Reader {
   async consume<T = unknown>(
     name: string,
     pattern: string,
-    handler: MessageHandler<T>,
+    handler: (message: T, info: Required<MessageInfo>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
     await consume(consumerOf(this.#consumers, name, handler, options), pattern, options)
@@ -332,11 +333,11 @@ export class Mainstem extends Reader {
    * const POST = mainstem.webhook("mailer", (order, { key }) => show([key, order]))
    * ```
    *
-   * Create the route once, and not for each request, because it remembers the pauses of failed streams.
+   * Create the route once, and not for each request, because it remembers what the cluster supports.
    */
   webhook<T = unknown>(
     name: string,
-    handler: MessageHandler<T>,
+    handler: (message: T, info: Required<MessageInfo>) => unknown,
     options: WebhookOptions = {},
   ): (request: WebhookRequest) => Promise<Response> {
     return webhook(consumerOf(this.#consumers, name, handler, options), this.#webhooks, options)

@@ -71,6 +71,10 @@ export const writeTimes = {
 
 /** The times of consumers. */
 export const consumerTimes = {
+  /** Running handlers get this time to finish before a fetch, so that one request acknowledges them all. */
+  lingerMs: 3,
+  /** An idle fetch waits this long for work, which is below the idle timeout of common proxies. */
+  waitMs: 20_000,
   /** The pause of a stream whose handler fails doubles from a beat to this time. */
   pauseMsMax: 60_000,
   /** The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time. */

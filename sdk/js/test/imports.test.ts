@@ -12,7 +12,7 @@ type Imports = Map<string, string[]>
 const source = join(import.meta.dirname, "../src")
 const entryPoints = Object.values(manifest.exports).map((file) => file.replace("./dist/", "").replace(/\.js$/, ".ts"))
 
-/** From the bottom. "client" is src itself, and "adapters" has the files that several adapters share. */
+/** From the bottom. "client" is src with consumer, and "adapters" has the files that several adapters share. */
 const stack = ["client", "adapters", "format", "log", "store", "run", "routes", "attempts", "handler"]
 const below = (floor: string) => stack.slice(0, stack.indexOf(floor))
 
@@ -48,11 +48,12 @@ const waysIntoCompat = [
   "chats/store/history.ts > chats/store/compat/old-format.ts",
   "chats/store/listing.ts > chats/store/compat/old-format.ts",
   "chats/store/listing.ts > chats/store/compat/old-times.ts",
+  "consumer/consume.ts > consumer/compat/fallback.ts",
 ]
 
 function floorOf(file: string): string {
   if (entryPoints.includes(file)) return "entry point"
-  if (!file.includes("/")) return "client"
+  if (!file.includes("/") || file.startsWith("consumer/")) return "client"
   const [first, second] = dirname(file).split("/")
   return second ?? first!
 }

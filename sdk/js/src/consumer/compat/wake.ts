@@ -1,7 +1,6 @@
 // The work on one wake. One loop sends all its requests, one at a time. Each request acknowledges the progress, renews
 // the lease, and returns the streams that have become pending. A stream that it acknowledges is returned again if it
 // is still pending, so each list is current for all streams whose visit had ended before the request.
-import { type Consumer, type Cursor, report, type Schedule, visitStream } from "./consumer-visit.ts"
 import {
   AuthenticationError,
   ConflictError,
@@ -11,9 +10,11 @@ import {
   PermissionError,
   UnavailableError,
   WrongUrlError,
-} from "./errors.ts"
-import { noop, sleep, within } from "./streams.ts"
-import { backoffMs, consumerTimes, times } from "./times.ts"
+} from "../../errors.ts"
+import { noop, sleep, within } from "../../streams.ts"
+import { backoffMs, consumerTimes, times } from "../../times.ts"
+import { report } from "../handler.ts"
+import { type Cursor, type Schedule, visitStream, type WakeConsumer } from "./visit.ts"
 
 /** The right to work on a wake. */
 export interface Lease {
@@ -38,7 +39,7 @@ const failedMax = 100_000
 
 export class WakeWork implements Schedule {
   validUntil = 0
-  readonly #consumer: Consumer
+  readonly #consumer: WakeConsumer
   readonly #lease: Lease
   readonly #stopAt: number
   readonly #signal: AbortSignal | undefined
@@ -57,7 +58,7 @@ export class WakeWork implements Schedule {
   #renewal = Promise.resolve()
   #hurry: (() => void) | undefined
 
-  constructor(consumer: Consumer, lease: Lease, durationMs: number, signal?: AbortSignal) {
+  constructor(consumer: WakeConsumer, lease: Lease, durationMs: number, signal?: AbortSignal) {
     this.#consumer = consumer
     this.#lease = lease
     this.#stopAt = performance.now() + durationMs

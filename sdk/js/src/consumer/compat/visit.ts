@@ -2,41 +2,13 @@
 //
 // A cursor can stand only between two appends, and a read returns only the offset at its end. For a fast handler, this
 // is enough. The visit asks for the offsets within a batch only if the handler is slow or fails, or if it must yield.
-import type { Connection } from "./connection.ts"
-import { GoneError, InvalidRequestError, NotFoundError } from "./errors.ts"
-import { escapeName } from "./names.ts"
-import type { Batch, Reader } from "./reader.ts"
-import { times } from "./times.ts"
+import { GoneError, InvalidRequestError, NotFoundError } from "../../errors.ts"
+import { escapeName } from "../../names.ts"
+import type { Batch } from "../../reader.ts"
+import { times } from "../../times.ts"
+import { type Consumer, messageInfo, report } from "../handler.ts"
 
-/** What a handler learns about its message. */
-export interface MessageInfo {
-  /** The name of the stream. */
-  stream: string
-  /** The index of the message in its stream. */
-  index: number
-  /**
-   * A text that is the same in each repetition of this message, and differs for each other message of the
-   * cluster. Use it as a primary key or as an idempotency key.
-   */
-  key: string
-  /** Whether this was the last message of the stream when the consumer read it. */
-  upToDate: boolean
-}
-
-/** Processes one message. The message counts as done when the function returns, or when its promise resolves. */
-export type MessageHandler<T = unknown> = (message: T, info: MessageInfo) => unknown
-
-export interface Consumer {
-  reader: Reader
-  connection: Connection
-  /** Has no token of its own, because an acknowledgement needs that of its wake. */
-  acknowledger: Connection
-  name: string
-  /** The path of the subscription in a URL. */
-  path: string
-  handler: MessageHandler
-  concurrency: number
-  onError: ((error: unknown, info: MessageInfo | undefined) => unknown) | undefined
+export interface WakeConsumer extends Consumer {
   /** The streams whose last visit has failed, oldest first. They outlast a wake that ends at its time limit. */
   failed: Map<string, Cursor>
 }
@@ -93,14 +65,6 @@ export async function visitStream(consumer: Consumer, wake: Schedule, cursor: Cu
   return !visit.hasFailed
 }
 
-/** Passes an error to `onError`, whose own failure must not end the consumer. */
-export function report({ name, onError }: Consumer, error: unknown, info?: MessageInfo): void {
-  const place = info ? ` at message ${info.index} of ${info.stream}` : ""
-  const log = (cause: unknown) => console.error("%s", `The consumer ${name} has an error${place}:`, cause)
-  if (onError) new Promise((resolve) => resolve(onError(error, info))).catch(log)
-  else log(error)
-}
-
 class Visit {
   hasFailed = false
   readonly #consumer: Consumer
@@ -144,7 +108,7 @@ class Visit {
       if (performance.now() >= wake.validUntil && !(await wake.renewed())) return false
 
       if (isMixed) prefix = `${cursor.path}:${incarnationOf(ahead[0]!.offset)}:`
-      const info = { stream: cursor.path, index, key: prefix + index, upToDate: upToDate && index === end.index - 1 }
+      const info = messageInfo(cursor.path, index, prefix, upToDate && index === end.index - 1, cursor.failures + 1)
       if (this.#beganAt === Infinity) this.#beganAt = now
       try {
         await this.#consumer.handler(messages[index - first], info)

@@ -1,0 +1,84 @@
+// What a handler receives, and where its errors go.
+import type { Connection } from "../connection.ts"
+import type { Reader } from "../reader.ts"
+
+/** What a handler learns about its message. */
+export interface MessageInfo {
+  /** The name of the stream. */
+  stream: string
+  /** The index of the message in its stream. */
+  index: number
+  /**
+   * A text that is the same in each repetition of this message, and differs for each other message of the
+   * cluster. Use it as a primary key or as an idempotency key.
+   */
+  key: string
+  /** Whether this was the last message of the stream when the consumer read it. */
+  upToDate: boolean
+  /**
+   * The number of this attempt, from 1. Errors, timeouts and expired leases count, across all workers. A handler
+   * always gets `attempt` and `signal`, but they are not enumerable, so `{ ...info }` omits them.
+   */
+  readonly attempt?: number
+  /** Aborts when the call times out or its lease is lost. A clean stop of the consumer does not abort it. */
+  readonly signal?: AbortSignal
+}
+
+/** Processes one message. The message counts as done when the function returns, or when its promise resolves. */
+export type MessageHandler<T = unknown> = (message: T, info: MessageInfo) => unknown
+
+export interface Consumer {
+  reader: Reader
+  connection: Connection
+  /** Has no token of its own, because an acknowledgement needs that of its wake. */
+  acknowledger: Connection
+  name: string
+  /** The path of the subscription in a URL. */
+  path: string
+  handler: (message: unknown, info: Required<MessageInfo>) => unknown
+  timeoutMs: number | undefined
+  concurrency: number
+  onError: ((error: unknown, info: MessageInfo | undefined) => unknown) | undefined
+}
+
+export const json = { "Content-Type": "application/json" }
+
+// Only a call that reads its signal gets a controller.
+const controllers = new WeakMap<MessageInfo, AbortController>()
+const cancellations = new WeakMap<MessageInfo, unknown>()
+const lazySignal = {
+  configurable: true,
+  get(this: MessageInfo): AbortSignal {
+    const controller = controllers.get(this) ?? new AbortController()
+    controllers.set(this, controller)
+    if (cancellations.has(this)) controller.abort(cancellations.get(this))
+    return controller.signal
+  },
+  set(this: MessageInfo, value: unknown): void {
+    Object.defineProperty(this, "signal", { value, writable: true, enumerable: true })
+  },
+}
+
+/** Returns a plain object with four enumerable fields, because programs compare, extend and serialise it. */
+export function messageInfo(stream: string, index: number, keyPrefix: string, upToDate: boolean, attempt: number) {
+  const info: MessageInfo = { stream, index, key: keyPrefix + index, upToDate }
+  Object.defineProperty(info, "attempt", { value: attempt, writable: true })
+  return Object.defineProperty(info, "signal", lazySignal) as Required<MessageInfo>
+}
+
+export function cancelCall(info: MessageInfo, reason: unknown): void {
+  cancellations.set(info, reason)
+  controllers.get(info)?.abort(reason)
+}
+
+export function usesSignal(info: MessageInfo): boolean {
+  return controllers.has(info)
+}
+
+/** Passes an error to `onError`, whose own failure must not end the consumer. */
+export function report({ name, onError }: Consumer, error: unknown, info?: MessageInfo): void {
+  const place = info ? ` at message ${info.index} of ${info.stream}` : ""
+  const log = (cause: unknown) => console.error("%s", `The consumer ${name} has an error${place}:`, cause)
+  if (onError) new Promise((resolve) => resolve(onError(error, info))).catch(log)
+  else log(error)
+}
