@@ -12,6 +12,8 @@ import (
 // committedSubscriptions contains the committed subscriptions for readers, and a schedule of their
 // tasks.
 type committedSubscriptions struct {
+	watches groupWatches
+
 	mu            sync.RWMutex // guards the following fields
 	byNumber      map[uint64]*subs.Subscription
 	byID          map[subs.ID]uint64
@@ -24,7 +26,9 @@ type committedSubscriptions struct {
 	leasesExpired uint64
 }
 
-func newCommittedSubscriptions() *committedSubscriptions { return &committedSubscriptions{} }
+func newCommittedSubscriptions() *committedSubscriptions {
+	return &committedSubscriptions{watches: groupWatches{byNumber: map[uint64]map[*groupWatch]struct{}{}}}
+}
 
 // load replaces the content with the state of the writer.
 func (c *committedSubscriptions) load(writer *subscriptionState) {
@@ -39,6 +43,7 @@ func (c *committedSubscriptions) load(writer *subscriptionState) {
 	for name, f := range writer.feeds {
 		c.putFeed(name, f)
 	}
+	c.watches.notifyAll()
 	c.notify()
 }
 
@@ -63,13 +68,15 @@ func (c *committedSubscriptions) publish(writer *subscriptionState) {
 	c.keys = writer.keys
 	c.wakesStarted += uint64(writer.wakesStarted)
 	c.leasesExpired += uint64(writer.leasesExpired)
+	c.watches.notify(writer)
 	clear(writer.changed)
+	clear(writer.changedWorkers)
 	writer.keysChanged, writer.wakesStarted, writer.leasesExpired = false, 0, 0
 	c.notify()
 }
 
 func (s *subscriptionState) hasUnpublished() bool {
-	return len(s.changed)+len(s.feedsChanged) > 0 || s.keysChanged
+	return len(s.changed)+len(s.changedWorkers)+len(s.feedsChanged) > 0 || s.keysChanged
 }
 
 func (c *committedSubscriptions) put(s *subs.Subscription) {

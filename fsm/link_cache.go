@@ -118,10 +118,10 @@ func (s *subscriptionState) putLink(c subs.LinkChange) {
 	key := linkKey{c.Number, c.Name}
 	change := s.changedLinks[key]
 	if change == nil {
-		change = &linkChange{stored: had, storedRank: before.Rank}
+		change = &linkChange{stored: had, storedLink: before}
 		s.changedLinks[key] = change
 	}
-	change.link, change.removed = c.Link, c.Removed
+	change.link, change.removed, change.errorText = c.Link, c.Removed, cmp.Or(c.Error, change.errorText)
 	if c.Removed {
 		cache.epoch = 0 // a pattern can match the stream and link it again
 	}

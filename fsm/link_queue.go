@@ -31,17 +31,17 @@ func (c *linkChange) rank() uint64 {
 	if c.removed {
 		return 0
 	}
-	return c.link.Rank
+	return c.link.QueueRank()
 }
 
 // stageRank makes the stored queue follow the link.
 func (c *linkChange) stageRank(b *storage.Batch, key linkKey) {
-	rank := c.rank()
-	if rank == c.storedRank {
+	rank, stored := c.rank(), c.storedLink.QueueRank()
+	if rank == stored {
 		return
 	}
-	if c.storedRank != 0 {
-		b.DeleteQueueEntry(key.number, c.storedRank)
+	if stored != 0 {
+		b.DeleteQueueEntry(key.number, stored)
 	}
 	if rank != 0 {
 		b.PutQueueEntry(key.number, rank, key.name)

@@ -304,8 +304,10 @@ func (m *Machine) advanceTo(index, term uint64) {
 // AppliedIndex returns the index of the last command or configuration entry that was applied.
 func (m *Machine) AppliedIndex() uint64 { return m.applied.get() }
 
-// HasWatchers reports whether a stream is watched, or was watched recently.
-func (m *Machine) HasWatchers() bool { return m.cache.watched.Load() > 0 }
+// HasWatchers reports whether a stream or a consumer group is watched, or was watched recently.
+func (m *Machine) HasWatchers() bool {
+	return m.cache.watched.Load() > 0 || m.subscriptions.watches.isUsed()
+}
 
 // WaitApplied blocks until the applied index reaches index.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {

@@ -92,7 +92,7 @@ func (r Rescheduler) updateSubscriptions(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(sweepBatch)
 	m.EachSubscription(func(s *subs.Subscription) bool {
-		if max(s.LeaseUntil, s.NextAttempt, s.NotBefore, s.PendingSince, s.Rounds.Since, s.Rounds.NextSince) > m.LogTime() {
+		if max(s.LeaseUntil, s.NextAttempt, s.NotBefore, s.PendingSince, s.Rounds.Since, s.Rounds.NextSince, s.Group.Due) > m.LogTime() {
 			g.Go(func() error { return r.Submit(ctx, subs.Wrap(subs.ExpireLease{Number: s.Number})) })
 		}
 		return ctx.Err() == nil

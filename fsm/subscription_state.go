@@ -30,12 +30,13 @@ type subscriptionState struct {
 	unlinkedUpTo map[uint64]stream.Name
 
 	// Changes since the last commit.
-	changed       map[uint64]struct{}
-	changedLinks  map[linkKey]*linkChange
-	feedsChanged  map[stream.Name]struct{} // streams whose feed has changed
-	keysChanged   bool
-	wakesStarted  int
-	leasesExpired int
+	changed        map[uint64]struct{}
+	changedLinks   map[linkKey]*linkChange
+	changedWorkers map[workerKey]subs.WorkerChange // Before is as in the database.
+	feedsChanged   map[stream.Name]struct{}        // streams whose feed has changed
+	keysChanged    bool
+	wakesStarted   int
+	leasesExpired  int
 
 	change subs.Change // reused by updateStream
 }
@@ -49,25 +50,27 @@ type linkKey struct {
 type linkChange struct {
 	link       subs.Link
 	removed    bool
-	stored     bool   // the database contains the link
-	storedRank uint64 // the rank of the link in the database
+	stored     bool      // the database contains the link
+	storedLink subs.Link // as in the database
+	errorText  string    // the last new error
 }
 
 var _ subs.View = (*subscriptionState)(nil)
 
 func loadSubscriptions(t *transaction) (*subscriptionState, error) {
 	s := &subscriptionState{
-		txn:          t,
-		byNumber:     map[uint64]*subs.Subscription{},
-		byID:         map[subs.ID]uint64{},
-		byWakeStream: map[stream.Name][]uint64{},
-		ownerCounts:  map[string]int{},
-		feeds:        map[stream.Name]subs.Feed{},
-		epoch:        1,
-		unlinkedUpTo: map[uint64]stream.Name{},
-		changed:      map[uint64]struct{}{},
-		changedLinks: map[linkKey]*linkChange{},
-		feedsChanged: map[stream.Name]struct{}{},
+		txn:            t,
+		byNumber:       map[uint64]*subs.Subscription{},
+		byID:           map[subs.ID]uint64{},
+		byWakeStream:   map[stream.Name][]uint64{},
+		ownerCounts:    map[string]int{},
+		feeds:          map[stream.Name]subs.Feed{},
+		epoch:          1,
+		unlinkedUpTo:   map[uint64]stream.Name{},
+		changed:        map[uint64]struct{}{},
+		changedLinks:   map[linkKey]*linkChange{},
+		changedWorkers: map[workerKey]subs.WorkerChange{},
+		feedsChanged:   map[stream.Name]struct{}{},
 	}
 	err := t.engine.EachSubscription(func(number uint64, encoded []byte) error {
 		sub, err := subs.DecodeSubscription(encoded)
@@ -171,6 +174,9 @@ func (s *subscriptionState) apply(c *subs.Change) {
 			s.unlinkedUpTo[link.Number] = link.Name
 		}
 	}
+	for _, w := range c.Workers {
+		s.putWorker(w)
+	}
 	for _, f := range c.Feeds {
 		s.putFeed(f)
 	}
@@ -244,7 +250,9 @@ func (s *subscriptionState) stage(b *storage.Batch) {
 			b.DeleteLink(key.name, key.number)
 		}
 		change.stageRank(b, key)
+		change.stageWork(b, key)
 	}
+	s.stageWorkers(b)
 	clear(s.changedLinks)
 	for name := range s.feedsChanged {
 		if f, ok := s.feeds[name]; ok {

@@ -44,6 +44,9 @@ func (s *Server) currentExtensions() []string {
 	if s.cluster.Supports(stream.MessageIDsFeatureLevel) {
 		names += ", message-ids"
 	}
+	if s.cluster.Supports(stream.FetchFeatureLevel) && s.groups() != nil {
+		names += ", fetch"
+	}
 	return []string{names}
 }
 

@@ -78,6 +78,7 @@ func (s *Server) registerSubscriptionRoutes(root string) {
 	a := &subscriptions.API{
 		Replica: s.replica, Subscriptions: s.cfg.Subscriptions, Webhooks: s.cfg.Webhooks, DeliveryErrors: s.cfg.DeliveryErrors,
 		Base: s.base, Aliases: s.aliases, PublicURL: s.cfg.PublicURL,
+		Groups: s.groups(), Readers: s.readers, InlineMessages: s.cfg.InlineMessages,
 		Quota: subs.Quota{PerClient: s.cfg.ClientSubscriptionsMax, PerStream: s.cfg.StreamSubscriptionsMax},
 	}
 	add := func(path string, needs request.Needs, h request.Handler, methods ...string) {
@@ -88,7 +89,14 @@ func (s *Server) registerSubscriptionRoutes(root string) {
 		add("/subscriptions/:id/"+action, public, a.ServeOnly(action), http.MethodPost)
 	}
 	add("/subscriptions/:id/claim", a.NeedsClaim, a.ServeOnly("claim"), http.MethodPost)
+	add("/subscriptions/:id/fetch", a.NeedsFetch, a.ServeOnly("fetch"), http.MethodPost)
 	add("/*", a.NeedsManage, a.Serve, http.MethodPut, http.MethodPost, http.MethodGet, http.MethodHead, http.MethodDelete)
+}
+
+// groups returns nil unless Config.Subscriptions has consumer groups. That interface is public, so it cannot require them.
+func (s *Server) groups() subscriptions.Groups {
+	groups, _ := s.cfg.Subscriptions.(subscriptions.Groups)
+	return groups
 }
 
 func (s *Server) route(path string, route request.Route, methods ...string) {

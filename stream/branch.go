@@ -71,6 +71,19 @@ func (a Aliases) upTo(pos uint64) (kept Aliases) {
 // OffsetAt returns the offset at a position, in the form that clients get.
 func (s *State) OffsetAt(pos uint64) Offset { return s.Aliases.Apply(s.StoredOffsetAt(pos)) }
 
+// EndOfIncarnation returns the last position whose offset has the same incarnation as that of the append after pos.
+func EndOfIncarnation(s *State, pos uint64) uint64 {
+	_, end := s.IncarnationAt(pos)
+	for _, span := range s.Aliases {
+		for _, bound := range [...]uint64{span.From, span.To} {
+			if bound > pos {
+				end = min(end, bound)
+			}
+		}
+	}
+	return end
+}
+
 // Locate returns the position of an offset. The position is valid only if the location is InStream.
 func (s *State) Locate(o Offset) (pos uint64, at Location) {
 	i := slices.IndexFunc(s.Aliases, func(span Span) bool { return span.Incarnation == o.Incarnation })

@@ -76,6 +76,9 @@ func (d *decision) applyRetention(s *State) {
 	}
 }
 
+// FirstAppendAt returns the start of the first retained append that was written at or after a time, or the end of the stream.
+func FirstAppendAt(v View, s *State, at Time) uint64 { return (&decision{view: v}).firstAfter(s, at-1) }
+
 // firstAfter returns the start of the first append that was written after at. It uses a binary
 // search. If the times decrease because of a Rewind, the result can be too low, but not too high.
 func (d *decision) firstAfter(s *State, at Time) uint64 {

@@ -23,6 +23,19 @@ func frameJSON(s jsonScanner) (Payload, error) {
 	return p, nil
 }
 
+// SkipMessages returns the length and the number of up to n messages at the start of stored JSON data.
+func SkipMessages(data []byte, n uint64) (length int, found uint64) {
+	s := jsonScanner{data: data, controlDigits: true}
+	for ; found < n && length < len(data); found++ {
+		end, ok := s.value(length, jsonDepthMax)
+		if !ok {
+			panic("stream: a stored message is not JSON")
+		}
+		length = end + len(",")
+	}
+	return length, found
+}
+
 // frame reads the whole input.
 func (s *jsonScanner) frame() (p Payload, ok bool) {
 	i := s.skipSpace(0)

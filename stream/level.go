@@ -46,6 +46,8 @@ const (
 	roomForClosesFeatureLevel = 9
 	// QueueFeatureLevel added the queue of the pending streams of a subscription, and more commands for its cursors.
 	QueueFeatureLevel = 11
+	// FetchFeatureLevel added consumer groups: leases for single streams, and cursors that count messages.
+	FetchFeatureLevel = 12
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -57,6 +59,9 @@ const ExtendedSubscriptionVersion = 2
 
 // QueueSubscriptionVersion is the first byte of each SubscriptionCommand that needs QueueFeatureLevel.
 const QueueSubscriptionVersion = 3
+
+// FetchSubscriptionVersion is the first byte of each SubscriptionCommand that needs FetchFeatureLevel.
+const FetchSubscriptionVersion = 4
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
@@ -90,6 +95,9 @@ func fieldsFeatureLevel(c Command) byte {
 		}
 		if len(c.Encoded) > 0 && c.Encoded[0] == QueueSubscriptionVersion {
 			return QueueFeatureLevel
+		}
+		if len(c.Encoded) > 0 && c.Encoded[0] == FetchSubscriptionVersion {
+			return FetchFeatureLevel
 		}
 	case TierCommand:
 		return tierFeatureLevel

@@ -1,6 +1,7 @@
 package forwarded
 
 import (
+	"context"
 	"maps"
 	"net"
 	"net/http"
@@ -75,8 +76,15 @@ func (f Filter) Handler(next http.Handler) http.Handler {
 		if scheme := r.Header.Get("X-Forwarded-Proto"); scheme != "" { // Only restore can have set it.
 			r = auth.WithScheme(r, scheme)
 		}
-		next.ServeHTTP(w, r)
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), proxiedKey{}, true)))
 	})
+}
+
+type proxiedKey struct{}
+
+// IsProxied reports whether a request has arrived with a header of a proxy, trusted or not.
+func IsProxied(r *http.Request) bool {
+	return r.Context().Value(proxiedKey{}) != nil || r.Header["Via"] != nil || len(Filter{}.headersOfProxies(r.Header)) > 0
 }
 
 func (f Filter) trusts(addr netip.Addr) bool {

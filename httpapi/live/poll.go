@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
@@ -107,16 +106,8 @@ func (p *poll) result(c *request.Context, ended error) error {
 		return nil // The database was current at the beginning, and had no data then.
 	case timeout, credentialExpired, displaced:
 		return p.readAtTimeout(c.Ctx())
-	case credentialRevoked, gateClosed:
-		return cmp.Or(c.PassGate(), error(problem.Revoked))
-	case noLeader:
-		return problem.NoLeader
-	case damaged:
-		return problem.Damaged
-	case clientLeft:
-		return context.Cause(c.Ctx())
 	}
-	return ended
+	return refusalOf(c, ended)
 }
 
 // readAtTimeout reads once more after the local database is current. A 204 claims that the client

@@ -27,6 +27,31 @@ func (r *Replica) ReadStored(name stream.Name, from stream.From, limit int, memo
 	return chunk, r.checked(err)
 }
 
+// ReadAtOnce returns numbered JSON messages as a GET does, for a request that reads many streams. The caller has reserved
+// bytesMax. The result is nil if the client must send the GET itself, because the read would fail, exceed bytesMax, or wait
+// for the tier or the log.
+func (r *Replica) ReadAtOnce(name stream.Name, from stream.Offset, limit, bytesMax int, memory *admit.Memory) *stream.Chunk {
+	// A reused buffer can have twice the size of its data.
+	chunk, err := r.cfg.Database.ReadWithin(name, stream.FromOffset(from), limit, fixedMemory(max(2*limit, bytesMax)))
+	if err != nil || chunk.Len() > bytesMax || !chunk.ContentType.JSON() || !chunk.FromIndex.IsSet() {
+		return nil
+	}
+	if ttl, isRenewable := chunk.Lifetime.TTL(); chunk.Deadline != 0 {
+		if r.LatestLogTime().Add(ttl/4) >= chunk.Deadline || isRenewable && (ttl < shortTTL || !r.ttlRenewals.add(name)) {
+			return nil
+		}
+	}
+	if _, err := r.AddStateOffsets(name, &chunk, memory); err != nil {
+		return nil
+	}
+	return &chunk
+}
+
+// fixedMemory implements stream.Memory for one allocation of up to this size.
+type fixedMemory int
+
+func (m fixedMemory) Reserve(n int) bool { return n <= int(m) }
+
 // readWithTier returns the result of read, after it has loaded the data that is archived. It reads again if a purge can
 // have cleared this data meanwhile.
 func (r *Replica) readWithTier(

@@ -96,7 +96,11 @@ func (c *Context) writeJSON(status int, v any, end string) error {
 	if err != nil {
 		return err
 	}
-	text = append(text, end...)
+	return c.WriteEncodedJSON(status, append(text, end...))
+}
+
+// WriteEncodedJSON is WriteJSON for a body that the handler has encoded.
+func (c *Context) WriteEncodedJSON(status int, text []byte) error {
 	// The claim of the body replaces what the handler has reserved.
 	memory := &c.Permit.ResponseMemory
 	if (len(text) > admit.UnclaimedBytesMax || memory.HasClaimed()) && !memory.Resize(cap(text)) {

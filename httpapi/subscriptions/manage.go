@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mainstem/httpapi/admit"
 	"mainstem/httpapi/request"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -176,6 +177,7 @@ type subscriptionBody struct {
 	Description    *string      `json:"description"`
 	wakeOptions
 	LastError string `json:"last_error,omitempty"`
+	groupBody
 }
 
 // wakeOptions are extensions of the protocol. Their defaults are omitted.
@@ -257,6 +259,10 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptio
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
 	}
+	b.groupBody, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (groupBody, error) { return a.describeGroup(c, sub) })
+	if err != nil {
+		return nil, err
+	}
 	if sub.Config.Kind == subs.Webhook {
 		kid, err := a.Webhooks.ActiveKeyID(c.Ctx())
 		if err != nil {
@@ -293,6 +299,9 @@ type listedSubscription struct {
 	PendingSince stream.Time `json:"pending_since,omitempty"`
 	LastError    string      `json:"last_error,omitempty"`
 	CanWake      bool        `json:"can_wake,omitempty"`
+	Workers      int         `json:"worker_count,omitempty"`
+	Leased       int         `json:"leased_streams,omitempty"`
+	Failing      int         `json:"failing_streams,omitempty"`
 	wakeOptions
 }
 
@@ -332,7 +341,7 @@ func describeListed(s *subs.Subscription, deliveryError string) listedSubscripti
 		Pattern: nullIfEmpty(s.Config.Pattern), WakeStream: nullIfEmpty(s.Config.WakeStream), URL: nullIfEmpty(s.Config.URL),
 		Pending: s.Pending, Generation: s.Generation, Holder: nullIfEmpty(s.Holder), Retries: s.Retries,
 		PendingSince: s.PendingSince, CanWake: canWake(s), LastError: s.FailureReason(deliveryError),
-		wakeOptions: wakeOptionsOf(s),
+		Workers: s.Group.Workers, Leased: s.Group.Leased, Failing: s.Group.FailingLinks, wakeOptions: wakeOptionsOf(s),
 	}
 	if s.NextAttempt != 0 {
 		l.NextAttempt = new(int64(s.NextAttempt))

@@ -9,6 +9,7 @@ import (
 
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
+	"mainstem/httpapi/live"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
 	"mainstem/httpapi/request"
@@ -54,11 +55,12 @@ const subscriptionBodyMax = 1 << 20
 
 // API has the handlers. httpapi.Config describes its exported fields, which do not change after the first request.
 //
-// A request has a body of at most subscriptionBodyMax. The bounds of the responses are:
+// A request has a body of at most subscriptionBodyMax, or fetchBodyMax. The bounds of the responses are:
 //
 //	jwks.json      the signing keys
 //	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory
-//	PUT, GET       shownStreamsMax streams
+//	PUT, GET       shownStreamsMax streams, shownWorkersMax workers, and twice stuckMax stuck streams
+//	fetch          subs.StreamsMax streams, and subs.FetchBytesMax of messages
 //	claim          claimedStreamsMax streams
 //	ack, callback  claimedStreamsMax streams
 //	all others     a constant size
@@ -68,6 +70,8 @@ const subscriptionBodyMax = 1 << 20
 type API struct {
 	Replica        *replica.Replica
 	Subscriptions  Database // nil if subscriptions are disabled
+	Groups         Groups   // nil without fetch
+	Readers        *live.Readers
 	Webhooks       Webhooks
 	DeliveryErrors func(context.Context) map[uint64]string
 
@@ -76,7 +80,10 @@ type API struct {
 	PublicURL string
 	Quota     subs.Quota // of a client without the permission admin
 
+	InlineMessages bool
+
 	growing growingUsers
+	turns   turns
 }
 
 var errNoRoute = problem.NoRoute.Text("this path does not exist; use __ds/subscriptions/ID, a path below it, or __ds/jwks.json")
@@ -128,6 +135,8 @@ func (a *API) Serve(c *request.Context) error {
 		return post(a.addStreams)
 	case "callback":
 		return post(a.callback)
+	case "fetch":
+		return post(a.fetch)
 	case "claim":
 		return post(a.claim)
 	case "ack":
@@ -195,22 +204,34 @@ func invalidRequest(detail string) error {
 
 // parseJSON parses the body of a request.
 func parseJSON(c *request.Context, into any) error {
-	if c.Request().ContentLength > subscriptionBodyMax {
-		return problem.SubscriptionTooLarge
+	body, err := readJSON(c, subscriptionBodyMax)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, into); err != nil {
+		return invalidJSON(err)
+	}
+	return nil
+}
+
+func readJSON(c *request.Context, bytesMax int) ([]byte, error) {
+	if c.Request().ContentLength > int64(bytesMax) {
+		return nil, problem.SubscriptionTooLarge
 	}
 	body, err := c.ReadBody()
 	switch {
 	case err != nil:
-		return err
-	case len(body) > subscriptionBodyMax:
-		return problem.SubscriptionTooLarge
+		return nil, err
+	case len(body) > bytesMax:
+		return nil, problem.SubscriptionTooLarge
 	case len(body) == 0:
-		return invalidRequest("the body is empty; send a JSON object")
+		return nil, invalidRequest("the body is empty; send a JSON object")
 	}
-	if err := json.Unmarshal(body, into); err != nil {
-		return invalidRequest("the body is not a valid JSON object for this request: " + err.Error())
-	}
-	return nil
+	return body, nil
+}
+
+func invalidJSON(err error) error {
+	return invalidRequest("the body is not a valid JSON object for this request: " + err.Error())
 }
 
 // submitInBulk is submit for a command that changes the links of a subscription.

@@ -29,7 +29,7 @@ func encodeWake(s *subs.Subscription, links []subs.LinkInfo, token string) (body
 	}
 	for _, link := range links {
 		w.Streams = append(w.Streams, link.Body())
-		if link.Pending {
+		if link.IsReady() {
 			closed := link.Closed && s.Config.WakeOn != subs.OnAppend
 			tails = append(tails, subs.Cursor{Stream: link.Name, Offset: link.Tail, Closed: closed})
 		}

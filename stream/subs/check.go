@@ -24,6 +24,8 @@ func CheckCommand(b []byte) error {
 		return checkNames(c.Stream)
 	case Skip:
 		return checkNames(c.To.Stream)
+	case Fetch:
+		return c.check()
 	case SetWebhook:
 		if rej := CheckURL(c.URL); rej != nil {
 			return rej
@@ -33,6 +35,24 @@ func CheckCommand(b []byte) error {
 			if err := checkNames(a.Stream); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+func (c *Fetch) check() error {
+	if _, rej := ParseWorker(c.Worker); rej != nil {
+		return rej
+	}
+	if len(c.Acks) > StreamsMax {
+		return errors.New("subs: a fetch has too many acknowledgements")
+	}
+	for _, a := range c.Acks {
+		if a.Token == 0 || len(a.Error) > ErrorBytesMax || a.Keep && a.Error != "" {
+			return errors.New("subs: an acknowledgement of a lease is invalid")
+		}
+		if err := checkNames(a.Stream); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -40,20 +40,28 @@ func AppendCommand(b []byte, c Command) []byte {
 // versionOf returns the first byte of an encoded command, from which package stream derives its
 // feature level.
 func versionOf(c Command) byte {
-	extended, queued := false, false
+	extended, queued, fetched := false, false, false
 	switch c := c.(type) {
 	case Create:
 		extended = c.Config.WakeOn != OnAppend || c.Config.MinInterval != 0
-		queued = c.FromStart
+		queued, fetched = c.FromStart, c.Config.Kind == FetchOnly
 	case Ack:
 		extended = slices.ContainsFunc(c.Acks, func(a Cursor) bool { return a.Closed })
 		queued = c.Lenient
 	case Rewind:
 		extended = true
-	case RewindAll, Skip, SetWebhook:
+	case RewindAll:
+		queued, fetched = true, c.To != 0
+	case Skip:
+		queued, fetched = true, c.Done != 0
+	case SetWebhook:
 		queued = true
+	case Fetch, RunTimers:
+		fetched = true
 	}
 	switch {
+	case fetched:
+		return stream.FetchSubscriptionVersion
 	case queued:
 		return stream.QueueSubscriptionVersion
 	case extended:
@@ -67,7 +75,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errMalformed
 	}
-	if b[0] < version || b[0] > stream.QueueSubscriptionVersion {
+	if b[0] < version || b[0] > stream.FetchSubscriptionVersion {
 		return nil, unknownVersion(b[0])
 	}
 	c, err := decodeKind(commandKind(b[1]), b[2:])
@@ -117,6 +125,10 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		return decode[Skip](body)
 	case kindSetWebhook:
 		return decode[SetWebhook](body)
+	case kindFetch:
+		return decode[Fetch](body)
+	case kindRunTimers:
+		return decode[RunTimers](body)
 	}
 	return nil, fmt.Errorf("subs: this version of mainstem does not support command kind %d; "+
 		"start the version that wrote it, or upgrade this node", kind)
@@ -174,6 +186,15 @@ func DecodeSubscription(b []byte) (*Subscription, error) {
 	return &s, err
 }
 
+// AppendWorker appends the encoding of w to b.
+func AppendWorker(b []byte, w *Worker) []byte { return appendJSON(append(b, version), w) }
+
+// DecodeWorker decodes a Worker.
+func DecodeWorker(b []byte) (*Worker, error) {
+	w, err := decodeVersioned[Worker](b)
+	return &w, err
+}
+
 // AppendKeys appends the encoding of keys to b.
 func AppendKeys(b []byte, keys []Key) []byte { return appendJSON(append(b, version), keys) }
 
@@ -205,7 +226,10 @@ const (
 	linkExplicit     = 1 << iota
 	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
 	linkIgnoresAppends
-	linkHasRank // Rank, Round and Goal are the last numbers
+	linkHasRank // Rank, Round and Goal follow these
+	linkHasWork // the numbers of Work are the last ones
+	linkSawClose
+	linkTrimmed
 )
 
 var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
@@ -213,12 +237,9 @@ var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClos
 // AppendLink appends the encoding of l to b.
 func AppendLink(b []byte, l Link) []byte {
 	flags := linkFlags[l.WakeOn]
-	if l.Explicit {
-		flags |= linkExplicit
-	}
-	if l.Rank != 0 {
-		flags |= linkHasRank
-	}
+	hasWork := l.Work != Work{}
+	flags |= flagIf(l.Explicit, linkExplicit) | flagIf(l.Rank != 0, linkHasRank) | flagIf(hasWork, linkHasWork) |
+		flagIf(l.SawClose, linkSawClose) | flagIf(l.Trimmed, linkTrimmed)
 	b = append(b, linkVersion, flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
 	b = binary.AppendUvarint(b, l.Acked.Pos)
@@ -228,7 +249,19 @@ func AppendLink(b []byte, l Link) []byte {
 	if l.Rank != 0 {
 		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, l.Rank), l.Round), l.Goal)
 	}
+	if hasWork {
+		for _, n := range [...]uint64{l.Done, l.Attempts, l.Singles, uint64(l.Hold), l.Lease, uint64(l.At)} {
+			b = binary.AppendUvarint(b, n)
+		}
+	}
 	return b
+}
+
+func flagIf(isSet bool, flag byte) byte {
+	if isSet {
+		return flag
+	}
+	return 0
 }
 
 // DecodeLink decodes a Link.
@@ -236,17 +269,21 @@ func DecodeLink(b []byte) (Link, error) {
 	if len(b) < 2 || b[0] != linkVersion {
 		return Link{}, errMalformed
 	}
-	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank))
+	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank|linkHasWork|linkSawClose|linkTrimmed))
 	if wakeOn < 0 {
 		return Link{}, errMalformed
 	}
 	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
-	fields := append(make([]*uint64, 0, 7), &l.Acked.Incarnation, &l.Acked.Pos)
+	fields := append(make([]*uint64, 0, 13), &l.Acked.Incarnation, &l.Acked.Pos)
 	if l.WakeOn != OnAppend {
 		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
 	}
 	if b[1]&linkHasRank != 0 {
 		fields = append(fields, &l.Rank, &l.Round, &l.Goal)
+	}
+	var hold, at uint64
+	if b[1]&linkHasWork != 0 {
+		fields = append(fields, &l.Done, &l.Attempts, &l.Singles, &hold, &l.Lease, &at)
 	}
 	rest := b[2:]
 	for _, field := range fields {
@@ -256,8 +293,9 @@ func DecodeLink(b []byte) (Link, error) {
 		}
 		*field, rest = n, rest[size:]
 	}
-	if len(rest) > 0 {
+	if len(rest) > 0 || hold > uint64(BackingOff) {
 		return Link{}, errMalformed
 	}
+	l.Hold, l.At, l.SawClose, l.Trimmed = Hold(hold), stream.Time(at), b[1]&linkSawClose != 0, b[1]&linkTrimmed != 0
 	return l, nil
 }

@@ -151,7 +151,7 @@ type ExpireLease struct {
 // deleted, or whose queue is Filling or Rewinding.
 //
 // Bound: one subscription, and streamsPerCommand streams, each with its state and up to
-// ImmediateUpdatesMax+2 links.
+// ImmediateUpdatesMax+2 links. A rewind to a time adds a binary search in each stream.
 type Continue struct{ Number uint64 }
 
 // PutKey adds a signing key. If there is an active key, the command changes nothing unless Rotate
@@ -187,6 +187,8 @@ const (
 	kindRewindAll
 	kindSkip
 	kindSetWebhook
+	kindFetch
+	kindRunTimers
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -208,6 +210,8 @@ func (Rewind) kind() commandKind              { return kindRewind }
 func (RewindAll) kind() commandKind           { return kindRewindAll }
 func (Skip) kind() commandKind                { return kindSkip }
 func (SetWebhook) kind() commandKind          { return kindSetWebhook }
+func (Fetch) kind() commandKind               { return kindFetch }
+func (RunTimers) kind() commandKind           { return kindRunTimers }
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {
@@ -216,9 +220,15 @@ type Outcome struct {
 	WakeID      string `json:",omitempty"`
 	Created     bool   `json:",omitempty"` // the command created the subscription or the key
 	WakeStarted bool   `json:",omitempty"` // a wake was started, or its delivery may be repeated
-	Pending     bool   `json:",omitempty"` // the subscription has pending links, so another wake follows
+	Pending     bool   `json:",omitempty"` // the subscription has pending links, so another wake or Fetch follows
 	More        bool   `json:",omitempty"` // another Continue or UpdateSubscriptions is necessary
 	Kid         string `json:",omitempty"` // ID of the active signing key
+
+	// The outcome of a Fetch.
+	Grants      []Grant  `json:",omitempty"`
+	Revoked     []uint64 `json:",omitempty"` // the tokens of kept leases that have ended
+	Version     uint64   `json:",omitempty"` // of the Group
+	Revocations uint64   `json:",omitempty"` // of the Group
 }
 
 // Result is either an Outcome or a Rejection.

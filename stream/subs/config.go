@@ -34,6 +34,7 @@ const (
 	_ Kind = iota
 	Webhook
 	PullWake
+	FetchOnly // has no wakes
 )
 
 // String returns the name of the kind in requests.
@@ -43,6 +44,8 @@ func (k Kind) String() string {
 		return "webhook"
 	case PullWake:
 		return "pull-wake"
+	case FetchOnly:
+		return "fetch"
 	}
 	return fmt.Sprintf("kind %d", uint8(k))
 }
@@ -54,8 +57,10 @@ func ParseKind(s string) (Kind, *Rejection) {
 		return Webhook, nil
 	case "pull-wake":
 		return PullWake, nil
+	case "fetch":
+		return FetchOnly, nil
 	}
-	return 0, invalid("the type " + quote(s) + ` is unknown; use "webhook" or "pull-wake"`)
+	return 0, invalid("the type " + quote(s) + ` is unknown; use "fetch", "webhook" or "pull-wake"`)
 }
 
 // Config is the configuration that a client requested.
@@ -113,8 +118,13 @@ func (c *Config) Normalise() *Rejection {
 		if slices.Contains(c.Streams, c.WakeStream) {
 			return ownWakeStreamError()
 		}
+	case FetchOnly:
+		c.URL, c.WakeStream = "", ""
+		if c.Pattern == "" || c.MinInterval != 0 {
+			return invalid("a subscription of type fetch needs a pattern, and has no min_interval_ms; correct this, or use pull-wake")
+		}
 	default:
-		return invalid(`the type is missing; use "webhook" or "pull-wake"`)
+		return invalid(`the type is missing; use "fetch", "webhook" or "pull-wake"`)
 	}
 	return nil
 }
@@ -146,7 +156,7 @@ func (c *Config) Hash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// ParseWorker checks the name of a worker in a claim.
+// ParseWorker checks the name of a worker in a claim or a fetch.
 func ParseWorker(s string) (string, *Rejection) {
 	if s == "" || len(s) > workerBytesMax || !utf8.ValidString(s) {
 		return "", invalid("worker is not a UTF-8 string of 1 to 256 bytes; send the name of the worker")

@@ -48,6 +48,11 @@ type View interface {
 	// WithWakeStream returns the subscriptions that have this wake stream.
 	WithWakeStream(name stream.Name) []uint64
 
+	// Worker returns a worker of a subscription, or nil.
+	Worker(number uint64, name string) *Worker
+	// Timers returns up to limit timers of a subscription from a time on, in order.
+	Timers(number uint64, from stream.Time, limit int) []Timer
+
 	// Stream returns the state of a stream, or nil if it does not exist.
 	Stream(stream.Name) *stream.State
 	// StreamsAfter returns the streams whose name begins with prefix, in order, beginning after a
@@ -55,9 +60,13 @@ type View interface {
 	StreamsAfter(prefix string, after stream.Name, limit int) []stream.Name
 	// IsAppendEnd reports whether an append that is stored under incarnation ends at pos.
 	IsAppendEnd(incarnation, pos uint64) bool
+	// FirstAppendAt is stream.FirstAppendAt.
+	FirstAppendAt(s *stream.State, at stream.Time) uint64
 
 	// LastAllocated returns the last number that was allocated; see stream.View.
 	LastAllocated() uint64
+	// BranchedAt returns the last number before the last recovery or restore; see stream.View.
+	BranchedAt() uint64
 	// Keys returns the signing keys, the active one last.
 	Keys() []Key
 
@@ -72,10 +81,11 @@ type Change struct {
 	Subscriptions []*Subscription // new or replaced subscriptions
 	Removed       []uint64        // deleted subscriptions without remaining links
 	Links         []LinkChange    // in order; a later change of a link replaces an earlier one
+	Workers       []WorkerChange  // in order
 	Feeds         []FeedChange
 	Event         *Event // to be appended to a wake stream
 	Keys          []Key  // replaces all keys, unless nil
-	Allocated     uint64 // the allocated subscription number; 0 for none
+	Allocated     uint64 // the last allocated number; 0 for none
 	LeasesExpired int    // number of leases that expired
 	WakesStarted  int    // number of wakes that started
 }
@@ -86,6 +96,7 @@ type LinkChange struct {
 	Name    stream.Name
 	Link    Link
 	Removed bool
+	Error   string // replaces the last error unless it is "", which stays while the link has Attempts
 }
 
 // FeedChange replaces a feed. A zero Feed removes it.
@@ -145,6 +156,12 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out, rej = d.skip(cmd)
 	case SetWebhook:
 		out, rej = d.setWebhook(cmd)
+	case Fetch:
+		out, rej = d.fetch(cmd)
+	case RunTimers:
+		if s := d.edit(cmd.Number); s != nil {
+			d.runTimers(s)
+		}
 	default:
 		panic(fmt.Sprintf("subs: no rule for %T", cmd))
 	}
@@ -239,7 +256,7 @@ func (d *decision) setLink(s *Subscription, name stream.Name, l Link) {
 
 // putLink stores a link that is already counted, and updates its place in the queue.
 func (d *decision) putLink(s *Subscription, name stream.Name, l Link, isPending bool) {
-	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Link: s.Queue.place(l, isPending)})
+	d.changeLink(s, LinkChange{Number: s.Number, Name: name, Link: s.Queue.place(l, isPending)})
 }
 
 // unlink removes a link and updates the number of pending links.
@@ -249,7 +266,7 @@ func (d *decision) unlink(s *Subscription, name stream.Name) {
 		return
 	}
 	d.countPending(s, name, before, d.isPending(s.Number, name, before), false)
-	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Removed: true})
+	d.changeLink(s, LinkChange{Number: s.Number, Name: name, Removed: true})
 }
 
 // isPending reports whether the subscription counts a link as pending.

@@ -25,6 +25,7 @@ func (d *decision) ack(c Ack) (Outcome, *Rejection) {
 	for _, m := range moves {
 		m.link.Rank = 0 // A link that is still pending goes to the end of the queue.
 		d.setLink(s, m.name, m.link)
+		s.Group.IsFetched = false
 	}
 	out := Outcome{Number: s.Number, Generation: s.Generation}
 	if s.Config.Kind == Webhook {
@@ -36,7 +37,7 @@ func (d *decision) ack(c Ack) (Outcome, *Rejection) {
 		return out, nil
 	}
 	s.endWake()
-	out.Pending = s.Pending > 0
+	out.Pending = s.ReadyLinks() > 0
 	return out, nil
 }
 
@@ -74,8 +75,11 @@ func (d *decision) checkCursors(s *Subscription, acks []Cursor, lenient bool) ([
 		}
 		switch {
 		case reason == "":
-			l.Acked = c.Offset
-			if d.acknowledgesClose(s, l, c, lenient) {
+			closes := d.acknowledgesClose(s, l, c, lenient)
+			if closes || c.Offset != l.Acked {
+				l = d.moveCursor(s, l, c.Offset, 0)
+			}
+			if closes {
 				l.AckedClose = d.view.Stream(c.Stream).Incarnation
 			}
 			latest[c.Stream] = l
@@ -133,5 +137,5 @@ func (d *decision) release(c Release) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	s.endWake()
-	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
+	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.ReadyLinks() > 0}, nil
 }

@@ -127,7 +127,7 @@ func (d *decision) setWebhook(c SetWebhook) (Outcome, *Rejection) {
 	case rej != nil:
 		return Outcome{}, rej
 	case s.Config.Kind != Webhook:
-		return Outcome{}, invalid("the subscription is of type pull-wake, so it has no webhook")
+		return Outcome{}, invalid("the subscription is of type " + s.Config.Kind.String() + ", so it has no webhook")
 	case s.Config.URL == c.URL:
 		return Outcome{Number: s.Number}, nil
 	}
@@ -155,13 +155,13 @@ func (d *decision) continueSubscription(c Continue) Outcome {
 	return Outcome{Number: c.Number}
 }
 
-// removeLinks removes the next links of a deleted subscription.
+// removeLinks removes the next links of a deleted subscription, and then its workers.
 func (d *decision) removeLinks(s *Subscription) Outcome {
 	names := d.view.LinkedStreams(s.Number, "", streamsPerCommand)
 	for _, name := range names {
 		d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Removed: true})
 	}
-	if len(names) == streamsPerCommand {
+	if len(names) == streamsPerCommand || s.Group.Version != 0 && (len(names) > 0 || d.removeWorkers(s)) {
 		return Outcome{Number: s.Number, More: true}
 	}
 	d.change.Removed = append(d.change.Removed, s.Number)

@@ -16,15 +16,19 @@ type Rewind struct {
 // moved the last one.
 //
 // Bound: one subscription.
-type RewindAll struct{ ID ID }
+type RewindAll struct {
+	ID ID
+	To stream.Time `json:",omitempty"` // unless 0, only the appends from this time on are delivered again
+}
 
 // Skip moves a cursor forward without a worker. It ends the wake in flight, whose worker would go on
 // with the skipped data.
 //
 // Bound: that of an Ack with one cursor.
 type Skip struct {
-	ID ID
-	To Cursor
+	ID   ID
+	To   Cursor
+	Done uint64 `json:",omitempty"` // further messages after To
 }
 
 func (d *decision) rewindAll(c RewindAll) (Outcome, *Rejection) {
@@ -33,8 +37,33 @@ func (d *decision) rewindAll(c RewindAll) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	s.endWake()
-	s.Queue.State, s.Queue.WalkedUpTo = Rewinding, ""
+	if s.Queue.State == Rewinding { // The new walk also completes the earlier one.
+		c.To = min(c.To, s.Queue.RewindTo)
+	}
+	s.Queue.State, s.Queue.WalkedUpTo, s.Queue.RewindTo = Rewinding, "", c.To
 	return Outcome{Number: s.Number, More: true}, nil
+}
+
+// rewound returns a link after a RewindAll.
+func (d *decision) rewound(s *Subscription, l Link, state *stream.State, to stream.Time) Link {
+	offset := state.EarliestOffset()
+	if to != 0 {
+		switch pos := d.view.FirstAppendAt(state, to); {
+		case pos == state.End, pos > l.position(state):
+			return l
+		case pos > state.Earliest:
+			offset = state.OffsetAt(pos)
+		}
+	}
+	l.AckedClose = 0
+	return d.moveCursor(s, l, offset, 0)
+}
+
+// interruptWake ends the wake after a cursor was moved. A worker that fetches loses only the lease of this stream.
+func (s *Subscription) interruptWake() {
+	if s.Group.Busy == 0 {
+		s.endWake()
+	}
 }
 
 // editCursors is editByID for a command that moves one cursor. A running RewindAll could undo the move.
@@ -59,12 +88,15 @@ func (d *decision) skip(c Skip) (Outcome, *Rejection) {
 	if reason != "" {
 		return Outcome{}, CursorNotMoved(c.To.Stream, reason)
 	}
-	l.Acked = c.To.Offset
+	if c.To.Offset == l.Acked {
+		c.Done = max(c.Done, l.Done)
+	}
+	l = d.moveCursor(s, l, c.To.Offset, c.Done)
 	if d.acknowledgesClose(s, l, c.To, true) {
 		l.AckedClose = d.view.Stream(c.To.Stream).Incarnation
 	}
 	d.setLink(s, c.To.Stream, l)
-	s.endWake()
+	s.interruptWake()
 	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
 }
 
@@ -95,8 +127,8 @@ func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
 		return Outcome{}, CursorNotMoved(c.Stream, reason)
 	}
 	l.AckedClose = 0
-	d.setLink(s, c.Stream, l)
-	s.endWake()
+	d.setLink(s, c.Stream, d.moveCursor(s, l, l.Acked, 0))
+	s.interruptWake()
 	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
 }
 

@@ -99,8 +99,8 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		if !remove && u.Closes() {
 			d.recordClose(u.Name, l)
 		}
-		if remove && d.edit(l.Number) != nil {
-			d.change.Links = append(d.change.Links, LinkChange{Number: l.Number, Name: u.Name, Removed: true})
+		if remove || ended && l.Link.Work != (Work{}) {
+			d.endLink(l.Number, u.Name, isPending)
 		}
 	}
 	for _, number := range matches {
@@ -109,6 +109,20 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		}
 	}
 	return after
+}
+
+// endLink removes the link to a stream that has ended. An explicit link stays for the next stream, and only loses its Work.
+func (d *decision) endLink(number uint64, name stream.Name, isPending bool) {
+	s := d.edit(number)
+	if s == nil {
+		return
+	}
+	if l, _ := d.link(number, name); l.Explicit {
+		l.Work, l.Rank = Work{}, 0
+		d.putLink(s, name, l, isPending)
+	} else {
+		d.changeLink(s, LinkChange{Number: number, Name: name, Removed: true})
+	}
 }
 
 // newMatches returns the subscriptions whose pattern matches a stream after an append or a close, but

@@ -9,7 +9,7 @@ import (
 // startWake starts a wake, or changes nothing if none is due.
 func (d *decision) startWake(c StartWake) Outcome {
 	s := d.edit(c.Number)
-	if s == nil || s.WakeID != "" || s.Pending == 0 || s.Queue.State == Rewinding || max(s.NextAttempt, s.NotBefore) > d.now {
+	if s == nil || s.WakeID != "" || !s.needsWake() || s.Queue.State == Rewinding || max(s.NextAttempt, s.NotBefore) > d.now {
 		return Outcome{Number: c.Number}
 	}
 	if s.Config.Kind == Webhook {
@@ -17,8 +17,11 @@ func (d *decision) startWake(c StartWake) Outcome {
 		s.extendLease(d.now)
 		d.rotateQueue(s)
 	} else if !d.announce(s, c.WakeID) {
-		s.scheduleRetry(d.now, c.Jitter)
-		return Outcome{Number: c.Number}
+		if !s.Group.IsFetched && s.Group.Workers == 0 {
+			s.scheduleRetry(d.now, c.Jitter)
+			return Outcome{Number: c.Number}
+		}
+		s.startWake(d.now, c.WakeID, Announced) // Workers that fetch need no event.
 	}
 	d.change.WakesStarted++
 	return Outcome{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID, WakeStarted: true}
@@ -69,18 +72,27 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 	if rej != nil {
 		return Outcome{}, rej
 	}
+	if s.Config.Kind == FetchOnly {
+		return Outcome{}, invalid("a subscription of type fetch has no wakes; use the request fetch")
+	}
 	if s.Config.Kind != PullWake {
 		return Outcome{}, invalid("webhook subscriptions cannot be claimed; answer their deliveries, or " +
 			"create a subscription of type pull-wake")
 	}
 	d.expireIfDue(s)
+	if s.Group.Version != 0 && s.Phase == Announced && !s.needsWake() {
+		s.endWake() // A Fetch has taken the work of its event, so this worker needs another event.
+	}
 	switch {
+	case s.Group.Leased > 0:
+		return Outcome{}, &Rejection{Code: AlreadyClaimed, Generation: s.Generation,
+			Detail: "workers have leased streams with fetch; wait for the next wake"}
 	case s.Holder != "":
 		return Outcome{}, &Rejection{Code: AlreadyClaimed, Holder: s.Holder, Generation: s.Generation,
 			Detail: "worker " + quote(s.Holder) + " has claimed the subscription; wait until its lease ends"}
 	case s.Queue.State == Rewinding:
 		return Outcome{}, &Rejection{Code: NoPendingWork, Detail: "the subscription is being rewound; wait for the next wake"}
-	case s.Pending == 0:
+	case s.ReadyLinks() == 0:
 		return Outcome{}, &Rejection{Code: NoPendingWork}
 	case s.WakeID == "" && s.NotBefore > d.now:
 		return Outcome{}, &Rejection{Code: NoPendingWork,
@@ -92,7 +104,7 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 		}
 		d.change.WakesStarted++
 	}
-	s.Phase, s.Holder = Claimed, c.Worker
+	s.Phase, s.Holder, s.Group.IsFetched = Claimed, c.Worker, false
 	s.extendLease(d.now)
 	d.rotateQueue(s)
 	return Outcome{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID, WakeStarted: true}, nil
@@ -116,7 +128,7 @@ func (d *decision) expireLease(c ExpireLease) Outcome {
 	}
 	s.expireLease(d.now, c.Jitter)
 	d.change.LeasesExpired++
-	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}
+	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.ReadyLinks() > 0}
 }
 
 // editWake is like edit for commands about a wake. It rejects the command unless the wake is in

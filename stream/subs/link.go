@@ -8,14 +8,16 @@ type Link struct {
 	WakeOn   WakeOn        // of the subscription, so that an append needs only the link
 	Acked    stream.Offset // the cursor: data up to this offset is processed
 
-	// These fields are 0 outside the Queue.
-	Rank  uint64 // the place in the Queue
+	// These fields are 0 unless the link is pending.
+	Rank  uint64 // the place in the Queue; see QueueRank
 	Round uint64 // see Rounds
 	Goal  uint64 // the end of the stream when the link joined its round
 
 	// These fields are 0 with OnAppend.
 	AckedClose   uint64 // the incarnation whose close is processed
 	ClosedDuring uint64 // the generation of a wake that can have reported the closed stream as open
+
+	Work
 }
 
 // isPending reports whether the stream has data between the cursor and its end, or a close that is
@@ -55,11 +57,15 @@ type LinkInfo struct {
 	Closed   bool
 	Pending  bool
 	Trimmed  bool // data after the cursor was removed
+	Work     Work
 }
+
+// IsReady reports whether the link has work for a wake.
+func (l LinkInfo) IsReady() bool { return l.Pending && l.Work.Hold == NotHeld }
 
 // Info returns the link with the state of its stream. s is nil if the stream does not exist.
 func (l Link) Info(name stream.Name, s *stream.State, f Feed) LinkInfo {
-	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s)}
+	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s), Work: l.Work}
 	if s != nil && !s.SoftDeleted {
 		info.Resume, info.Tail, info.Closed = l.resume(s), s.Tail(), s.Closed
 		info.Trimmed = s.IsTrimmed() && l.position(s) < s.Earliest
@@ -98,7 +104,7 @@ type StreamBody struct {
 func (l LinkInfo) Body() StreamBody {
 	return StreamBody{
 		Path: string(l.Name), LinkType: l.Type(),
-		AckedOffset: l.Resume.String(), TailOffset: l.Tail.String(), HasPending: l.Pending, Closed: l.Closed,
+		AckedOffset: l.Resume.String(), TailOffset: l.Tail.String(), HasPending: l.IsReady(), Closed: l.Closed,
 		Trimmed: l.Trimmed,
 	}
 }

@@ -7,10 +7,12 @@ import (
 )
 
 // Queue orders the pending links of a subscription, so that a wake reads no other links. Each
-// pending link has a rank, which is its place in the queue. A rank is never used twice.
+// pending link has a rank, which is its place in the queue. A rank is never used twice. A link with
+// a Hold has no entry, and gets a new rank afterwards.
 type Queue struct {
 	State      QueueState
 	WalkedUpTo stream.Name `json:",omitempty"` // the last link that Filling or Rewinding has visited
+	RewindTo   stream.Time `json:",omitempty"` // RewindAll.To while Rewinding
 
 	// No link has a rank up to Head. Reads begin after it, and so do not pass the removed entries.
 	Head   uint64 `json:",omitempty"`
@@ -24,7 +26,7 @@ type QueueState uint8
 const (
 	NoQueue   QueueState = iota // no command at stream.QueueFeatureLevel has used the subscription
 	Filling                     // Continue adds the links that were pending before the queue existed
-	Rewinding                   // Continue moves all cursors to the start; no wake begins
+	Rewinding                   // Continue moves all cursors back; no wake or lease begins
 	Ready
 )
 
@@ -79,7 +81,7 @@ func (d *decision) rotateQueue(s *Subscription) {
 		return
 	}
 	waiting, last := []QueueEntry(nil), q.Last
-	if s.Pending > StreamsMax {
+	if s.ReadyLinks() > StreamsMax {
 		waiting = d.view.Queue(s.Number, max(q.Head, q.Listed), last, StreamsMax)
 	}
 	for _, e := range d.view.Queue(s.Number, q.Head, q.Listed, StreamsMax) {
@@ -87,7 +89,7 @@ func (d *decision) rotateQueue(s *Subscription) {
 	}
 	q.Head = max(q.Head, q.Listed)
 	switch {
-	case s.Pending <= StreamsMax:
+	case s.ReadyLinks() <= StreamsMax:
 		q.Listed = q.Last
 	case len(waiting) == StreamsMax:
 		q.Listed = waiting[StreamsMax-1].Rank
@@ -112,14 +114,14 @@ func (d *decision) walkLinks(s *Subscription) Outcome {
 		before, _ := d.link(s.Number, name)
 		l := before
 		if state := d.view.Stream(name); q.State == Rewinding && state != nil && !state.SoftDeleted {
-			l.Acked, l.AckedClose = state.EarliestOffset(), 0
+			l = d.rewound(s, l, state, q.RewindTo)
 		}
 		if l != before || l.Rank == 0 && d.isPending(s.Number, name, l) {
 			d.setLink(s, name, l)
 		}
 	}
 	if len(names) < streamsPerCommand {
-		q.State, q.WalkedUpTo = Ready, ""
+		q.State, q.WalkedUpTo, q.RewindTo = Ready, "", 0
 	}
 	return Outcome{Number: s.Number, More: q.IsWalking()}
 }

@@ -47,6 +47,7 @@ type Subscription struct {
 	Trigger      stream.Name `json:",omitempty"` // the stream that became pending last
 	Queue        Queue       `json:",omitzero"`
 	Rounds       Rounds      `json:",omitzero"`
+	Group        Group       `json:",omitzero"`
 
 	Linking    bool        `json:",omitempty"` // existing streams are still being linked by pattern
 	LinkedUpTo stream.Name `json:",omitempty"` // the last stream that was checked for this
@@ -103,16 +104,25 @@ const (
 	TaskWake             // StartWake
 	TaskRetry            // RetryDelivery
 	TaskExpireLease      // ExpireLease
+	TaskRunTimers        // RunTimers
 )
 
 // NextTask returns the next task and the time at which it is due. While a delivery is in progress,
 // only the end of the lease is due, because the node that started the delivery reports its result.
 func (s *Subscription) NextTask() (task Task, at stream.Time) {
+	task, at = s.nextWakeTask()
+	if g := &s.Group; g.Held+g.Busy > 0 && (task == NoTask || g.Due < at) {
+		return TaskRunTimers, g.Due
+	}
+	return task, at
+}
+
+func (s *Subscription) nextWakeTask() (task Task, at stream.Time) {
 	switch {
 	case s.hasSteps():
 		return TaskContinue, 0
 	case s.WakeID == "":
-		if s.Pending > 0 {
+		if s.needsWake() {
 			return TaskWake, max(s.NextAttempt, s.NotBefore)
 		}
 	case s.Phase == Retrying:
@@ -150,6 +160,9 @@ func (s *Subscription) limitTimes(now stream.Time) {
 	s.PendingSince, s.Rounds.Since, s.Rounds.NextSince = min(s.PendingSince, now), min(s.Rounds.Since, now), min(s.Rounds.NextSince, now)
 	if s.NextAttempt > now.Add(Backoff(math.MaxUint32, JitterMax)) {
 		s.NextAttempt = now
+	}
+	if s.Group.Due >= now.Add(timerHorizon) {
+		s.Group.Due = now
 	}
 }
 

@@ -1,0 +1,158 @@
+package subscriptions
+
+import (
+	"cmp"
+	"net/http"
+
+	"mainstem/httpapi/request"
+	"mainstem/stream"
+	"mainstem/stream/subs"
+)
+
+// The requests in this file let operators move cursors. They are extensions of the protocol.
+
+// rewind responds to POST of rewind. It moves one cursor back, or all.
+func (a *API) rewind(c *request.Context, id subs.ID) error {
+	var q struct {
+		Stream string `json:"stream"`
+		Offset string `json:"offset"`
+		All    bool   `json:"all"`
+	}
+	if err := parseJSON(c, &q); err != nil {
+		return err
+	}
+	at := positionOf(q.Offset, stream.TimePosition)
+	if q.All {
+		if q.Stream != "" || q.Offset != "" && q.Offset != "-1" && at == nil {
+			return invalidRequest("all moves each cursor; omit stream, and omit offset or use a time such as time:2026-12-26T10:00:00Z")
+		}
+		return a.rewindAll(c, subs.RewindAll{ID: id, To: max(cmp.Or(at, &stream.Position{}).At, 0)})
+	}
+	name, rejection := subs.ParsePath(q.Stream)
+	if rejection != nil {
+		return rejection
+	}
+	cmd := subs.Rewind{ID: id, Stream: name}
+	if at != nil {
+		to, isDone, err := a.findTime(c, id, name, *at)
+		if err != nil {
+			return err
+		}
+		if cmd.To = &to; !isDone {
+			return c.WriteNoContent()
+		}
+	} else if q.Offset != "-1" {
+		to, err := stream.ParseOffset(q.Offset)
+		if err != nil {
+			return &subs.Rejection{Code: subs.InvalidOffset, Detail: "offset is missing or malformed; " +
+				"use a Stream-Next-Offset of the stream, a time such as time:2026-12-26T10:00:00Z, or -1 for its start"}
+		}
+		cmd.To = &to
+	}
+	if _, err := a.submit(c.Ctx(), cmd); err != nil {
+		return err
+	}
+	return c.WriteNoContent()
+}
+
+// positionOf returns nil unless the text is a position of this kind.
+func positionOf(text string, kind stream.PositionKind) *stream.Position {
+	if p, _ := stream.ParsePosition(text); p != nil && p.Kind == kind {
+		return p
+	}
+	return nil
+}
+
+// findTime returns the start of the first append from a time on, and whether there is one that the cursor has reached.
+func (a *API) findTime(c *request.Context, id subs.ID, name stream.Name, at stream.Position) (to stream.Offset, isDone bool, err error) {
+	_, link, err := a.findLink(c, id, name)
+	if err != nil {
+		return to, false, err
+	}
+	session := a.Replica.NewSession(&c.Permit)
+	to, err = session.Resolve(c.Ctx(), name, at)
+	return to, to != link.Tail && to.Pos <= link.Resume.Pos && !link.Trimmed, err
+}
+
+func (a *API) findLink(c *request.Context, id subs.ID, name stream.Name) (sub *subs.Subscription, link subs.LinkInfo, err error) {
+	if sub, err = a.find(c.Ctx(), id); err != nil {
+		return nil, link, err
+	}
+	link, ok, err := a.Subscriptions.Link(sub.Number, name)
+	if err == nil && !ok {
+		err = subs.CursorNotMoved(name, "the subscription is not linked to it")
+	}
+	return sub, link, err
+}
+
+func (a *API) rewindAll(c *request.Context, cmd subs.RewindAll) error {
+	out, err := a.submitInBulk(c, cmd)
+	if err != nil {
+		return err
+	}
+	if err := a.continueSteps(c, out, awaitedStepsMax); err != nil {
+		return err
+	}
+	return c.WriteNoContent()
+}
+
+// skip responds to POST of skip. It moves one cursor forward.
+func (a *API) skip(c *request.Context, id subs.ID) error {
+	var q struct {
+		Stream string `json:"stream"`
+		Offset string `json:"offset"`
+	}
+	if err := parseJSON(c, &q); err != nil {
+		return err
+	}
+	name, rejection := subs.ParsePath(q.Stream)
+	if rejection != nil {
+		return rejection
+	}
+	sub, link, err := a.findLink(c, id, name)
+	if err != nil {
+		return err
+	}
+	from, hasIndexes := a.nextIndex(link)
+	cmd := subs.Skip{ID: id, To: subs.Cursor{Stream: name}}
+	switch index := positionOf(q.Offset, stream.IndexPosition); {
+	case q.Offset == "" && !link.Pending:
+		err = subs.CursorNotMoved(name, "nothing is pending")
+	case q.Offset == "now", q.Offset == "" && link.Resume == link.Tail: // Only the close can be left.
+		cmd.To.Offset, cmd.To.Closed = link.Tail, link.Closed
+	case index != nil && hasIndexes:
+		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, index.Number)
+	case q.Offset != "":
+		if cmd.To.Offset, err = stream.ParseOffset(q.Offset); err != nil {
+			err = subs.CursorNotMoved(name, "offset is malformed; use a Stream-Next-Offset of the stream, index:NUMBER, or now for its end")
+		}
+	case hasIndexes && (sub.Group.IsFetched || sub.Config.Kind == subs.FetchOnly || link.Work.Hold != subs.NotHeld):
+		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, from+1)
+	default: // The worker of a wake would get the rest of an append together with its start.
+		cmd.To.Offset, err = a.endOfNextAppend(c, link)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := a.submit(c.Ctx(), cmd); err != nil {
+		return err
+	}
+	body := skipBody{AckedOffset: cmd.To.Offset.String()}
+	if to, ok := a.nextIndex(subs.LinkInfo{Name: name, Resume: cmd.To.Offset}); ok && hasIndexes {
+		body.Skipped = new(max(to+cmd.Done, from) - from)
+	}
+	return c.WriteJSON(http.StatusOK, body)
+}
+
+type skipBody struct {
+	AckedOffset string  `json:"acked_offset"`
+	Skipped     *uint64 `json:"skipped,omitempty"` // nil if the stream has no indexes
+}
+
+func (a *API) endOfNextAppend(c *request.Context, link subs.LinkInfo) (stream.Offset, error) {
+	chunk, err := a.Replica.ReadChunk(c.Ctx(), link.Name, stream.FromOffset(link.Resume), 1, &c.Permit, &c.Permit.ResponseMemory)
+	if chunk.Release != nil {
+		chunk.Release()
+	}
+	return stream.Offset{Incarnation: chunk.Next.Incarnation, Pos: chunk.Next.Pos}, err
+}

@@ -1,0 +1,238 @@
+package subscriptions
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"mainstem/httpapi/admit"
+	"mainstem/httpapi/request"
+	"mainstem/stream"
+	"mainstem/stream/subs"
+)
+
+// Groups reads the consumer groups in the local database. *fsm.Machine implements it and documents the methods.
+type Groups interface {
+	Worker(number uint64, name string) (*subs.Worker, error)
+	EachWorker(number uint64, visit func(*subs.Worker) bool) error
+	EachLinkError(number uint64, visit func(name stream.Name, text string) bool) error
+	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, stop func())
+	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
+	FindMessage(name stream.Name, index uint64) (o stream.Offset, before uint64, err error)
+}
+
+const (
+	// yieldTime is how long a failing worker leaves a ready stream to the others.
+	yieldTime = 500 * time.Millisecond
+	// leaseCost is what one lease counts among the bytes that are on their way to the log.
+	leaseCost = 256
+)
+
+// fetch is one request of a worker. It proposes a command for its acknowledgements, and otherwise only if the local replica shows
+// that the command has an effect.
+type fetch struct {
+	*API
+	c     *request.Context
+	sub   *subs.Subscription // as it was at the beginning
+	cmd   subs.Fetch         // the next command
+	out   subs.Outcome       // of the last command
+	began time.Time
+	// waited is the time before the last command. The worker adds it to the time of its request to find the start of its leases.
+	waited time.Duration
+
+	turn          *turn
+	worker        *subs.Worker // in the local database
+	workerChanged func() bool
+	yieldsSince   time.Time
+}
+
+// fetch responds to POST of fetch.
+func (a *API) fetch(c *request.Context, _ subs.ID) (err error) {
+	if a.Groups == nil {
+		return errNoRoute
+	}
+	f := &fetch{API: a, c: c, began: time.Now()}
+	q, err := parseFetch(c)
+	if err != nil {
+		return err
+	}
+	if f.sub, err = a.fetched(c); err != nil {
+		return err
+	}
+	if f.cmd, err = a.fetchCommand(c, f.sub, q); err != nil {
+		return err
+	}
+	if err := f.run(q.wait()); err != nil {
+		return err
+	}
+	return f.respond(q.MaxMessages)
+}
+
+// run returns when f.out is the response.
+func (f *fetch) run(wait time.Duration) (err error) {
+	changed, workerChanged, stop := f.Groups.WatchGroup(f.sub.Number, f.cmd.Worker)
+	defer stop()
+	f.workerChanged, f.turn = workerChanged, f.turns.join(f.sub.Number)
+	defer f.turns.leave(f.sub.Number)
+
+	f.cmd.HasYielded = wait < yieldTime && len(f.cmd.Acks) == 0 // Such a worker yields between its requests.
+	mustPropose, err := f.mustPropose()
+	if mustPropose {
+		err = f.propose()
+	}
+	if len(f.cmd.Acks) > 0 {
+		wait = min(wait, f.sub.Config.LeaseTTL/3)
+	} else if f.cmd.Stop {
+		wait = 0
+	}
+	if err != nil || f.hasNews() || wait == 0 {
+		return err
+	}
+	return f.Readers.Await(f.c, wait, changed, f.attempt)
+}
+
+// mustPropose reports whether the request begins with a command. An unknown worker does, so that operators see it.
+func (f *fetch) mustPropose() (bool, error) {
+	if len(f.cmd.Acks) > 0 || f.cmd.Stop {
+		return true, nil
+	}
+	sub, err := f.refresh()
+	switch {
+	case err != nil:
+		return false, err
+	case f.worker != nil && f.worker.Seq > f.cmd.Seq:
+		return false, subs.ErrSuperseded
+	}
+	return f.worker == nil || f.hasOtherLeases(sub) || f.mayLease(f.offer(sub)), nil
+}
+
+// attempt implements live.Attempt.
+func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
+	sub, err := f.refresh()
+	switch {
+	case err != nil || sub.Group.Version < f.out.Version:
+		return false, 0, err
+	case f.worker == nil || f.worker.Seq > f.cmd.Seq:
+		return true, 0, nil
+	case f.hasOtherLeases(sub):
+		err = f.propose()
+	default:
+		pause, err = f.leaseInTurn(sub)
+	}
+	if rejection, ok := err.(*subs.Rejection); ok && rejection.Code == subs.Fenced {
+		return true, 0, nil
+	}
+	return f.hasNews(), pause, err
+}
+
+// leaseInTurn proposes the command if there is work for it, and no other waiting request of this node has taken this work.
+func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err error) {
+	offer := f.offer(sub)
+	if offer != subs.Leftover {
+		f.yieldsSince = time.Time{}
+	} else if !f.cmd.HasYielded {
+		if f.yieldsSince.IsZero() {
+			f.yieldsSince = time.Now()
+		}
+		pause = yieldTime - time.Since(f.yieldsSince)
+		f.cmd.HasYielded = pause <= 0
+	}
+	if !f.mayLease(offer) {
+		return pause, nil
+	}
+	select {
+	case f.turn.taken <- struct{}{}:
+		defer func() { <-f.turn.taken }()
+	case <-f.c.Ctx().Done():
+		return 0, nil
+	}
+	if sub, err = f.current(); err != nil || sub.Group.Version < f.turn.version || !f.mayLease(f.offer(sub)) {
+		return 0, err
+	}
+	err = f.propose()
+	f.turn.version = max(f.turn.version, f.out.Version)
+	return 0, err
+}
+
+func (f *fetch) offer(sub *subs.Subscription) subs.Offer {
+	if f.cmd.StreamsMax == 0 {
+		return subs.NoStreams
+	}
+	return sub.OfferTo(f.worker, &f.cmd, f.Replica.LatestLogTime())
+}
+
+func (f *fetch) mayLease(offer subs.Offer) bool {
+	return offer == subs.AnyStreams || offer == subs.Leftover && f.cmd.HasYielded
+}
+
+// hasOtherLeases reports whether the valid leases of the worker can differ from those that the request keeps.
+func (f *fetch) hasOtherLeases(sub *subs.Subscription) bool {
+	return len(f.worker.Leases) != len(f.cmd.Acks) || len(f.cmd.Acks) > 0 && sub.Group.Revocations != f.out.Revocations
+}
+
+func (f *fetch) hasNews() bool { return len(f.out.Grants)+len(f.out.Revoked) > 0 }
+
+// current returns the subscription in the local database.
+func (f *fetch) current() (*subs.Subscription, error) {
+	sub, ok := f.Subscriptions.Subscription(f.sub.ID)
+	if !ok || sub.Number != f.sub.Number {
+		return nil, &subs.Rejection{Code: subs.SubscriptionNotFound}
+	}
+	return sub, nil
+}
+
+// refresh is current, and makes f.worker at least as new as the result.
+func (f *fetch) refresh() (*subs.Subscription, error) {
+	sub, err := f.current()
+	if err == nil && f.workerChanged() {
+		f.worker, err = f.Groups.Worker(sub.Number, f.cmd.Worker)
+	}
+	return sub, err
+}
+
+// propose submits the command, and leaves only the kept leases for the next one.
+func (f *fetch) propose() error {
+	waited, cost := time.Since(f.began), int64(1+len(f.cmd.Acks)+f.cmd.StreamsMax)*leaseCost
+	out, err := admit.Submit(f.c.Ctx(), &f.c.Permit, cost, func(ctx context.Context) (subs.Outcome, error) { return f.submit(ctx, f.cmd) })
+	if err != nil {
+		return err
+	}
+	f.out, f.waited, f.yieldsSince, f.cmd.HasYielded = out, waited, time.Time{}, false
+	f.cmd.Acks = slices.DeleteFunc(f.cmd.Acks, func(a subs.LeaseAck) bool { return !a.Keep })
+	return nil
+}
+
+// turn lets the waiting requests of one subscription propose one after the other. One message then causes one command on each
+// node, however many workers wait.
+type turn struct {
+	taken    chan struct{}
+	version  uint64 // of the group after the last turn; guarded by taken
+	requests int    // guarded by turns.mu
+}
+
+type turns struct {
+	mu       sync.Mutex
+	byNumber map[uint64]*turn
+}
+
+func (t *turns) join(number uint64) *turn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byNumber == nil {
+		t.byNumber = map[uint64]*turn{}
+	}
+	if t.byNumber[number] == nil {
+		t.byNumber[number] = &turn{taken: make(chan struct{}, 1)}
+	}
+	t.byNumber[number].requests++
+	return t.byNumber[number]
+}
+
+func (t *turns) leave(number uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byNumber[number].requests--; t.byNumber[number].requests == 0 {
+		delete(t.byNumber, number)
+	}
+}

@@ -1,0 +1,203 @@
+package subscriptions
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math"
+	"strings"
+	"time"
+
+	"mainstem/auth"
+	"mainstem/httpapi/admit"
+	"mainstem/httpapi/request"
+	"mainstem/stream"
+	"mainstem/stream/subs"
+)
+
+const (
+	// fetchBodyMax has room for subs.StreamsMax acknowledgements with errors.
+	fetchBodyMax = 4 << 20
+	// A worker that asks for nothing else gets so little that it needs no heartbeat.
+	defaultStreams, defaultMessages = 1, 10
+	messagesMax                     = 100_000
+)
+
+// fetchRequest is the body of a fetch.
+type fetchRequest struct {
+	Worker      string     `json:"worker"`
+	Seq         uint64     `json:"seq"`
+	Acks        []leaseAck `json:"acks"`
+	MaxStreams  int        `json:"max_streams"`
+	MaxMessages uint64     `json:"max_messages"`
+	Wait        uint32     `json:"wait_ms"`
+	Exclusive   bool       `json:"exclusive"`
+	Stop        bool       `json:"stop"`
+	Token       string     `json:"token"`
+}
+
+type leaseAck struct {
+	Stream    string  `json:"stream"`
+	Lease     uint64  `json:"lease"`
+	NextIndex *uint64 `json:"next_index"`
+	Error     *string `json:"error"`
+	Keep      bool    `json:"keep"`
+}
+
+// NeedsFetch requires subscribe for the pattern, or else what a claim needs. A webhook's route has the token of its wake instead.
+// None of these permits a read; see mayInline.
+func (a *API) NeedsFetch(c *request.Context) ([]request.Permission, error) {
+	if a.Groups == nil {
+		return needsAdmin(c)
+	}
+	sub, err := a.fetched(c)
+	switch {
+	case errors.As(err, new(*subs.Rejection)):
+		return needsAdmin(c)
+	case err != nil || sub.Config.Kind == subs.Webhook || c.Principal.Can(auth.Admin, ""):
+		return nil, err
+	}
+	p, hasPattern := sub.Pattern()
+	if sub.Config.Kind == subs.FetchOnly || hasPattern && !c.Principal.RequestOnly() && c.Principal.CanAll(auth.Subscribe, p) {
+		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
+	}
+	return []request.Permission{{Action: auth.Read, Stream: sub.Config.WakeStream}}, nil
+}
+
+// fetched returns the subscription of a fetch. An outdated one is sufficient, because the command names its number.
+func (a *API) fetched(c *request.Context) (*subs.Subscription, error) {
+	return request.ParseOnce(c, func(c *request.Context) (*subs.Subscription, error) {
+		id, _, err := a.parsePath(c.Request())
+		if err != nil {
+			return nil, err
+		}
+		if sub, ok := a.Subscriptions.Subscription(id); ok {
+			return sub, nil
+		}
+		return a.find(c.Ctx(), id)
+	})
+}
+
+// parseFetch refuses unknown members, because a misspelt keep or error would silently end a lease.
+func parseFetch(c *request.Context) (*fetchRequest, error) {
+	body, err := readJSON(c, fetchBodyMax)
+	if err != nil {
+		return nil, err
+	}
+	q := &fetchRequest{MaxStreams: defaultStreams, MaxMessages: defaultMessages, Wait: math.MaxUint32}
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	switch err := d.Decode(q); {
+	case err != nil:
+		return nil, invalidJSON(err)
+	case q.MaxStreams < 0 || q.MaxStreams > subs.StreamsMax:
+		return nil, invalidRequest("max_streams is out of range; use a whole number from 0 to 1000")
+	case q.MaxMessages < 1 || q.MaxMessages > messagesMax:
+		return nil, invalidRequest("max_messages is out of range; use a whole number from 1 to 100000")
+	case len(q.Acks) > subs.StreamsMax:
+		return nil, invalidRequest("there are more than 1000 acks; send one for each lease")
+	}
+	if _, rejection := subs.ParseWorker(q.Worker); rejection != nil {
+		return nil, rejection
+	}
+	return q, nil
+}
+
+func (q *fetchRequest) wait() time.Duration { return time.Duration(q.Wait) * time.Millisecond }
+
+// fetchCommand returns the command for a request. The local database then has each lease that the request mentions.
+func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchRequest) (cmd subs.Fetch, err error) {
+	cmd = subs.Fetch{Number: sub.Number, Worker: q.Worker, Seq: q.Seq, StreamsMax: q.MaxStreams, IsExclusive: q.Exclusive, Stop: q.Stop}
+	if sub.Config.Kind == subs.Webhook {
+		if cmd.Generation, err = a.Webhooks.VerifyToken(c.Ctx(), q.Token, sub.Number); err != nil {
+			return cmd, signingKeyError(err)
+		}
+	}
+	// A request without acks may propose nothing, and must still find the leases of a lost response.
+	mustWait, mentioned := len(q.Acks) == 0, make(map[uint64]bool, len(q.Acks))
+	for _, ack := range q.Acks {
+		parsed, err := ack.parse()
+		if err != nil {
+			return cmd, err
+		}
+		if mentioned[ack.Lease] {
+			return cmd, invalidRequest("two acks have the same lease; send one for each lease")
+		}
+		cmd.Acks, mentioned[ack.Lease] = append(cmd.Acks, parsed), true
+		mustWait = mustWait || ack.Lease > sub.Group.Version
+	}
+	for isComplete := false; !isComplete && err == nil; mustWait = true {
+		if mustWait {
+			if err := a.Replica.WaitBeforeWrite(c.Ctx()); err != nil {
+				return cmd, err
+			}
+		}
+		isComplete, err = admit.Do(c.Ctx(), &c.Permit, admit.Read, func() (bool, error) { return a.findCursors(q.Acks, cmd.Acks, mustWait) })
+	}
+	return cmd, err
+}
+
+func (k *leaseAck) parse() (subs.LeaseAck, error) {
+	name, rejection := subs.ParsePath(k.Stream)
+	switch {
+	case k.Stream == "" || k.Lease == 0 || k.NextIndex == nil || *k.NextIndex > stream.IntegerMax:
+		return subs.LeaseAck{}, invalidRequest("an ack lacks stream, lease or next_index; copy the first two from the response, " +
+			"and set next_index to the index of the first message that is not done")
+	case rejection != nil:
+		return subs.LeaseAck{}, rejection
+	case k.Error != nil && k.Keep:
+		return subs.LeaseAck{}, invalidRequest("an ack has both error and keep; a failure ends the lease, so omit keep")
+	}
+	ack := subs.LeaseAck{Lease: subs.Lease{Stream: name, Token: k.Lease}, Keep: k.Keep}
+	if k.Error != nil {
+		if ack.Error = shorten(*k.Error); ack.Error == "" {
+			ack.Error = "the handler has failed"
+		}
+	}
+	return ack, nil
+}
+
+func shorten(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), subs.ErrorBytesMax)], "")
+}
+
+// findCursors translates the indexes of acknowledgements. It returns false if it needs a current database.
+//
+// An index that makes no sense becomes a failure of its stream, and does not fail the request: only the log knows whether the lease
+// is still valid, or whether another stream has taken the name.
+func (a *API) findCursors(acks []leaseAck, into []subs.LeaseAck, isCurrent bool) (bool, error) {
+	for i := range into {
+		ack, failure := &into[i], ""
+		to, done, err := a.Groups.FindMessage(ack.Stream, *acks[i].NextIndex)
+		switch {
+		case err == nil:
+			ack.To, ack.Done = to, done
+		case whyNoIndexes(err) != "":
+			failure = whyNoIndexes(err)
+		case !isRejection(err):
+			return false, err
+		case !errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset}): // The message was removed.
+		case !isCurrent:
+			return false, nil
+		default:
+			failure = "next_index is beyond the end of the stream"
+		}
+		if failure != "" && !ack.Keep {
+			ack.Error = failure
+		}
+	}
+	return true, nil
+}
+
+func isRejection(err error) bool { return errors.As(err, new(*stream.Rejection)) }
+
+// whyNoIndexes returns a text if the error means that the messages of a stream have no indexes.
+func whyNoIndexes(err error) string {
+	switch {
+	case errors.Is(err, stream.ErrAwaitsNumbers):
+		return "the messages of the stream have no indexes yet; they get them shortly after the upgrade"
+	case errors.Is(err, &stream.Rejection{Code: stream.NoNumbers}):
+		return "the stream is compacted, so it has no indexes; exclude it from the pattern"
+	}
+	return ""
+}

@@ -1,0 +1,187 @@
+package subscriptions
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"strconv"
+
+	"mainstem/httpapi/admit"
+	"mainstem/httpapi/forwarded"
+	"mainstem/httpapi/request"
+	"mainstem/stream"
+	"mainstem/stream/subs"
+)
+
+// fetchBody is the response to a fetch without its member streams.
+type fetchBody struct {
+	Revoked  []uint64 `json:"revoked"`
+	More     bool     `json:"more"`
+	LeaseTTL int64    `json:"lease_ttl_ms"`
+	Waited   int64    `json:"waited_ms"`
+}
+
+// batch is an element of streams. It has the member messages unless Offset is set.
+type batch struct {
+	Stream    stream.Name `json:"stream"`
+	Lease     uint64      `json:"lease"`
+	Index     uint64      `json:"index"`
+	NextIndex uint64      `json:"next_index"`
+	Attempt   uint64      `json:"attempt"`
+	KeyPrefix string      `json:"key_prefix"`
+	Offset    string      `json:"offset,omitempty"`
+	UpToDate  bool        `json:"up_to_date,omitempty"`
+	Closed    bool        `json:"closed,omitempty"`
+	Trimmed   bool        `json:"trimmed,omitempty"`
+	Error     string      `json:"error,omitempty"`
+}
+
+const (
+	// batchOverhead is more than a batch needs beside its messages and twice its name.
+	batchOverhead = 256
+	// usualMessageBytesMax keeps a worker that wants few messages from causing a long read.
+	usualMessageBytesMax = 4 << 10
+)
+
+// mayInline reports whether the response may contain data of a stream. A proxy or an authorisation service that decides by the path
+// has not seen this stream, so its clients must read the data with a GET.
+func (a *API) mayInline(c *request.Context, name stream.Name) bool {
+	p := c.Principal
+	if p != nil && p.RequestOnly() || !c.CanRead(name) {
+		return false
+	}
+	return a.InlineMessages || p != nil && !forwarded.IsProxied(c.Request())
+}
+
+func (f *fetch) respond(maxMessages uint64) error {
+	if err := f.awaitData(); err != nil {
+		return err
+	}
+	body, err := admit.Do(f.c.Ctx(), &f.c.Permit, admit.Read, func() ([]byte, error) { return f.encode(maxMessages) })
+	if err != nil {
+		return err
+	}
+	f.c.Permit.CountBytes(len(body))
+	return f.c.WriteEncodedJSON(http.StatusOK, body)
+}
+
+// awaitData waits until the local database has the granted messages. A follower usually has them before it applies the command.
+func (f *fetch) awaitData() error {
+	if sub, err := f.current(); err != nil || sub.Group.Version >= f.out.Version {
+		return err
+	}
+	for _, g := range f.out.Grants {
+		if info, _, err := f.Replica.Info(g.Stream); err != nil || info.Tail.Incarnation != g.To.Incarnation || info.Tail.Pos < g.To.Pos {
+			return f.Replica.WaitUntilCurrent(f.c.Ctx())
+		}
+	}
+	return nil
+}
+
+// encode copies the messages into the body as they are stored. Package json would parse them again.
+func (f *fetch) encode(maxMessages uint64) ([]byte, error) {
+	var room, promised, overhead int // promised is the part of room for the grants that follow
+	for _, g := range f.out.Grants {
+		if overhead += batchOverhead + 2*len(g.Stream); f.mayInline(f.c, g.Stream) {
+			room = int(min(uint64(room)+g.Bytes(), subs.FetchBytesMax))
+		}
+		promised += int(min(g.Bytes(), subs.BatchBytesMin))
+	}
+	if !f.c.Permit.ResponseMemory.Reserve(2*room + overhead) { // the body, and the chunk that is being copied
+		room = 0
+	}
+	body := append(make([]byte, 0, min(room, promised)+overhead+batchOverhead), `{"streams":[`...)
+	for i := range f.out.Grants {
+		g, count := &f.out.Grants[i], maxMessages
+		if g.IsSingle {
+			count = 1
+		}
+		promised -= int(min(g.Bytes(), subs.BatchBytesMin))
+		share := subs.BatchBytesMin + max(room-promised-subs.BatchBytesMin, 0)/(len(f.out.Grants)-i)
+		chunk := f.readInline(g, min(share, int(count)*usualMessageBytesMax), room)
+		b, err := f.batchOf(g, chunk, count)
+		switch {
+		case isRejection(err): // The data was removed after the command. The next fetch settles the lease.
+			continue
+		case err != nil:
+			return nil, err
+		}
+		if body = appendObject(body, b); b.Offset == "" {
+			body = append(body[:len(body)-1], `,"messages":[`...)
+			start := len(body)
+			body = appendMessages(body, chunk, g.Done, b.NextIndex-b.Index)
+			room -= len(body) - start
+			body = append(body, "]}"...)
+		}
+		body = append(body, ',')
+	}
+	rest := appendObject(nil, fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), More: f.out.Pending,
+		LeaseTTL: f.sub.Config.LeaseTTL.Milliseconds(), Waited: f.waited.Milliseconds()})
+	return append(append(bytes.TrimSuffix(body, []byte(",")), "],"...), rest[1:]...), nil
+}
+
+// readInline returns up to limit bytes of a grant, or one append that fits into room. It returns nil if the worker must read them.
+func (f *fetch) readInline(g *subs.Grant, limit, room int) *stream.Chunk {
+	if g.Bytes() == 0 || room <= 0 || !f.mayInline(f.c, g.Stream) {
+		return nil
+	}
+	return f.Replica.ReadAtOnce(g.Stream, g.From, int(min(g.Bytes(), uint64(min(limit, room)))), room, &f.c.Permit.ResponseMemory)
+}
+
+// batchOf returns the batch of up to count messages from a chunk, which can be nil.
+func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64) (b batch, err error) {
+	b = batch{Stream: g.Stream, Lease: g.Token, Attempt: g.Attempts + 1, Trimmed: g.Trimmed,
+		KeyPrefix: string(g.Stream) + ":" + strconv.FormatUint(g.To.Incarnation, 10) + ":"}
+	var first, end, tail uint64
+	if chunk != nil {
+		first, end, tail = chunk.FromIndex.Number(), chunk.NextIndex.Number(), chunk.TailIndex.Number()
+	} else if first, end, tail, err = f.indexesOf(g); err != nil {
+		if b.Error = whyNoIndexes(err); b.Error != "" {
+			err = nil
+		}
+		return b, err
+	} else if first < end {
+		b.Offset = g.From.String()
+	}
+	b.Index = first + g.Done
+	b.NextIndex = min(end, b.Index+count)
+	b.UpToDate = b.NextIndex == tail
+	b.Closed = g.Closed && b.UpToDate
+	return b, nil
+}
+
+func (f *fetch) indexesOf(g *subs.Grant) (first, end, tail uint64, err error) {
+	if first, err = f.Groups.IndexAt(g.Stream, g.From); err != nil {
+		return 0, 0, 0, err
+	}
+	if end, err = f.Groups.IndexAt(g.Stream, g.To); err != nil {
+		return 0, 0, 0, err
+	}
+	info, _, err := f.Replica.Info(g.Stream)
+	return first, end, info.TailIndex.Number(), err
+}
+
+// appendMessages appends count messages of a chunk after the first skip ones, and releases the chunk, which can be nil.
+func appendMessages(body []byte, chunk *stream.Chunk, skip, count uint64) []byte {
+	if chunk == nil {
+		return body
+	}
+	takesRest := chunk.FromIndex.Add(skip+count) == chunk.NextIndex
+	for _, data := range chunk.Body {
+		n, found := stream.SkipMessages(data, skip)
+		if data, skip = data[n:], skip-found; !takesRest {
+			n, found = stream.SkipMessages(data, count)
+			data, count = data[:n], count-found
+		}
+		body = append(body, data...)
+	}
+	if chunk.Release != nil {
+		chunk.Release()
+	}
+	return bytes.TrimSuffix(body, []byte(","))
+}
+
+func appendObject(b []byte, v any) []byte {
+	text, _ := json.Marshal(v) // Strings and numbers always encode.
+	return append(b, text...)
+}

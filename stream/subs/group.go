@@ -1,0 +1,204 @@
+package subs
+
+import (
+	"time"
+
+	"mainstem/stream"
+)
+
+// Group counts the workers that use Fetch, and the links that they hold. The workers themselves are on disk.
+type Group struct {
+	// Version rises with each Fetch, and is at least the last fencing token. It is 0 before the first one.
+	Version uint64
+	// IsFetched is true if the last work went to a Fetch, and not to a wake.
+	IsFetched bool        `json:",omitempty"`
+	Due       stream.Time `json:",omitempty"` // no Timer is earlier; 0 without timers
+
+	// These omit the workers that are stopping.
+	Workers        int `json:",omitempty"`
+	FailingWorkers int `json:",omitempty"`
+	Busy           int `json:",omitempty"` // workers with leases
+	Exclusive      int `json:",omitempty"` // busy workers that keep the others out
+
+	Held         int    `json:",omitempty"` // links with a Hold
+	HeldPending  int    `json:",omitempty"` // those of Held that count as pending
+	Leased       int    `json:",omitempty"` // those of Held on which a handler can run
+	FailingLinks int    `json:",omitempty"`
+	Revocations  uint64 `json:",omitempty"` // tells waiting workers to check their leases
+}
+
+// Worker is a process that uses Fetch. A stored Worker is never changed, only replaced.
+type Worker struct {
+	Name        string
+	Seq         uint64      `json:",omitempty"`
+	ActiveAt    stream.Time // of its last Fetch; its leases end Config.LeaseTTL later
+	TimerAt     stream.Time // A renewal leaves it, so the timer can be early.
+	IsExclusive bool        `json:",omitempty"`
+	IsStopping  bool        `json:",omitempty"`
+	Failures    uint64      `json:",omitempty"` // since its last success
+	TriedAt     stream.Time `json:",omitempty"` // its last failure, or its last lease while it had to yield
+	// Leases can name links that were revoked or removed since.
+	Leases []Lease `json:",omitempty"`
+}
+
+// Lease is the right of a worker to handle the next messages of a stream.
+type Lease struct {
+	Stream stream.Name
+	Token  uint64
+}
+
+const (
+	// WorkersMax limits the workers of one subscription.
+	WorkersMax = 4096
+	// leasedNameBytesMax limits the names in a Worker and in the result of a Fetch.
+	leasedNameBytesMax = 128 << 10
+	// failuresMax is the number of failures in a row after which a worker yields to the others.
+	failuresMax = 3
+	// idleWorkerTTL is how long a worker without leases is remembered at least.
+	idleWorkerTTL = 2 * time.Minute
+)
+
+// IsFailing reports whether all recent messages of the worker have failed.
+func (w *Worker) IsFailing() bool { return w.Failures >= failuresMax }
+
+// room returns how many more leases the worker can hold, and how many bytes their names can have.
+func (w *Worker) room() (leases, nameBytes int) {
+	nameBytes = leasedNameBytesMax
+	for _, l := range w.Leases {
+		nameBytes -= len(l.Stream)
+	}
+	return StreamsMax - len(w.Leases), nameBytes
+}
+
+// ReadyLinks returns the number of pending links that wait for a worker.
+func (s *Subscription) ReadyLinks() uint64 { return s.Pending - uint64(s.Group.HeldPending) }
+
+// needsWake reports whether there is work for a wake that no lease excludes. The route of a webhook uses Fetch during its
+// wake, so a handler that outlasts one wake must not prevent the next.
+func (s *Subscription) needsWake() bool {
+	switch s.Config.Kind {
+	case Webhook:
+		return s.ReadyLinks() > 0 && s.Group.Busy == 0
+	case PullWake:
+		return s.ReadyLinks() > 0 && s.Group.Leased == 0
+	}
+	return false
+}
+
+// Offer is what a Fetch can get.
+type Offer uint8
+
+const (
+	NoStreams Offer = iota
+	// Leftover is for a failing worker beside a healthy one: one stream that the others have not taken; see Fetch.HasYielded.
+	Leftover
+	AnyStreams
+)
+
+// OfferTo returns what a worker can get, which s has counted. A node asks its replica before it proposes a Fetch, so that a
+// worker without work writes nothing.
+func (s *Subscription) OfferTo(w *Worker, c *Fetch, now stream.Time) Offer {
+	others := s.Group
+	others.countWorker(w, -1)
+	leases, nameBytes := w.room()
+	switch {
+	case s.ReadyLinks() == 0, s.Queue.State != Ready, s.Phase == Claimed,
+		c.Stop, leases == 0, nameBytes <= 0,
+		others.Exclusive > 0, c.IsExclusive && others.Busy > 0,
+		s.Config.Kind == Webhook && !s.isInWake(c.Generation),
+		s.Config.MinInterval > 0 && s.WakeID == "":
+		return NoStreams
+	case !w.IsFailing() || others.Workers == others.FailingWorkers:
+		return AnyStreams
+	case len(w.Leases) > 0 && now < w.TriedAt.Add(s.Config.LeaseTTL): // An exclusive worker loses its role in this time.
+		return NoStreams
+	}
+	return Leftover
+}
+
+func (s *Subscription) isInWake(generation uint64) bool {
+	return s.WakeID != "" && s.Generation == generation
+}
+
+// countWorker adds a worker n times. w can be nil.
+func (g *Group) countWorker(w *Worker, n int) {
+	if w == nil || w.IsStopping {
+		return
+	}
+	g.Workers += n
+	addIf(&g.FailingWorkers, n, w.IsFailing())
+	addIf(&g.Busy, n, len(w.Leases) > 0)
+	addIf(&g.Exclusive, n, len(w.Leases) > 0 && w.IsExclusive)
+}
+
+// countLink adds a link n times.
+func (g *Group) countLink(l Link, n int) {
+	addIf(&g.Held, n, l.Hold != NotHeld)
+	addIf(&g.HeldPending, n, l.Hold != NotHeld && l.Rank != 0)
+	addIf(&g.Leased, n, l.Hold == Leased || l.Hold == Revoked)
+	addIf(&g.FailingLinks, n, l.Attempts > 0)
+}
+
+func addIf(counter *int, n int, applies bool) {
+	if applies {
+		*counter += n
+	}
+}
+
+// changeLink replaces or removes a link, and updates the Group.
+func (d *decision) changeLink(s *Subscription, c LinkChange) {
+	if g := &s.Group; g.Version != 0 {
+		before, _ := d.link(c.Number, c.Name)
+		g.countLink(before, -1)
+		g.countLink(c.Link, 1)
+		g.schedule(c.Link.TimerAt())
+		if before.Hold == Leased && c.Link.Hold == Revoked {
+			g.Revocations++
+		}
+	}
+	d.change.Links = append(d.change.Links, c)
+}
+
+// WorkerChange replaces a worker. Before is nil for a new one, and After is nil to remove it.
+type WorkerChange struct {
+	Number        uint64
+	Name          string
+	Before, After *Worker
+}
+
+// worker returns a worker, including the changes of this decision, or nil. A decision concerns the workers of one subscription.
+func (d *decision) worker(s *Subscription, name string) *Worker {
+	for i := len(d.change.Workers) - 1; i >= 0; i-- {
+		if c := d.change.Workers[i]; c.Name == name {
+			return c.After
+		}
+	}
+	return d.view.Worker(s.Number, name)
+}
+
+// putWorker stores a worker with a timer for the end of its leases, or else of its record.
+func (d *decision) putWorker(s *Subscription, before *Worker, w Worker) *Worker {
+	if due := w.deadline(s); w.TimerAt == 0 || due < w.TimerAt {
+		w.TimerAt = due
+	}
+	s.Group.schedule(w.TimerAt)
+	d.changeWorker(s, WorkerChange{s.Number, w.Name, before, &w})
+	return &w
+}
+
+func (d *decision) removeWorker(s *Subscription, w *Worker) {
+	d.changeWorker(s, WorkerChange{s.Number, w.Name, w, nil})
+}
+
+func (d *decision) changeWorker(s *Subscription, c WorkerChange) {
+	s.Group.countWorker(c.Before, -1)
+	s.Group.countWorker(c.After, 1)
+	d.change.Workers = append(d.change.Workers, c)
+}
+
+func (w *Worker) deadline(s *Subscription) stream.Time {
+	if len(w.Leases) > 0 {
+		return w.ActiveAt.Add(s.Config.LeaseTTL)
+	}
+	return w.ActiveAt.Add(idleWorkerTTL)
+}

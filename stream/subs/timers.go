@@ -1,0 +1,101 @@
+package subs
+
+import (
+	"cmp"
+	"time"
+
+	"mainstem/stream"
+)
+
+// Timer is an entry in the time index of a subscription. Package fsm derives the entries from the links and the workers.
+type Timer struct {
+	At   stream.Time
+	Kind TimerKind
+	Name string // of the worker or the stream
+}
+
+// TimerKind is stored: only add kinds at the end.
+type TimerKind uint8
+
+const (
+	WorkerTimer TimerKind = iota
+	LinkTimer
+)
+
+// Compare gives the order of the index.
+func (t Timer) Compare(o Timer) int {
+	return cmp.Or(cmp.Compare(t.At, o.At), cmp.Compare(t.Kind, o.Kind), cmp.Compare(t.Name, o.Name))
+}
+
+// RunTimers expires the workers and ends the holds that are due. The leader proposes it only while a worker or a link waits for
+// it, so the record of an idle worker causes no command.
+//
+// Bound: one subscription, twice streamsPerCommand timers, and workers with twice StreamsMax leases in all, each with its link and state.
+type RunTimers struct{ Number uint64 }
+
+// timerHorizon is more than any timer lies ahead. A later one is from before a stream.Rewind, and counts as due.
+const timerHorizon = LeaseTTLMax + time.Minute
+
+// schedule notes a timer, unless at is 0.
+func (g *Group) schedule(at stream.Time) {
+	if at != 0 && (g.Due == 0 || at < g.Due) {
+		g.Due = at
+	}
+}
+
+// runTimers must precede all other changes of a decision, because it reads the index from the View.
+func (d *decision) runTimers(s *Subscription) {
+	g, horizon := &s.Group, d.now.Add(timerHorizon)
+	if g.Due == 0 || g.Due > d.now {
+		return
+	}
+	timers := d.view.Timers(s.Number, horizon, streamsPerCommand)
+	if len(timers) == 0 {
+		timers, g.Due = d.view.Timers(s.Number, g.Due, streamsPerCommand), 0
+	}
+	work := 0
+	for i, t := range timers {
+		if d.now < t.At && t.At < horizon || work >= StreamsMax || i == streamsPerCommand-1 {
+			g.schedule(t.At)
+			return
+		}
+		if t.Kind == WorkerTimer {
+			w := d.worker(s, t.Name)
+			d.checkWorker(s, w)
+			work += len(w.Leases)
+			continue
+		}
+		l, _ := d.link(s.Number, stream.Name(t.Name))
+		if l.Hold == Revoked {
+			l.Lease = 0
+		}
+		d.setLink(s, stream.Name(t.Name), l.released())
+	}
+}
+
+// checkWorker removes a worker whose deadline has passed, and otherwise sets its next timer.
+func (d *decision) checkWorker(s *Subscription, w *Worker) {
+	next := *w
+	next.ActiveAt, next.TriedAt, next.TimerAt = min(w.ActiveAt, d.now), min(w.TriedAt, d.now), 0
+	if d.now < next.deadline(s) {
+		d.putWorker(s, w, next)
+		return
+	}
+	for _, lease := range w.Leases {
+		if l, _ := d.link(s.Number, lease.Stream); l.Hold == Leased && l.Lease == lease.Token {
+			d.expireLink(s, lease.Stream, l, w.Name)
+		}
+	}
+	if len(w.Leases) > 0 {
+		d.change.LeasesExpired++
+	}
+	d.removeWorker(s, w)
+}
+
+// removeWorkers removes the next workers of a deleted subscription that has no links, and reports whether it has found any.
+func (d *decision) removeWorkers(s *Subscription) bool {
+	for _, t := range d.view.Timers(s.Number, s.Group.Due, streamsPerCommand) {
+		d.change.Workers = append(d.change.Workers, WorkerChange{Number: s.Number, Name: t.Name, Before: &Worker{TimerAt: t.At}})
+	}
+	return len(d.change.Workers) > 0
+}
