@@ -57,6 +57,7 @@ func sections() []section {
 		sustainedSection("small", "256 bytes", messageBytes, sustainedText),
 		sustainedSection("large", "4 KiB", 4<<10, "This is [the same load](#sustained-small-appends) with messages of 4 KiB, for %g minutes."),
 		consumersSection(),
+		groupsSection(),
 		searchSection(),
 		pacedSection(),
 		wholeSection(),

@@ -118,6 +118,10 @@ func servers(dir string) map[string]startFunc {
 		rust:          startRust,
 		fewLinks:      startLinked(1000),
 		manyLinks:     startLinked(1_000_000),
+		oneWorker:     startSlowHandlers(1),
+		threeWorkers:  startSlowHandlers(3),
+		fewPending:    startPending(2000),
+		manyPending:   startPending(1_000_000),
 
 		delayedNodes:       starter(delayedNodes, ""),
 		delayedWithKey:     starter(delayedWithKey, ""),
