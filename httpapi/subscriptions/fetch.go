@@ -130,7 +130,7 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err error) {
 	offer := f.offer(sub)
 	if offer != subs.Leftover {
-		f.yieldsSince = time.Time{}
+		f.yieldsSince, f.cmd.HasYielded = time.Time{}, false
 	} else if !f.cmd.HasYielded {
 		if f.yieldsSince.IsZero() {
 			f.yieldsSince = time.Now()

@@ -90,6 +90,8 @@ func parseFetch(c *request.Context) (*fetchRequest, error) {
 	switch err := d.Decode(q); {
 	case err != nil:
 		return nil, invalidJSON(err)
+	case len(bytes.TrimSpace(body[d.InputOffset():])) > 0:
+		return nil, invalidRequest("the body continues after its JSON object; send one object")
 	case q.MaxStreams < 0 || q.MaxStreams > subs.StreamsMax:
 		return nil, invalidRequest("max_streams is out of range; use a whole number from 0 to 1000")
 	case q.MaxMessages < 1 || q.MaxMessages > messagesMax:
@@ -176,7 +178,10 @@ func (a *API) findCursors(acks []leaseAck, into []subs.LeaseAck, isCurrent bool)
 			failure = whyNoIndexes(err)
 		case !isRejection(err):
 			return false, err
-		case !errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset}): // The message was removed.
+		case !errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset}):
+			if ack.Error != "" { // The text can quote a message that was erased, so it must not reach the log.
+				failure = "the handler has failed on a message that was removed"
+			}
 		case !isCurrent:
 			return false, nil
 		default:

@@ -175,8 +175,9 @@ func (d *decision) acknowledgeLease(s *Subscription, a LeaseAck, isOwn bool) (is
 		l.Lease = 0
 		d.failLink(s, a.Stream, l, Backoff(uint32(l.Attempts), scatter(a.Token, 2*JitterMax+1)-JitterMax), a.Error)
 	case !a.Keep:
-		if l.SawClose && d.acknowledgesClose(s, l, Cursor{a.Stream, l.Acked, true}, true) {
-			l.AckedClose, l.Attempts = d.view.Stream(a.Stream).Incarnation, 0
+		// In an empty stream, the cursor of an explicit link can still belong to an earlier stream.
+		if state := d.view.Stream(a.Stream); l.SawClose && l.WakeOn != OnAppend && l.position(state) == state.End {
+			l.AckedClose, l.Attempts = state.Incarnation, 0
 		}
 		d.endLease(s, a.Stream, l)
 	case l != before:
@@ -246,12 +247,15 @@ func (d *decision) grant(s *Subscription, w *Worker, name stream.Name, l Link, o
 	if state.IsTrimmed() && l.position(state) < state.Earliest {
 		l.Acked, l.Done, l.Attempts, l.Trimmed = state.EarliestOffset(), 0, 0, true
 	}
-	l.SawClose = l.SawClose || state.Closed && l.Lease > d.view.LastAllocated() // The worker may still get an earlier response.
-	d.setLink(s, name, l)
 	lease, from := Lease{name, l.Lease}, l.position(state)
+	to := stream.EndOfIncarnation(state, from)
+	if l.Lease > d.view.LastAllocated() { // The holder of an older lease may still get an earlier response.
+		l.SawClose = state.Closed && to == state.End
+	}
+	d.setLink(s, name, l)
 	w.Leases = append(w.Leases, lease)
 	out.Grants = append(out.Grants, Grant{
-		Lease: lease, From: state.OffsetAt(from), To: state.OffsetAt(stream.EndOfIncarnation(state, from)), Done: l.Done,
+		Lease: lease, From: state.OffsetAt(from), To: state.OffsetAt(to), Done: l.Done,
 		Attempts: l.Attempts, IsSingle: l.Singles > 0, Closed: l.SawClose, Trimmed: l.Trimmed,
 	})
 	return &out.Grants[len(out.Grants)-1]

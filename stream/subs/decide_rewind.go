@@ -61,7 +61,7 @@ func (d *decision) rewound(s *Subscription, l Link, state *stream.State, to stre
 
 // interruptWake ends the wake after a cursor was moved. A worker that fetches loses only the lease of this stream.
 func (s *Subscription) interruptWake() {
-	if s.Group.Busy == 0 {
+	if s.Group.Busy == 0 || s.Phase == Claimed { // A lease on a deleted stream excludes no claim.
 		s.endWake()
 	}
 }

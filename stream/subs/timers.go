@@ -65,11 +65,19 @@ func (d *decision) runTimers(s *Subscription) {
 			work += len(w.Leases)
 			continue
 		}
-		l, _ := d.link(s.Number, stream.Name(t.Name))
-		if l.Hold == Revoked {
-			l.Lease = 0
-		}
-		d.setLink(s, stream.Name(t.Name), l.released())
+		d.checkLink(s, stream.Name(t.Name))
+	}
+}
+
+// checkLink ends the hold of a link whose timer is due.
+func (d *decision) checkLink(s *Subscription, name stream.Name) {
+	switch l, _ := d.link(s.Number, name); {
+	case l.Hold == BackingOff:
+		d.setLink(s, name, l.released())
+	case l.At > d.now: // After a stream.Rewind, the revocation must still outlast the worker's deadline.
+		d.setLink(s, name, d.moveCursor(s, l, l.Acked, l.Done))
+	default:
+		d.endLease(s, name, l)
 	}
 }
 
