@@ -122,6 +122,9 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 		cmd.To.Offset, cmd.To.Closed = link.Tail, link.Closed
 	case index != nil && hasIndexes:
 		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, index.Number)
+		if isRejection(err) {
+			err = subs.CursorNotMoved(name, err.Error())
+		}
 	case q.Offset != "":
 		if cmd.To.Offset, err = stream.ParseOffset(q.Offset); err != nil {
 			err = subs.CursorNotMoved(name, "offset is malformed; use a Stream-Next-Offset of the stream, index:NUMBER, or now for its end")
