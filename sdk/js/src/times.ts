@@ -75,6 +75,8 @@ export const consumerTimes = {
   lingerMs: 3,
   /** An idle fetch waits this long for work, which is below the idle timeout of common proxies. */
   waitMs: 20_000,
+  /** During a wake, a consumer checks at this interval whether the cluster has gained the fetch request. */
+  probeMs: 10_000,
   /** The pause of a stream whose handler fails doubles from a beat to this time. */
   pauseMsMax: 60_000,
   /** The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time. */

@@ -83,6 +83,16 @@ export class LeasedBatch {
     return { stream, lease, next_index: this.next, error, keep: !this.hasEnded || undefined }
   }
 
+  /** Reports the problems that the grant names. An empty batch needs no slot, and ends at once. */
+  receive(): void {
+    const { stream, trimmed, error, next_index } = this.grant
+    if (trimmed) {
+      report(this.#consumer, new GoneError(`Messages of ${stream} were removed before the handler got them.`))
+    }
+    if (error) this.#fail(new InvalidRequestError(`${stream} cannot be consumed: ${error}`))
+    if (this.next >= next_index) this.end()
+  }
+
   async run(): Promise<void> {
     this.startedAt = performance.now()
     try {
@@ -117,11 +127,6 @@ export class LeasedBatch {
     const { stream, index: first } = grant
     const { handler, timeoutMs } = this.#consumer
     const owner = this.#owner
-    if (grant.trimmed) {
-      report(this.#consumer, new GoneError(`Messages of ${stream} were removed before the handler got them.`))
-    }
-    if (grant.error) throw new InvalidRequestError(`${stream} cannot be consumed: ${grant.error}`)
-    if (first === grant.next_index) return
     const messages = grant.messages ?? (await this.#read())
     let end = Math.min(first + messages.length, grant.next_index)
     let isFinishing = false
@@ -184,11 +189,11 @@ export class LeasedBatch {
         if (index + messages.length > first) return messages.slice(first - index)
       }
     } catch (error) {
-      if (error instanceof InvalidRequestError) throw error
+      if (error instanceof InvalidRequestError || signal.aborted) throw error
       if (error instanceof AuthenticationError || error instanceof PermissionError) this.#owner.stop(error)
       else if (!(error instanceof NotFoundError || error instanceof GoneError)) report(this.#consumer, error)
     }
-    await sleep(times.momentMs, signal) // The next fetch can return the same batch.
+    if (!this.#owner.isStopping) await sleep(times.beatMs, signal) // The next fetch can return the same batch.
     return []
   }
 
@@ -198,12 +203,20 @@ export class LeasedBatch {
     const path = connection.basePath + escapeName(this.grant.stream)
     this.#reads ??= new AbortController()
     const { signal } = this.#reads
-    for (let from = this.next; from < end; from += describedMax) {
+    // The server rounds `before` down to the start of its append, so a long append appears in a later page.
+    for (let from = this.next; from < end;) {
       const limit = Math.min(end - from, describedMax)
       const query = `?before=index:${from + limit}&limit=${limit}&view=appends`
       const appends = await connection.json<{ index: number; messages: number }[]>(path + query, { signal })
       const found = appends.find(({ index, messages }) => index + messages >= this.next)
-      if (found) return found.index === this.next ? this.next : Math.min(found.index + found.messages, end)
+      if (!found) from += describedMax
+      else if (found.index === this.next) return this.next
+      else if (found.index < this.next) return found.index + found.messages
+      else {
+        // The size limit has cut off the start of the page.
+        from = this.next
+        end = found.index
+      }
     }
     return end
   }

@@ -9,6 +9,7 @@ import { Fallback } from "./compat/fallback.ts"
 import { type Consumer, type MessageInfo, report } from "./handler.ts"
 import type { ConsumeOptions, HandlerOptions, WebhookOptions } from "./options.ts"
 import { createWakeStream, subscribe, tooOld } from "./subscription.ts"
+import { FetchSupport } from "./support.ts"
 import { Worker } from "./worker.ts"
 
 /** Checks the arguments of `mainstem.consume` or `mainstem.webhook`. */
@@ -51,7 +52,7 @@ export async function consume(consumer: Consumer, pattern: string, options: Cons
         if (!wakeStream) throw refusal
         support.onRefusal(refusal)
       }
-      await fallback.consume(wakeStream, () => support.mayWork(signal), signal)
+      if (await fallback.consume(wakeStream, support, signal)) continue
     } catch (error) {
       if (signal?.aborted && error === signal.reason) return
       // A proxy can respond with 404 while it has no node.
@@ -93,35 +94,5 @@ export function webhook(
       report(consumer, error)
       return new Response(null, { status: error instanceof WebhookError ? 401 : 503 })
     }
-  }
-}
-
-/** Decides whether to try the fetch request. It holds only plain values, so webhook requests can share it. */
-class FetchSupport {
-  readonly #consumer: Consumer
-  #mustReport: boolean
-  #mayWork = false
-  #retryAt = 0
-
-  constructor(consumer: Consumer, isShared: boolean) {
-    this.#consumer = consumer
-    this.#mustReport = isShared || !!consumer.timeoutMs
-  }
-
-  /** If a proxy hides the extensions of the cluster, the result is `true`, and the first fetch decides. */
-  async mayWork(signal?: AbortSignal): Promise<boolean> {
-    if (performance.now() < this.#retryAt) return false
-    this.#mayWork ||= !(await lacks(this.#consumer.connection, "fetch", "any", signal))
-    return this.#mayWork
-  }
-
-  onRefusal(cause: Error): void {
-    this.#mayWork = false
-    this.#retryAt = performance.now() + times.outageMs
-    if (!this.#mustReport) return
-    this.#mustReport = false
-    const text = "The fetch request was refused, so shared and timeoutSeconds have no effect."
-    const remedy = `Allow POST ${this.#consumer.path}/fetch in your proxy or authorisation service.`
-    report(this.#consumer, new UnavailableError(`${text} ${remedy}`, { cause }))
   }
 }

@@ -46,23 +46,19 @@ export const json = { "Content-Type": "application/json" }
 // Only a call that reads its signal gets a controller.
 const controllers = new WeakMap<MessageInfo, AbortController>()
 const cancellations = new WeakMap<MessageInfo, unknown>()
-const lazySignal = {
-  configurable: true,
-  get(this: MessageInfo): AbortSignal {
-    const controller = controllers.get(this) ?? new AbortController()
-    controllers.set(this, controller)
-    if (cancellations.has(this)) controller.abort(cancellations.get(this))
-    return controller.signal
-  },
-  set(this: MessageInfo, value: unknown): void {
-    Object.defineProperty(this, "signal", { value, writable: true, enumerable: true })
-  },
-}
+const lazySignal = hidden("signal", function () {
+  const controller = controllers.get(this) ?? new AbortController()
+  controllers.set(this, controller)
+  if (cancellations.has(this)) controller.abort(cancellations.get(this))
+  return controller.signal
+})
+// A shared accessor is cheaper to define than a value.
+const firstAttempt = hidden("attempt", () => 1)
 
 /** Returns a plain object with four enumerable fields, because programs compare, extend and serialise it. */
 export function messageInfo(stream: string, index: number, keyPrefix: string, upToDate: boolean, attempt: number) {
   const info: MessageInfo = { stream, index, key: keyPrefix + index, upToDate }
-  Object.defineProperty(info, "attempt", { value: attempt, writable: true })
+  Object.defineProperty(info, "attempt", attempt === 1 ? firstAttempt : hidden("attempt", () => attempt))
   return Object.defineProperty(info, "signal", lazySignal) as Required<MessageInfo>
 }
 
@@ -81,4 +77,15 @@ export function report({ name, onError }: Consumer, error: unknown, info?: Messa
   const log = (cause: unknown) => console.error("%s", `The consumer ${name} has an error${place}:`, cause)
   if (onError) new Promise((resolve) => resolve(onError(error, info))).catch(log)
   else log(error)
+}
+
+/** Describes a property that is not enumerable until a program assigns its own value. */
+function hidden(name: string, get: (this: MessageInfo) => unknown): PropertyDescriptor {
+  return {
+    configurable: true,
+    get,
+    set(value: unknown) {
+      Object.defineProperty(this, name, { value, writable: true, enumerable: true })
+    },
+  }
 }

@@ -44,9 +44,9 @@ export class Slots {
   }
 
   remove(batch: LeasedBatch, now: number): void {
+    if (batch.next === batch.grant.next_index && now - batch.startedAt < times.momentMs) this.#successes.push(now)
     if (this.queued.delete(batch)) return
     this.running.delete(batch.grant.stream)
-    if (batch.next === batch.grant.next_index && now - batch.startedAt < times.momentMs) this.#successes.push(now)
     // Cancellations come in groups, and the next batch may be among them. The next response fills the slot.
     if (!batch.isCancelled) this.fill()
   }

@@ -23,9 +23,11 @@ interface FetchRequest {
 
 interface FetchResponse {
   streams: Grant[]
-  revoked?: number[]
-  more?: boolean
+  revoked: number[]
+  more: boolean
   lease_ttl_ms: number
+  /** The time from the arrival of the request to the start or last renewal of the leases. */
+  waited_ms: number
 }
 
 export class Worker implements Owner {
@@ -127,14 +129,16 @@ export class Worker implements Owner {
       const isLast = this.isStopping && !this.#slots.size
       let response: FetchResponse | undefined
       try {
-        response = await this.#send(request)
+        response = await this.#send(request, isLast)
       } catch (error) {
         if (isLast && !this.#held.size) return
         // A proxy can respond with 404 while it has no node.
         const isOutage = error instanceof UnavailableError || error instanceof WrongUrlError
         if (!isOutage || (!this.leaseMs && isRefusal(error))) throw error
         if ((isLast || this.#token) && performance.now() >= this.#leaseEnd) throw error
-        if (failures % 60 === 6) report(this.#consumer, error) // A brief failover is not worth a report.
+        // A brief failover is not worth a report. The connection itself can have retried for a long time.
+        if (failures % 60 === 6 || performance.now() - this.#sentAt > consumerTimes.waitMs)
+          report(this.#consumer, error)
         const retryAt = performance.now() + backoffMs(failures++)
         await this.#waitUntil(() => retryAt)
         mayWait = false
@@ -149,7 +153,7 @@ export class Worker implements Owner {
       mayWait = isEmpty || !response.more
       // Fast handlers get time to finish. A wait that ends early and empty must not cause a busy loop.
       let idleAt = this.#slots.size ? performance.now() + consumerTimes.lingerMs : 0
-      if (this.isStopping || (isEmpty && request.wait_ms)) idleAt = this.#sentAt + times.momentMs
+      if (isEmpty && request.wait_ms) idleAt = this.#sentAt + times.momentMs
       await this.#waitUntil(() => (this.#dueAt() < Infinity ? this.#dueAt() : idleAt))
     }
   }
@@ -162,11 +166,12 @@ export class Worker implements Owner {
     this.#unconfirmedAt = Math.min(this.#unconfirmedAt, this.#unsent.progress)
     this.#unsent = { progress: Infinity, end: Infinity, stop: Infinity }
 
-    let waitMs = this.#token ? 0 : consumerTimes.waitMs
+    let waitMs = this.#token || this.isStopping ? 0 : consumerTimes.waitMs
     if (this.#slots.size) {
       // Running batches need their progress confirmed, and could replace one waiting request after another.
       const hasResults = this.#unconfirmedAt < Infinity || acks.some(({ keep }) => !keep)
-      waitMs = hasResults ? 0 : Math.min(Math.floor(this.leaseMs / 4), consumerTimes.waitMs)
+      // The lease must outlast the previous wait, this one at a silent node, and its retry.
+      waitMs = hasResults ? 0 : Math.min(Math.floor(this.leaseMs / 6), consumerTimes.waitMs)
     }
     // A new lease on the same stream would void the final ack of an expired one, so that ack goes first.
     const isDraining = this.isStopping || (this.#slots.size > 0 && this.#leaseEnd === 0)
@@ -176,7 +181,7 @@ export class Worker implements Owner {
       acks: acks.slice(0, leasesMax),
       max_streams: isDraining ? 0 : this.#slots.demand(now),
       max_messages: messagesMax,
-      wait_ms: mayWait && !this.isStopping ? waitMs : 0,
+      wait_ms: mayWait ? waitMs : 0,
       exclusive: !this.isShared,
       // After a refused read, ending a webhook's wake would cause the next one at once.
       stop: this.isStopping && !(this.#token && this.#error),
@@ -184,8 +189,8 @@ export class Worker implements Owner {
     }
   }
 
-  /** Returns the response, or `undefined` if the request is waiting and the next one is due. */
-  async #send(request: FetchRequest): Promise<FetchResponse | undefined> {
+  /** Returns the response, or `undefined` if the next request replaces this one. */
+  async #send(request: FetchRequest, isLast: boolean): Promise<FetchResponse | undefined> {
     const { connection, path } = this.#consumer
     // Leave a silent node while there is still time to renew the leases at another.
     const patienceMs = this.#slots.size ? Math.max(this.leaseMs / 4, times.patienceMs) : Infinity
@@ -202,30 +207,36 @@ export class Worker implements Owner {
       this.#notify()
     }
     response.then(settle, settle)
-    await this.#waitUntil(() => (isSettled ? 0 : request.wait_ms ? this.#dueAt() : Infinity))
-    return isSettled ? response : undefined
+    await this.#waitUntil(() => {
+      if (isSettled) return 0
+      // An outage delays the stop only while it has something to acknowledge.
+      if (isLast) return Math.max(this.#sentAt + times.patienceMs, this.#held.size ? this.#leaseEnd : 0)
+      if (this.isStopping && !this.#slots.size) return 0
+      return request.wait_ms ? this.#dueAt() : Infinity
+    })
+    if (isSettled) return response
+    if (isLast) throw new UnavailableError("No node confirmed the last acks, so messages may be redelivered.")
   }
 
-  #accept({ acks, wait_ms }: FetchRequest, response: FetchResponse): void {
+  #accept({ acks }: FetchRequest, response: FetchResponse): void {
     const now = performance.now()
     this.leaseMs = response.lease_ttl_ms
-    this.#more = !!response.more
+    this.#more = response.more
     this.#unconfirmedAt = Infinity
-    // Kept leases were renewed before the wait. Otherwise, the leases began at its end.
-    const renewedAt = acks.some(({ keep }) => keep) ? this.#sentAt : Math.min(now, this.#sentAt + wait_ms)
-    if (this.#leaseEnd || !this.#slots.size) this.#leaseEnd = renewedAt + this.leaseMs
+    if (this.#leaseEnd || !this.#slots.size) this.#leaseEnd = this.#sentAt + response.waited_ms + this.leaseMs
 
     for (const { lease, keep } of acks) if (!keep) this.#held.delete(lease)
-    const revoked = (response.revoked ?? []).flatMap((lease) => this.#held.get(lease) ?? [])
+    const revoked = response.revoked.flatMap((lease) => this.#held.get(lease) ?? [])
     for (const batch of revoked) batch.isRevoked = true
-    this.#lose(revoked, "It expired, or the stream was skipped, rewound or deleted.")
+    this.#lose(revoked, "It expired, or the stream was skipped or rewound.")
     for (const grant of response.streams) {
       if (this.#held.has(grant.lease)) continue
       const batch = new LeasedBatch(this.#consumer, this, grant)
       this.#held.set(grant.lease, batch)
       this.#slots.queued.set(batch, now)
+      batch.receive()
     }
-    if (this.isStopping || !this.#leaseEnd) this.#slots.release(Infinity)
+    if (this.isStopping || now >= this.#leaseEnd) this.#slots.release(Infinity)
     for (const resume of this.#waiters.splice(0)) resume()
     this.#slots.fill()
   }

@@ -1,10 +1,12 @@
 // Consumes through wakes where the fetch request is not available. wake.ts works on one wake.
 import { ConflictError, GoneError, InvalidRequestError, NotFoundError, PermissionError } from "../../errors.ts"
 import { noRules } from "../../reader.ts"
+import { within } from "../../streams.ts"
 import { consumerTimes } from "../../times.ts"
 import type { Wake } from "../../webhooks.ts"
 import { type Consumer, json } from "../handler.ts"
 import { createWakeStream } from "../subscription.ts"
+import type { FetchSupport } from "../support.ts"
 import type { WakeConsumer } from "./visit.ts"
 import { type Lease, WakeWork } from "./wake.ts"
 
@@ -16,16 +18,27 @@ export class Fallback {
     this.#consumer = { ...consumer, failed: new Map() }
   }
 
-  /** Claims each wake and works on it, until `canFetch` is true or the wake stream has lost its position. */
-  async consume(wakeStream: string, canFetch: () => Promise<boolean>, signal: AbortSignal | undefined): Promise<void> {
+  /** Claims each wake and works on it. Returns `true` to switch to fetch, or `false` if the wake stream was reset. */
+  async consume(wakeStream: string, support: FetchSupport, signal: AbortSignal | undefined): Promise<boolean> {
     const consumer = this.#consumer
     const worker = crypto.randomUUID()
     const events = wakeEvents(consumer, wakeStream, signal)
-    while (!(await events.next()).done && !(await canFetch())) {
+    while (!(await events.next()).done) {
+      if (await support.mayWork(signal)) return true
       const lease = await claim(consumer, worker)
-      if (lease) await new WakeWork(consumer, lease, consumerTimes.wakeMsMax, signal).run()
-      else consumer.failed.clear() // Another process can move the cursors.
+      if (!lease) {
+        consumer.failed.clear() // Another process can move the cursors.
+        continue
+      }
+      const work = new WakeWork(consumer, lease, consumerTimes.wakeMsMax, signal)
+      const ended = work.run()
+      let isUpgraded = false
+      while (!isUpgraded && !(await within(consumerTimes.probeMs, ended))) isUpgraded = await support.isUpgraded(signal)
+      work.stop()
+      await ended
+      if (isUpgraded) return true
     }
+    return false
   }
 
   /** Works on the wake of a webhook, and returns the status of the response. */

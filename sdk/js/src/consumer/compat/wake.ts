@@ -41,7 +41,7 @@ export class WakeWork implements Schedule {
   validUntil = 0
   readonly #consumer: WakeConsumer
   readonly #lease: Lease
-  readonly #stopAt: number
+  #stopAt: number
   readonly #signal: AbortSignal | undefined
   readonly #ready = new Map<string, Cursor>()
   readonly #running = new Map<string, { cursor: Cursor; visit: Promise<void>; reads: AbortController }>()
@@ -84,6 +84,11 @@ export class WakeWork implements Schedule {
     // All work is acknowledged, so a lost lease repeats nothing.
     await this.#send({ done: true }).catch(ignore(UnavailableError))
     if (this.#refusal) throw this.#refusal
+  }
+
+  /** Lets each visit end before its next append. */
+  stop(): void {
+    this.#stopAt = 0
   }
 
   mustYield(visitMs: number, now: number): boolean {

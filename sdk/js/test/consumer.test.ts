@@ -1,0 +1,75 @@
+// The fetch loop against scripted responses. test/apps has the tests with real nodes that all languages share.
+import assert from "node:assert/strict"
+import { it } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
+import type { Ack, Grant } from "../src/consumer/batch.ts"
+import { Mainstem, type MessageInfo } from "../src/index.ts"
+import { setTimes } from "./times.ts"
+
+type Fetch = { seq: number; acks: Ack[]; wait_ms: number; stop: boolean }
+
+const grant: Grant = { stream: "a", lease: 1, index: 0, next_index: 1, attempt: 2, key_prefix: "a:7:", messages: [0] }
+
+/** Runs a consumer, which is stopped during its second request. */
+async function run(
+  respond: (request: Fetch) => object | Promise<object>,
+  handler: (message: unknown, info: Required<MessageInfo>) => unknown,
+) {
+  const [stop, requests, errors] = [new AbortController(), [] as Fetch[], [] as string[]]
+  const fetch = async (url: unknown, init?: RequestInit) => {
+    if (!String(url).endsWith("/fetch")) return Response.json({}, { headers: { "Stream-Next-Offset": "0" } })
+    const request = JSON.parse(init!.body as string) as Fetch
+    if (requests.push(request) === 2) stop.abort()
+    const usual = { streams: [], revoked: [], more: false, lease_ttl_ms: 600_000, waited_ms: 0 }
+    return Response.json({ ...usual, ...(await respond(request)) })
+  }
+  const options = { concurrency: 1, signal: stop.signal, onError: (error: unknown) => errors.push(String(error)) }
+  await new Mainstem({ url: "http://127.0.0.1:1", fetch }).consume("c", "*", handler, options)
+  return { requests, errors }
+}
+
+it("the info of a message compares, spreads and clones as four plain fields", async () => {
+  let info!: Required<MessageInfo>
+  await run(
+    ({ seq }) => ({ streams: seq === 1 ? [grant] : [] }),
+    (_, given) => (info = given),
+  )
+  assert.deepEqual([info.attempt, info.signal.aborted], [2, false])
+  for (const copy of [info, { ...info }, structuredClone(info)]) {
+    assert.deepEqual(copy, { stream: "a", index: 0, key: "a:7:0", upToDate: false })
+  }
+  assert.equal({ ...Object.assign(info, { attempt: 9 }) }.attempt, 9)
+})
+
+for (const waited_ms of [0, 600_000]) {
+  it(`a lease counts from its request plus a wait of ${waited_ms} ms, and not from its arrival`, async () => {
+    let calls = 0
+    const { errors } = await run(
+      ({ seq }) => (seq === 1 ? sleep(20, { streams: [grant], lease_ttl_ms: 10, waited_ms }) : {}),
+      () => calls++,
+    )
+    assert.deepEqual([calls, errors], [waited_ms ? 1 : 0, []])
+  })
+}
+
+it("a busy consumer reports trims on receipt, and its stop waits at the server", { timeout: 30_000 }, async () => {
+  const queued = { ...grant, stream: "b", lease: 2, trimmed: true }
+  const empty = { ...grant, stream: "c", lease: 3, next_index: 0, messages: [] }
+  let finish!: () => void
+  const { requests, errors } = await run(
+    ({ seq, stop, wait_ms }) => {
+      if (stop && wait_ms) finish()
+      return { streams: seq === 1 ? [grant, queued, empty] : [] }
+    },
+    () => new Promise<void>((resolve) => (finish = resolve)),
+  )
+  assert.match(errors.join(), /Messages of b were removed/)
+  assert.deepEqual(requests[1]!.acks[2], { stream: "c", lease: 3, next_index: 0 })
+  assert.deepEqual(requests.at(-1)!.acks, [{ stream: "a", lease: 1, next_index: 1 }])
+})
+
+it("an idle consumer stops while no node responds", { timeout: 30_000 }, async () => {
+  setTimes({ patienceMs: 10 })
+  const { requests, errors } = await run(({ seq }) => (seq === 1 ? {} : new Promise(() => {})), assert.ifError)
+  assert.deepEqual([requests.map(({ stop }) => stop), errors], [[false, false, true], []])
+})
