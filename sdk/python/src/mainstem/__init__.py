@@ -8,7 +8,7 @@ from ._chats.routes.applications import AnswerResponse
 from ._chats.run.model_call import ModelRun
 from ._chats.store.files import StoredFile
 from ._client import Deletion, Mainstem
-from ._consumer.visit import MessageInfo
+from ._consumer.handler import MessageInfo
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
 from ._tokens import Scope, create_token

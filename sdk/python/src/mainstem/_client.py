@@ -12,8 +12,9 @@ from urllib.parse import quote, urlencode
 
 from . import _reader, _times
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, lacks
-from ._consumer import subscription
-from ._consumer.visit import Consumer, Handler, OnError
+from ._consumer.consume import Webhook, consume
+from ._consumer.handler import Consumer, Handler, OnError
+from ._consumer.stopping import until
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, listed
@@ -722,6 +723,8 @@ class Mainstem:
         start: Literal["start", "now"] = "start",
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
+        shared: bool = False,
+        timeout: float | None = None,
         lease_seconds: float = 30,
         on_error: OnError | None = None,
         stop: asyncio.Event | None = None,
@@ -744,7 +747,9 @@ class Mainstem:
         The call returns after `stop` is set, and outlasts each outage. It raises an error if the token is refused, if
         the subscription exists with another pattern, type or `wake_on`, or if the subscription is deleted.
 
-        The blocking client calls the handler in up to `concurrency` threads.
+        An async handler is cancelled if it times out or its lease is lost. The blocking client calls the handler in
+        threads, which cannot be cancelled. If such a call is still running five seconds later, the consumer
+        continues without it, so it can overlap with its retry.
 
         Args:
             start: Where a new subscription begins in the streams that already exist. With `"now"`, it omits their
@@ -752,23 +757,29 @@ class Mainstem:
             wake_on: With `"close"`, the handler gets the messages of a stream only after the stream is closed. The
                 last one has `up_to_date`.
             concurrency: The number of streams on which the handler works at once.
+            shared: Lets all processes that run this consumer work at once. Each stream is leased to one of them at a
+                time, so its messages stay in order. Without this option, or below feature level 12, one process works
+                while the others stand by.
+            timeout: The time limit for one handler call, in seconds. A call that exceeds it counts as a failed
+                attempt. This option needs a cluster at feature level 12.
             lease_seconds: The time after which another process takes over from one that has died, from 1 to 600. A
                 handler can take longer than this, unless it blocks the event loop. An existing subscription keeps its
                 lease.
             on_error: Receives each error after which the work continues, such as an exception of the handler, an
                 outage or a lost lease. Its second argument is the `MessageInfo` if the handler has failed, and
                 otherwise `None`. By default, the error goes to the logger `mainstem.consumer`.
-            stop: Stops the consumer. In each stream, the handler still gets the remaining messages of the current
-                append. The consumer then acknowledges its work, and another process can take over at once.
+            stop: Stops the consumer. Running calls finish and are acknowledged, and another process can take over the
+                other streams at once. Without `shared`, the handler still gets the remaining messages of the current
+                append.
 
                 A cancellation of the task stops the consumer in the same way, and a second one also cancels the
                 handler. The blocking client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
         """
         if not isinstance(stop, asyncio.Event | None):
             raise InvalidRequestError("stop is no asyncio.Event. Pass one, or cancel the task.")
-        consumer = Consumer(name, handler, concurrency, on_error)
-        work = subscription.consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
-        await (subscription.until(stop, work) if stop else work)
+        consumer = Consumer(name, handler, concurrency, on_error, timeout, shared)
+        work = consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
+        await (until(stop, work) if stop else work)
 
     def webhook(
         self,
@@ -776,6 +787,7 @@ class Mainstem:
         handler: Handler,
         *,
         concurrency: int = 16,
+        timeout: float | None = None,
         seconds: float = 20,
         on_error: OnError | None = None,
     ) -> Callable[[bytes | str, str | None], Coroutine[Any, Any, int]]:
@@ -793,15 +805,16 @@ class Mainstem:
             return Response(status_code=await receive(await request.body(), signature))
         ```
 
-        Create the function once, and not for each request, because it remembers the pauses of failed streams.
+        Create the function once, and not for each request, because it remembers what the cluster supports.
 
         Args:
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
+            timeout: As in [`Mainstem.consume`](#mainstemconsume).
             seconds: After this time, a request begins no further append, and leaves the remaining work to the next
                 request. Choose it so that the handler can finish its append within the time limit of your host.
             on_error: As in [`Mainstem.consume`](#mainstemconsume).
         """
-        webhook = subscription.Webhook(Consumer(name, handler, concurrency, on_error), seconds)
+        webhook = Webhook(Consumer(name, handler, concurrency, on_error, timeout), seconds)
 
         async def receive(body: bytes | str, signature: str | None) -> int:
             return await webhook.receive(self._connection, self._local.webhooks, body, signature)

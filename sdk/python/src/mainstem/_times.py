@@ -47,6 +47,14 @@ ACK_SECONDS = 0.25
 # The first pause after a failure, the length of a visit while other streams wait, and the longest work without an
 # acknowledgement.
 CONSUMER_SECONDS = 1.0
+# Running handlers get this time to finish before a fetch, so that one request acknowledges them all.
+LINGER_SECONDS = 0.003
+# An idle fetch waits this long for work, which is below the idle timeout of common proxies.
+FETCH_WAIT_SECONDS = 20.0
+# A worker waits this long for a cancelled handler, and at least as long for a silent node.
+GRACE_SECONDS = 5.0
+# During a wake, a consumer checks at this interval whether the cluster has gained the fetch request.
+PROBE_SECONDS = 10.0
 # The pause of a stream whose handler fails doubles up to this time.
 STREAM_PAUSE_SECONDS_MAX = 60.0
 # The token of a wake is valid for a day, so a consumer that is always busy ends its wake after this time.

@@ -30,8 +30,8 @@ from ._chats.run.databases import call_and_close, close_databases
 from ._chats.run.declared import DeclaredFormat
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
+from ._consumer.handler import Handler, OnError
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
-from ._consumer.visit import Handler, OnError
 from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, is_one, listed
@@ -187,6 +187,8 @@ class Mainstem:
         start: Literal["start", "now"] = "start",
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
+        shared: bool = False,
+        timeout: float | None = None,
         lease_seconds: float = 30,
         on_error: OnError | None = None,
         stop: threading.Event | None = None,
@@ -202,6 +204,8 @@ class Mainstem:
             start=start,
             wake_on=wake_on,
             concurrency=concurrency,
+            shared=shared,
+            timeout=timeout,
             lease_seconds=lease_seconds,
             on_error=in_a_thread(on_error),
             stop=inner_stop,
@@ -215,13 +219,14 @@ class Mainstem:
         handler: Handler,
         *,
         concurrency: int = 16,
+        timeout: float | None = None,
         seconds: float = 20,
         on_error: OnError | None = None,
     ) -> Callable[[bytes | str, str | None], int]:
         """Like `mainstem.Mainstem.webhook`."""
         threaded = ThreadedHandler(handler)
         inner = self._client.webhook(
-            name, threaded, concurrency=concurrency, seconds=seconds, on_error=in_a_thread(on_error)
+            name, threaded, concurrency=concurrency, timeout=timeout, seconds=seconds, on_error=in_a_thread(on_error)
         )
 
         def receive(body: bytes | str, signature: str | None) -> int:

@@ -32,6 +32,7 @@ USERS_OF_COMPAT = {
     "mainstem._chats.format.kept_events": {"format.compat.guessed_text"},
     "mainstem._chats.routes.resume": {"routes.compat.released"},
     "mainstem._chats.routes.serve": {"routes.compat.released"},
+    "mainstem._consumer.consume": {"mainstem._consumer.compat.fallback"},
 }
 
 

@@ -1,13 +1,19 @@
-"""The mistakes that only Python permits. test/apps has the tests of consumers that all languages share."""
+"""What is specific to Python. test/apps has the tests of consumers that all languages share."""
 
 import asyncio
+import dataclasses
+import json
+import pickle
 import threading
 
+import aiohttp
 import pytest
 
 from mainstem import InvalidRequestError, Mainstem, MessageInfo, blocking
 
+import times
 from cluster import Cluster
+from support import Connect, until
 
 
 def test_a_blocking_handler_that_returns_a_coroutine_has_failed(cluster: Cluster, name: str) -> None:
@@ -43,3 +49,89 @@ async def test_refuses_wrong_arguments(client: Mainstem) -> None:
         await client.consume("never", "never/*", print, stop=stop)
     with pytest.raises(InvalidRequestError, match="lease_seconds"):
         await client.consume("never", "never/*", print, lease_seconds="30")
+    with pytest.raises(InvalidRequestError, match="timeout"):
+        await client.consume("never", "never/*", print, timeout=0)
+
+
+def test_the_attempt_is_no_field() -> None:
+    info = MessageInfo("a", 1, "key", True)
+    assert info.attempt == 1
+    info.attempt = 2
+    assert dataclasses.astuple(info) == ("a", 1, "key", True)
+    assert info == pickle.loads(pickle.dumps(info)) == MessageInfo("a", 1, "key", True)
+    assert b"attempt" not in pickle.dumps(info)
+
+
+async def test_a_swallowed_timeout_is_a_failure(connect: Connect, name: str) -> None:
+    client, stop, calls = connect(), asyncio.Event(), []
+
+    async def handler(message: str, info: MessageInfo) -> None:
+        calls.append((message, info.attempt))
+        if len(calls) > 1:
+            return stop.set()
+        try:
+            await asyncio.Future()
+        except asyncio.CancelledError:
+            calls.append("cancelled")
+
+    await client.append_all(f"{name}/a", ["a", "b"], create=True)
+    await client.consume(name.replace("/", "-"), f"{name}/*", handler, timeout=0.05, stop=stop)
+    assert calls == [("a", 1), "cancelled", ("a", 2), ("b", 1)]
+
+
+def test_hung_threads_block_neither_other_streams_nor_the_exit(cluster: Cluster, name: str) -> None:
+    times.change(grace=0.01)
+    stop, release, threads = threading.Event(), threading.Event(), {}
+
+    def handler(message: int, _: MessageInfo) -> None:
+        threads[message] = threading.current_thread()
+        if len(threads) == 3:
+            stop.set()
+        release.wait()
+
+    with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
+        for number in range(3):
+            client.append(f"{name}/{number}", number, create=True)
+        client.consume(name.replace("/", "-"), f"{name}/*", handler, concurrency=1, timeout=0.05, stop=stop)
+    assert [thread.is_alive() and thread.daemon for thread in threads.values()] == [True] * 3
+    release.set()
+
+
+async def test_an_undecodable_message_fails_only_its_stream(client: Mainstem, cluster: Cluster, name: str) -> None:
+    stop, seen, errors, good = asyncio.Event(), [], [], ['"]\\', [1]]
+    body, headers = "[" * 9999 + "]" * 9999, {"Authorization": f"Bearer {cluster.api_key}"}
+    try:
+        json.loads(body)
+        pytest.skip("This Python decodes the deepest message that a node accepts.")
+    except RecursionError:
+        headers["Content-Type"] = "application/json"
+    async with aiohttp.request("PUT", f"{cluster.urls[0]}/v1/stream/{name}/deep", data=body, headers=headers) as put:
+        assert put.status == 201
+    await client.append(f"{name}/good", good, create=True)
+    options = {"on_error": lambda error, _: errors.append(str(error)), "stop": stop}
+    work = client.consume(name.replace("/", "-"), f"{name}/*", lambda message, _: seen.append(message), **options)
+    task = asyncio.create_task(work)
+    await until(lambda: task.done() or (seen and errors))
+    stop.set()
+    await task
+    assert seen == [good]
+    assert "nested too deeply" in errors[0]
+
+
+@pytest.mark.parametrize("appends", [[[0], [1]], [[0] * 2500, [1]], [[0, 0], *[["x" * 400_000]] * 6]])
+async def test_a_stop_finishes_only_the_current_append(
+    client: Mainstem, name: str, appends: list[list[object]]
+) -> None:
+    seen = []
+
+    async def handler(message: object, info: MessageInfo) -> None:
+        seen.append(message)
+        if info.index == 0:
+            task.cancel()
+            await asyncio.sleep(0)
+
+    for messages in appends:
+        await client.append_all(f"{name}/a", messages, create=True)
+    task = asyncio.create_task(client.consume(name.replace("/", "-"), f"{name}/*", handler))
+    await asyncio.wait([task])
+    assert len(seen) == len(appends[0])

@@ -1,1 +1,1 @@
-"""Consumes a subscription. The files import each other in this order: subscription, wake, visit."""
+"""Consumes a subscription. The files import each other in this order: consume, worker, slots, batch, handler."""

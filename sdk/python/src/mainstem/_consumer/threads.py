@@ -13,7 +13,7 @@ from typing import Any
 from .. import _times
 from .._threads import LoopThread, result_of
 from ..errors import InvalidRequestError
-from .visit import Handler, MessageInfo, OnError
+from .handler import BlockingHandler, Handler, MessageInfo, OnError
 
 # The arguments of the handler, and the future for its error.
 _Call = tuple[object, MessageInfo, asyncio.Future[Exception | None]]
@@ -21,8 +21,11 @@ _Call = tuple[object, MessageInfo, asyncio.Future[Exception | None]]
 _NOT_BLOCKING = "The handler is async, or is no function. Pass a function that blocks."
 
 
-class ThreadedHandler:
-    """Is an async handler for the loop. Its threads last, because an application can keep a connection in each."""
+class ThreadedHandler(BlockingHandler):
+    """Is an async handler for the loop. Its threads last, because an application can keep a connection in each.
+
+    A call that finds no idle thread starts a daemon thread, so an abandoned call blocks neither others nor the exit.
+    """
 
     def __init__(self, handler: Handler) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):

@@ -1,10 +1,11 @@
-"""Keeps the names that version 0.3.0 has written into pickles, and into the stored errors of tasks.
+"""Keeps the names that earlier versions have written into pickles, and into the stored errors of tasks.
 
 Frozen. `import mainstem` calls it. A cache or a queue outlives a deploy, during which both versions read and write it.
 """
 
 import sys
 
+from ..._consumer import handler
 from .. import attempts
 from ..attempts import runs
 from ..format import views
@@ -12,18 +13,19 @@ from ..routes import applications, responses
 from ..run import model_call
 from ..store import files
 
-# The modules of 0.3.0 with classes that an application can get, and the modules that have these classes today.
+# The former modules with classes that an application can get, and the modules that have these classes today.
 _MODULES = {
     "_chats.files": files,
     "_chats.history": views,
     "_chats.listing": views,
     "_chats.model": model_call,
     "_chats.wire": responses,
+    "_consumer.visit": handler,
     "_jobs": attempts,
     "_jobs.runs": runs,
     "_responses": applications,
 }
-# The values and the errors. A new pickle has their old module too, so that 0.3.0 can load it.
+# The values and the errors. A new pickle has their old module too, so that an earlier version can load it.
 _CLASSES: dict[type, str] = {
     files.StoredFile: "_chats.files",
     views.Branch: "_chats.history",
@@ -31,6 +33,7 @@ _CLASSES: dict[type, str] = {
     views.ChatEntry: "_chats.listing",
     views.ChatList: "_chats.listing",
     responses.BrokenResponseError: "_chats.wire",
+    handler.MessageInfo: "_consumer.visit",
     runs.AttemptStart: "_jobs.runs",
 }
 

@@ -6,44 +6,20 @@ enough. The visit asks for the offsets within a batch only if the handler is slo
 
 import asyncio
 import inspect
-import logging
 import math
 import time
 from collections import deque
-from collections.abc import Callable
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
-from .. import _reader, _times
-from .._connection import Connection, Request
-from .._tasks import keep
-from ..errors import GoneError, InvalidRequestError, NotFoundError
+from ... import _reader, _times
+from ..._connection import Connection, Request
+from ...errors import GoneError, InvalidRequestError, NotFoundError
+from ..handler import Consumer, MessageInfo
 
 # The largest `limit` of a request with view=appends.
 _DESCRIBED_MAX = 1000
-
-_logger = logging.getLogger("mainstem.consumer")
-
-
-@dataclass(slots=True)
-class MessageInfo:
-    """What a handler learns about its message."""
-
-    stream: str
-    """The name of the stream."""
-    index: int
-    """The index of the message in its stream."""
-    key: str
-    """A text that is the same in each repetition of this message, and differs for each other message of the cluster.
-    Use it as a primary key or as an idempotency key.
-    """
-    up_to_date: bool
-    """This was the last message of the stream when the consumer read it."""
-
-
-Handler = Callable[[Any, MessageInfo], object]
-OnError = Callable[[BaseException, MessageInfo | None], object]
 
 
 @dataclass(slots=True)
@@ -66,41 +42,15 @@ class Cursor:
 
 
 @dataclass
-class Consumer:
-    name: str
-    handler: Handler
-    concurrency: int
-    on_error: OnError | None
+class WakeConsumer(Consumer):
     # The streams whose last visit has failed, oldest first. They outlast a wake that ends at its time limit.
     failed: dict[str, Cursor] = field(default_factory=dict)
-
-    def __post_init__(self) -> None:
-        if not (isinstance(self.name, str) and self.name and callable(self.handler)):
-            raise InvalidRequestError("The name is no text, or the handler is no function. Check the arguments.")
-        if not (isinstance(self.concurrency, int) and self.concurrency > 0):
-            raise InvalidRequestError("concurrency is not a positive whole number. Pass 1 or more.")
-
-    def report(self, error: BaseException, info: MessageInfo | None = None) -> None:
-        """Passes an error to `on_error`, whose own failure must not end the consumer."""
-        place = f" at message {info.index} of {info.stream}" if info else ""
-
-        async def call(on_error: OnError) -> None:
-            try:
-                if inspect.isawaitable(result := on_error(error, info)):
-                    await result
-            except Exception:
-                _logger.exception("on_error of the consumer %s has failed%s.", self.name, place)
-
-        if self.on_error:
-            keep(asyncio.create_task(call(self.on_error)))
-        else:
-            _logger.error("The consumer %s has an error%s.", self.name, place, exc_info=error)
 
 
 class Schedule(Protocol):
     """What a visit needs from its wake. All times are those of `time.monotonic`."""
 
-    consumer: Consumer
+    consumer: WakeConsumer
     connection: Connection
     # A handler may be called until this time.
     valid_until: float
@@ -173,6 +123,8 @@ class Visit:
             if is_mixed:
                 prefix = f"{cursor.path}:{_incarnation_of(ahead[0].offset)}:"
             info = MessageInfo(cursor.path, index, f"{prefix}{index}", batch.up_to_date and index == end.message - 1)
+            if cursor.failures:
+                info.attempt = cursor.failures + 1
             self._began_at = min(self._began_at, now)
             if await self._call(batch.messages[index - first], info):
                 index += 1

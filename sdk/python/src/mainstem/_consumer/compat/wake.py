@@ -13,14 +13,14 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Literal
-from urllib.parse import quote
 
-from .. import _times
-from .._connection import JSON, Connection, Request
-from .._tasks import is_set_within
-from ..errors import AuthenticationError, ConflictError, GoneError, InvalidRequestError, UnavailableError
-from ..errors import PermissionError as DeniedError
-from .visit import Consumer, Cursor, Visit
+from ... import _times
+from ..._connection import JSON, Connection, Request
+from ..._tasks import is_set_within
+from ...errors import AuthenticationError, ConflictError, GoneError, InvalidRequestError, UnavailableError
+from ...errors import PermissionError as DeniedError
+from ..subscription import subscription_path
+from .visit import Cursor, Visit, WakeConsumer
 
 # With the longest names, a request stays below its limit of 1 MiB.
 _ACKS_MAX = 500
@@ -41,7 +41,7 @@ class Lease:
 
 
 class WakeWork:
-    def __init__(self, consumer: Consumer, connection: Connection, seconds: float) -> None:
+    def __init__(self, consumer: WakeConsumer, connection: Connection, seconds: float) -> None:
         self.consumer = consumer
         self.connection = connection
         self.valid_until = 0.0
@@ -216,7 +216,3 @@ class WakeWork:
             detail = "The process was blocked. Move long work out of the event loop." if self._was_blocked else cause
             text = f"The consumer {name} has lost its lease, so some messages can be repeated. {detail}"
             raise UnavailableError(text, status=cause.status, reason=cause.reason) from cause
-
-
-def subscription_path(connection: Connection, name: str) -> str:
-    return connection.path_of(f"__ds/subscriptions/{quote(name, safe='')}")

@@ -1,0 +1,88 @@
+"""What a handler receives, and where its errors go."""
+
+import asyncio
+import inspect
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, fields
+from typing import Any
+
+from .._tasks import keep
+from ..errors import InvalidRequestError
+
+_logger = logging.getLogger("mainstem.consumer")
+
+
+@dataclass
+class MessageInfo:
+    """What a handler learns about its message."""
+
+    __slots__ = ("_attempt", "index", "key", "stream", "up_to_date")
+
+    stream: str
+    """The name of the stream."""
+    index: int
+    """The index of the message in its stream."""
+    key: str
+    """A text that is the same in each repetition of this message, and differs for each other message of the cluster.
+    Use it as a primary key or as an idempotency key.
+    """
+    up_to_date: bool
+    """This was the last message of the stream when the consumer read it."""
+
+    @property
+    def attempt(self) -> int:
+        """The number of this attempt, from 1. Errors, timeouts and expired leases count, across all workers.
+        Comparisons, copies, pickles and `asdict` omit it.
+        """
+        return getattr(self, "_attempt", 1)
+
+    @attempt.setter
+    def attempt(self, value: int) -> None:
+        self._attempt = value
+
+    # Version 0.5.0 could not load a pickle with the attempt.
+    def __getstate__(self) -> object:
+        return getattr(self, "__dict__", None), {one.name: getattr(self, one.name) for one in fields(self)}
+
+
+Handler = Callable[[Any, MessageInfo], object]
+OnError = Callable[[BaseException, MessageInfo | None], object]
+
+
+class BlockingHandler:
+    """Marks a handler whose work continues when its task is cancelled."""
+
+
+@dataclass
+class Consumer:
+    name: str
+    handler: Handler
+    concurrency: int
+    on_error: OnError | None
+    timeout: float | None
+    is_shared: bool = False
+
+    def __post_init__(self) -> None:
+        if not (isinstance(self.name, str) and self.name and callable(self.handler)):
+            raise InvalidRequestError("The name is no text, or the handler is no function. Check the arguments.")
+        if not (isinstance(self.concurrency, int) and self.concurrency > 0):
+            raise InvalidRequestError("concurrency is not a positive whole number. Pass 1 or more.")
+        if not (self.timeout is None or (isinstance(self.timeout, int | float) and self.timeout > 0)):
+            raise InvalidRequestError("timeout is not a positive number. Pass seconds such as 60, or omit it.")
+
+    def report(self, error: BaseException, info: MessageInfo | None = None) -> None:
+        """Passes an error to `on_error`, whose own failure must not end the consumer."""
+        place = f" at message {info.index} of {info.stream}" if info else ""
+
+        async def call(on_error: OnError) -> None:
+            try:
+                if inspect.isawaitable(result := on_error(error, info)):
+                    await result
+            except Exception:
+                _logger.exception("on_error of the consumer %s has failed%s.", self.name, place)
+
+        if self.on_error:
+            keep(asyncio.create_task(call(self.on_error)))
+        else:
+            _logger.error("The consumer %s has an error%s.", self.name, place, exc_info=error)

@@ -1,0 +1,271 @@
+"""The fetch loop. Each request acknowledges progress, renews the leases, and asks for more batches.
+
+A request mentions every lease that the worker holds, and the server redelivers those that it does not mention. The
+worker can therefore ignore any response, and replace a waiting request as soon as it has something to report.
+"""
+
+import asyncio
+import json
+import secrets
+import socket
+import time
+from collections.abc import Callable, Iterable
+from math import inf
+from typing import Any
+
+from .. import _times
+from .._connection import JSON, Connection, Request, Response, closed_client
+from ..errors import MainstemError, NotFoundError, UnavailableError, WrongUrlError
+from ..errors import PermissionError as DeniedError
+from .batch import LeasedBatch
+from .handler import Consumer
+from .response import decode_fetch
+from .slots import LEASES_MAX, MESSAGES_MAX, Slots
+from .subscription import subscription_path
+
+
+class Worker:
+    """With the `token` of a webhook's wake, the worker stops when it runs out of work."""
+
+    def __init__(self, consumer: Consumer, connection: Connection, token: str = "") -> None:
+        self.consumer = consumer
+        self.connection = connection
+        self.is_stopping = False
+        # Both are 0 until the first response.
+        self.lease_seconds = self.call_deadline = 0.0
+        self.responded = asyncio.Event()
+        self._token = token
+        self._name = f"{socket.gethostname()[:64]}/{secrets.token_hex(6)}"
+        self._slots = Slots(consumer.concurrency)
+        # The batches by lease, each until the server has confirmed its final ack.
+        self._held: dict[int, LeasedBatch] = {}
+        self._requests: set[asyncio.Task[Response]] = set()
+        self._seq = 0
+        self._more = False
+        self._error: Exception | None = None
+        self._changed = asyncio.Event()
+
+        self._sent_at = 0.0
+        # The server ends the leases no earlier than this. After an expiry, it is 0 until all batches have ended.
+        self._lease_end = time.monotonic() + _times.REQUEST_SILENCE_SECONDS
+        # When the first event of each kind since the last request happened.
+        self._progress_at = self._end_at = self._stop_at = inf
+        self._has_unconfirmed_progress = False
+
+    async def run(self) -> Exception | None:
+        """Works until it is stopped. If the first request is refused, it returns that error, because wakes may work."""
+        try:
+            await self._loop()
+        except asyncio.CancelledError:
+            await self._cancel_all()
+            raise
+        except Exception as cause:
+            if self._is_refusal(cause):
+                return cause
+            await self._cancel_all()
+            if not isinstance(cause, NotFoundError | DeniedError):  # Only an administrator gets 404.
+                raise
+            text = f"The subscription {self.consumer.name} was deleted, or the token lost access"
+            text += f" (status {cause.status}). Restart the consumer to create it again."
+            raise NotFoundError(text, status=cause.status, reason=cause.reason) from cause
+        finally:
+            for request in self._requests:
+                request.cancel()
+        if self._error:
+            raise self._error
+        return None
+
+    def stop(self, error: Exception | None = None) -> None:
+        """Begins a clean stop. With an error, `run` raises it at the end."""
+        self._error = self._error or error
+        if not self.is_stopping:
+            self.is_stopping, self._stop_at = True, time.monotonic()
+            self._slots.release(inf)
+            self._changed.set()
+
+    def has_backlog(self) -> bool:
+        """Reports whether other streams are waiting for a slot."""
+        return self._more or bool(self._slots.queued)
+
+    def on_progress(self, now: float) -> None:
+        if now < self._progress_at:
+            self._progress_at = now
+            self.call_deadline = min(self.call_deadline, now + _times.CONSUMER_SECONDS)
+            self._changed.set()
+
+    def on_end(self, batch: LeasedBatch) -> None:
+        now = time.monotonic()
+        self._end_at = min(self._end_at, now)
+        self._slots.remove(batch, now)
+        if not self._slots.queued:
+            self._changed.set()
+
+    async def _loop(self) -> None:
+        failures, may_wait = 0, False
+        while True:
+            request, is_last = self._next_request(may_wait), self.is_stopping and not self._slots
+            try:
+                response = await self._send(request, is_last)
+            except MainstemError as error:
+                if is_last and not self._held:
+                    return
+                # A proxy can respond with 404 while it has no node.
+                is_outage = isinstance(error, UnavailableError | WrongUrlError) and not self.connection.is_closed
+                is_too_late = (is_last or self._token) and time.monotonic() >= self._lease_end
+                if not is_outage or is_too_late or self._is_refusal(error):
+                    raise
+                # A brief failover is not worth a report.
+                if failures % 60 == 6 or time.monotonic() - self._sent_at > _times.FETCH_WAIT_SECONDS:
+                    self.consumer.report(error)
+                pause = min(_times.BACKOFF_SECONDS * (1 << min(failures, 6)), _times.BACKOFF_SECONDS_MAX)
+                failures, may_wait = failures + 1, False
+                await self._pause(time.monotonic() + pause)
+                continue
+            if not response:
+                continue
+            self._accept(request, response)
+            if is_last:
+                return
+            if self._token and not self._held:
+                self.stop()
+
+            failures, may_wait = 0, not (response["streams"] and response["more"])
+            # Fast handlers get time to finish. A wait that ends early and empty must not cause a busy loop.
+            if request["wait_ms"] and not response["streams"]:
+                await self._pause(self._sent_at + _times.ACK_SECONDS)
+            elif self._slots:
+                await self._pause(time.monotonic() + _times.LINGER_SECONDS)
+
+    def _next_request(self, may_wait: bool) -> dict[str, Any]:
+        acks = [batch.ack() for batch in self._held.values() if batch.has_ended or not batch.is_revoked]
+        self._seq, self._sent_at = self._seq + 1, time.monotonic()
+        self._has_unconfirmed_progress |= self._progress_at < inf
+        self._progress_at = self._end_at = self._stop_at = inf
+
+        wait = 0 if self._token or self.is_stopping else _times.FETCH_WAIT_SECONDS
+        if self._slots:
+            # Running batches need their progress confirmed, and could replace one waiting request after another.
+            has_results = self._has_unconfirmed_progress or any("keep" not in ack for ack in acks)
+            # The lease must outlast the previous wait, this one at a silent node, and its retry.
+            wait = 0 if has_results else min(self.lease_seconds / 6, self.connection.cluster.silence() / 2)
+        # A new lease on the same stream would void the final ack of an expired one, so that ack goes first.
+        is_draining = self.is_stopping or (self._slots and not self._lease_end)
+        return {
+            "worker": self._name,
+            "seq": self._seq,
+            "acks": acks[:LEASES_MAX],
+            "max_streams": 0 if is_draining else self._slots.demand(self._sent_at),
+            "max_messages": MESSAGES_MAX,
+            "wait_ms": int(wait * 1000) if may_wait else 0,
+            "exclusive": not self.consumer.is_shared,
+            # After a refused read, ending a webhook's wake would cause the next one at once.
+            "stop": self.is_stopping and not (self._token and self._error),
+            "token": self._token,
+        }
+
+    async def _send(self, body: dict[str, Any], is_last: bool) -> Any:
+        """Returns the response, or None if the next request replaces this one."""
+        path, wait = f"{subscription_path(self.connection, self.consumer.name)}/fetch", body["wait_ms"] / 1000
+        request = Request("POST", path, JSON, json.dumps(body).encode(), is_long_poll=wait > 0 and not self._slots)
+        if self._slots:  # Leave a silent node while there is still time to renew the leases at another.
+            request.silence_seconds = wait + max(self.lease_seconds / 4, _times.GRACE_SECONDS)
+        task = self.connection.start(self.connection.request(request))
+        self._requests.add(task)
+        task.add_done_callback(self._requests.discard)
+        task.add_done_callback(lambda _: self._changed.set())
+
+        def deadline() -> float:
+            if task.done():
+                return 0
+            if is_last:  # An outage delays the stop only while it has something to acknowledge.
+                return max(self._sent_at + _times.GRACE_SECONDS, self._lease_end if self._held else 0)
+            if self.is_stopping and not self._slots:
+                return 0
+            return self._due_at(inf) if wait else inf
+
+        await self._wait_until(deadline)
+        if task.cancelled():
+            raise closed_client()
+        if is_last and not task.done():
+            raise UnavailableError("No node confirmed the last acks, so messages may be redelivered.")
+        return decode_fetch(task.result()) if task.done() else None
+
+    def _accept(self, request: dict[str, Any], response: dict[str, Any]) -> None:
+        now = time.monotonic()
+        self.lease_seconds, self._more = response["lease_ttl_ms"] / 1000, response["more"]
+        if self._lease_end or not self._slots:
+            self._lease_end = self._sent_at + response["waited_ms"] / 1000 + self.lease_seconds
+        self._has_unconfirmed_progress = False
+        self.call_deadline = min(self._lease_end, self._progress_at + _times.CONSUMER_SECONDS)
+
+        for ack in request["acks"]:
+            if "keep" not in ack:
+                del self._held[ack["lease"]]
+        revoked = [self._held[lease] for lease in response["revoked"]]
+        for batch in revoked:
+            batch.is_revoked = True
+        self._lose(revoked, "It expired, or the stream was skipped or rewound.")
+        for grant in response["streams"]:
+            if grant["lease"] not in self._held:
+                batch = self._held[grant["lease"]] = LeasedBatch(self, grant)
+                self._slots.queued[batch] = now
+                batch.receive()
+        if self.is_stopping or now >= self._lease_end:
+            self._slots.release(inf)
+        self.responded.set()
+        self.responded.clear()
+        self._slots.fill()
+
+    def _due_at(self, otherwise: float) -> float:
+        """Returns when the unsent events must be sent, if there are any."""
+        if self._stop_at < inf:
+            return self._stop_at
+        if self._end_at < inf and not self._slots.queued:
+            return self._end_at + (_times.LINGER_SECONDS if self._slots else 0)
+        return self._sent_at + _times.ACK_SECONDS if min(self._progress_at, self._end_at) < inf else otherwise
+
+    async def _pause(self, until: float) -> None:
+        await self._wait_until(lambda: self._due_at(until))
+
+    async def _wait_until(self, deadline: Callable[[], float]) -> None:
+        """Waits until a time that each event can change. Meanwhile, it enforces the deadlines of the batches."""
+        now = time.monotonic()
+        while True:
+            before, now = now, time.monotonic()
+            if self._slots and now >= self._lease_end:
+                self._lease_end = 0
+                # A handler that always blocks the loop for so long would otherwise never get past its next await.
+                may_finish = now - before > self.lease_seconds / 2 and not self.consumer.is_shared
+                self._lose(self._held.values(), "No node responded in time, or the event loop was blocked.", may_finish)
+            self._slots.release(now - _times.CONSUMER_SECONDS)
+            seconds = min(deadline() - time.monotonic(), _times.FETCH_WAIT_SECONDS)
+            if seconds <= 0:
+                return
+            if self._slots:
+                seconds = min(seconds, _times.ACK_SECONDS, (self._lease_end or inf) - now)
+            self._changed.clear()
+            timer = self.connection.loop.call_later(seconds, self._changed.set)
+            try:
+                await self._changed.wait()
+            finally:
+                timer.cancel()
+
+    def _lose(self, batches: Iterable[LeasedBatch], detail: str, may_finish: bool = False) -> None:
+        active = [batch for batch in batches if not (batch.has_ended or batch.is_cancelled)]
+        for batch in active:
+            batch.cancel(may_finish=may_finish)
+        if active:
+            streams = f"{len(active)} streams" if len(active) > 1 else active[0].stream
+            text = f"The consumer {self.consumer.name} has lost its lease on {streams}, so messages may be redelivered."
+            self.consumer.report(UnavailableError(f"{text} {detail}"))
+
+    async def _cancel_all(self) -> None:
+        for batch in self._held.values():
+            batch.cancel()
+        await self._wait_until(lambda: inf if self._slots else 0)
+
+    def _is_refusal(self, error: Exception) -> bool:
+        """Reports whether an error can come from a node, proxy or authorisation service that only knows wakes."""
+        if self.lease_seconds or not isinstance(error, MainstemError):
+            return False
+        return error.status in (401, 403, 404, 405) or error.reason == "UPGRADE_UNFINISHED"
