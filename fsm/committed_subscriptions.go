@@ -232,19 +232,27 @@ type SubscriptionStats struct {
 	Failing                     int                  // those of Failed that have work; without work, no delivery would end the failure
 	WakesStarted, LeasesExpired uint64               // since the start of the process
 	Lagging                     []*subs.Subscription // up to laggingMax with pending links, in the order of LagsSince
+	// Groups has the oldest groupsMax subscriptions whose workers fetch. Neither load nor a new subscription displaces one, so an
+	// autoscaler can rely on its series.
+	Groups []*subs.Subscription
 }
 
-// laggingMax limits the subscriptions that metrics name.
-const laggingMax = 10
+// These constants limit the subscriptions that metrics name.
+const laggingMax, groupsMax = 10, 500
 
-// addLagging adds a subscription with pending links if it is among the oldest.
-func (stats *SubscriptionStats) addLagging(s *subs.Subscription) {
-	at, _ := slices.BinarySearchFunc(stats.Lagging, s, func(a, b *subs.Subscription) int {
-		return cmp.Or(cmp.Compare(a.LagsSince(), b.LagsSince()), cmp.Compare(a.Number, b.Number))
-	})
-	if at < laggingMax {
-		stats.Lagging = slices.Insert(stats.Lagging[:min(len(stats.Lagging), laggingMax-1)], at, s)
+func compareAge(a, b *subs.Subscription) int { return cmp.Compare(a.Number, b.Number) }
+
+func compareLag(a, b *subs.Subscription) int {
+	return cmp.Or(cmp.Compare(a.LagsSince(), b.LagsSince()), compareAge(a, b))
+}
+
+// insertBounded inserts into a sorted list, and keeps its first limit elements.
+func insertBounded[T any](list []T, v T, limit int, compare func(a, b T) int) []T {
+	at, _ := slices.BinarySearchFunc(list, v, compare)
+	if at == limit {
+		return list
 	}
+	return slices.Insert(list[:min(len(list), limit-1)], at, v)
 }
 
 // SubscriptionStats returns the current values.
@@ -263,7 +271,10 @@ func (m *Machine) SubscriptionStats() SubscriptionStats {
 			stats.Failing++
 		}
 		if s.Pending > 0 {
-			stats.addLagging(s)
+			stats.Lagging = insertBounded(stats.Lagging, s, laggingMax, compareLag)
+		}
+		if s.Group.Version != 0 || s.Config.Kind == subs.FetchOnly {
+			stats.Groups = insertBounded(stats.Groups, s, groupsMax, compareAge)
 		}
 	}
 	return stats

@@ -154,13 +154,13 @@ func startWithTLS(t *testing.T) *harness.Cluster {
 // leaveSubscriptionBehind creates a subscription without a worker, and waits until a metric names it.
 func leaveSubscriptionBehind(t *testing.T, n *harness.Node) {
 	t.Helper()
-	const config = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes","from":"start"}`
+	const config = `{"type":"fetch","pattern":"*","from":"start"}`
 	client := n.Client()
 	harness.Eventually(t, startTimeout, "a metric names the subscription", func() error {
 		if a, err := client.Create("__ds/subscriptions/behind", harness.Headers("Content-Type", "application/json"), config); err != nil || a.Status > 201 {
 			return fmt.Errorf("got %s, error %v", a, err)
 		}
-		if a, err := client.Get("/metrics", nil); err != nil || !strings.Contains(string(a.Body), `{subscription="behind"}`) {
+		if a, err := client.Get("/metrics", nil); err != nil || !strings.Contains(string(a.Body), `lag_seconds{subscription="behind"}`) {
 			return fmt.Errorf("no such series, error %v", err)
 		}
 		return nil
