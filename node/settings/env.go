@@ -15,6 +15,10 @@ const (
 	URLName     = envPrefix + "URL"
 	TokenName   = envPrefix + "TOKEN"
 	ContextName = envPrefix + "CONTEXT"
+
+	inlineMessagesKey = "http.inline_messages"
+	// inlineMessagesVariable lacks envPrefix, so that one Compose file starts both this release and those without the setting.
+	inlineMessagesVariable = "MAINSTEM_INLINE_MESSAGES"
 )
 
 // env returns the environment variable of the setting, DS_SECTION__KEY.
@@ -53,6 +57,15 @@ func readEnv(rows []setting, environ []string) layer {
 		}
 	}
 	slices.SortFunc(l.problems, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	return l
+}
+
+// variableLayer returns the layer of a variable without envPrefix.
+func variableLayer(environ []string, name, key string) layer {
+	l := layer{texts: map[string]string{}, name: func(setting) string { return name }}
+	if text := Variable(environ, name); text != "" {
+		l.texts[key] = text
+	}
 	return l
 }
 

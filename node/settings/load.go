@@ -85,7 +85,8 @@ func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []er
 	l.Profile = profile
 	layers := []layer{defaults(rows, command), profileLayer(profile)}
 	layers = append(layers, files...)
-	layers = append(layers, rustLogLayer(environ), maxLevelLayer(environ), readEnv(rows, environ), changedFlags(rows, flags))
+	layers = append(layers, rustLogLayer(environ), variableLayer(environ, maxLevelVariable, maxLevelKey),
+		variableLayer(environ, inlineMessagesVariable, inlineMessagesKey), readEnv(rows, environ), changedFlags(rows, flags))
 	olderTLS := false
 	for _, from := range layers {
 		olderTLS = olderTLS || from.texts["tls.cert_path"] != "" || from.texts["tls.key_path"] != ""

@@ -28,12 +28,3 @@ func maxLevel(field *int) value {
 		return nil
 	}}
 }
-
-// maxLevelLayer returns the layer of maxLevelVariable.
-func maxLevelLayer(environ []string) layer {
-	l := layer{texts: map[string]string{}, name: func(setting) string { return maxLevelVariable }}
-	if text := Variable(environ, maxLevelVariable); text != "" {
-		l.texts[maxLevelKey] = text
-	}
-	return l
-}
