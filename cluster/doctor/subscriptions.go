@@ -2,18 +2,18 @@ package doctor
 
 import "cmp"
 
-// FailingSubscriptions describes the subscriptions whose wakes cannot be delivered.
+// FailingSubscriptions describes the subscriptions whose wakes cannot be delivered, or whose handlers fail.
 type FailingSubscriptions struct {
 	Total  int                   `json:"total"` // all subscriptions, also those that work; 0 in 0.2.0
 	Count  int                   `json:"count"`
 	Oldest []FailingSubscription `json:"oldest"` // a limited number, in the order of their creation
 }
 
-// FailingSubscription is a subscription whose last delivery has failed.
+// FailingSubscription is a subscription whose last delivery has failed, or that has failing streams.
 type FailingSubscription struct {
 	ID       string `json:"id"`
-	Reason   string `json:"reason"` // "" until a new leader has tried a delivery
-	Failures uint32 `json:"failures"`
+	Reason   string `json:"reason"`   // "" until a new leader has tried a delivery
+	Failures uint32 `json:"failures"` // of deliveries; 0 if only handlers fail
 }
 
 // subscriptionChecks returns no checks for a cluster without subscriptions.
@@ -22,13 +22,18 @@ func subscriptionChecks(x Examination) []check {
 		return nil
 	}
 	return []check{{name: "subscriptions", needs: anyStatus, ok: "no subscription fails", run: checkSubscriptions,
-		risk: "nobody processes the streams of such a subscription, and their data can expire before that",
-		fix:  "repair the receiver or the wake stream, or run `mainstem subscription delete`; the leader continues to retry"},
+		risk: "nobody processes the affected streams, and their data can expire before that",
+		fix: "run `mainstem subscription show ID`, and repair the handler, the receiver or the wake stream; retries continue until you " +
+			"run `mainstem subscription skip` or `mainstem subscription delete`"},
 		{name: "subscription workers", needs: everyConditions, ok: "no subscription has old unprocessed data"}}
 }
 
 func checkSubscriptions(x Examination) (results []result) {
 	for _, s := range x.Failing.Oldest {
+		if s.Failures == 0 && s.Reason != "" {
+			results = append(results, warning("", "subscription %q fails: %s", s.ID, s.Reason))
+			continue
+		}
 		results = append(results, warning("", "subscription %q fails (attempt %d): %s", s.ID, s.Failures,
 			cmp.Or(s.Reason, "the leader reports the reason after its next attempt")))
 	}

@@ -68,7 +68,10 @@ func TestAWebhookIsCalledWhenAnAnswerEnds(t *testing.T) {
 func TestInvalidSubscriptionsAreExplained(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--webhook=https://h.example/":                  "--pattern",
-		"--pattern=a":                                   "either --webhook or --wake-stream",
+		"--streams=a":                                   "need --pattern",
+		"--pattern=a --min-interval=1s":                 "only to wakes",
+		"--pattern=a --webhook=":                        "is empty",
+		"--pattern=a --wake-stream=w --webhook=h":       "either --webhook or --wake-stream",
 		"--pattern=a --wake-stream=w --wake-on=end":     "append, close",
 		"--pattern=a --wake-stream=w --min-interval=2d": "--min-interval",
 		"--pattern=a --wake-stream=w --lease=0":         "--lease",

@@ -29,7 +29,8 @@ func TestAnOperatorRepairsASubscription(t *testing.T) {
 		_, page := get(t, root+"/metrics")
 		return strings.Contains(page, `mainstem_subscription_lag_seconds{subscription="mailer"}`)
 	})
-	skipped, ok := strings.CutPrefix(strings.TrimSpace(command("skip", "mailer", "orders/1")), "moved the cursor of orders/1 to ")
+	skipped, ok := strings.CutPrefix(strings.TrimSpace(command("skip", "mailer", "orders/1")),
+		"skipped 1 message and moved the cursor of orders/1 to ")
 	if !ok || !strings.HasSuffix(skipped, "0003") {
 		t.Fatalf("got %s", skipped)
 	}

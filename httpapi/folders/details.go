@@ -34,6 +34,7 @@ type linkedSubscription struct {
 	Status      string  `json:"status"`
 	AckedOffset string  `json:"acked_offset"`
 	LagBytes    uint64  `json:"lag_bytes"`
+	Attempts    uint64  `json:"attempts,omitempty"`
 }
 
 // details returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
@@ -108,7 +109,7 @@ func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State) err
 			acked = 0
 		}
 		d.Subscriptions = append(d.Subscriptions,
-			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked})
+			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts})
 		return true
 	})
 }

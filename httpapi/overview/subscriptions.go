@@ -2,6 +2,8 @@ package overview
 
 import (
 	"context"
+	"fmt"
+	"sync"
 
 	"mainstem/cluster/doctor"
 	"mainstem/stream/subs"
@@ -10,24 +12,28 @@ import (
 // failingListedMax limits the failing subscriptions that the overview and the doctor name.
 const failingListedMax = 20
 
-// failingSubscriptions reads the subscriptions of this node. It asks the leader only if one fails.
+// failingSubscriptions reads the subscriptions of this node. It asks the leader only if a delivery fails.
 func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSubscriptions {
 	failing := &doctor.FailingSubscriptions{Oldest: []doctor.FailingSubscription{}}
 	if c.cfg.EachSubscription == nil {
 		return failing
 	}
-	var webhookErrors map[uint64]string
+	webhookErrors := sync.OnceValue(func() map[uint64]string { return c.DeliveryErrors(ctx) })
 	c.cfg.EachSubscription(func(s *subs.Subscription) bool {
 		failing.Total++
-		if !s.Failed || s.Pending == 0 && s.WakeID == "" { // Without work, no delivery would end the failure.
+		deliveryFails := s.Failed && (s.Pending > 0 || s.WakeID != "") // Without work, no delivery would end the failure.
+		if !deliveryFails && s.Group.FailingLinks == 0 {
 			return true
 		}
-		if failing.Count++; failing.Count == 1 {
-			webhookErrors = c.DeliveryErrors(ctx)
-		}
-		if failing.Count <= failingListedMax {
+		failing.Count++
+		switch {
+		case failing.Count > failingListedMax:
+		case deliveryFails:
 			failing.Oldest = append(failing.Oldest, doctor.FailingSubscription{
-				ID: string(s.ID), Reason: s.FailureReason(webhookErrors[s.Number]), Failures: s.Retries})
+				ID: string(s.ID), Reason: s.FailureReason(webhookErrors()[s.Number]), Failures: s.Retries})
+		default: // The overview can be public, so it has neither stream names nor handler errors.
+			failing.Oldest = append(failing.Oldest, doctor.FailingSubscription{
+				ID: string(s.ID), Reason: fmt.Sprintf("the handler has failed on %d of its streams", s.Group.FailingLinks)})
 		}
 		return true
 	})

@@ -37,6 +37,16 @@ func escapeControls(text, keep string) string {
 	return b.String()
 }
 
+// layoutControl matches the characters that break a line or reorder it, although they are not control characters.
+var layoutControl = regexp.MustCompile(`[\x{2028}-\x{202E}\x{2066}-\x{2069}]`)
+
+// cellText escapes text that a client has chosen, so that it stays within its table cell.
+func cellText(text string) string {
+	return layoutControl.ReplaceAllStringFunc(escapeControls(text, ""), func(c string) string {
+		return fmt.Sprintf(`\u%04x`, []rune(c)[0])
+	})
+}
+
 // dataWriter is textWriter for the data of a stream, whose chunks can end inside a character or after the \r of
 // \r\n. Call flush at the end.
 type dataWriter struct {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,11 +35,14 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 		s.createCommand(), s.rewindCommand(), s.skipCommand(), s.setWebhookCommand(),
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
+			Long: "List the subscriptions. The status is failed if wakes cannot be delivered, and failing if a handler fails on some " +
+				"streams. HOLDER is the worker that has claimed the wake, or the number of workers that fetch.",
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },
 		},
 		&cobra.Command{
-			Use: "show ID", Short: "Show a subscription, its streams and its acknowledged offsets", Args: argCount(1,
-				1),
+			Use: "show ID", Short: "Show a subscription with its workers, stuck streams and cursors", Args: argCount(1, 1),
+			Long: "Show a subscription with its workers, stuck streams and cursors. A stream is stuck if its next message has failed, " +
+				"or if its worker has reported no progress for five seconds.",
 			RunE: func(cmd *cobra.Command, args []string) error {
 				var d subscriptionDetails
 				return s.show(cmd.Context(), s.path(args[0]), &d, func() error { return s.printDetails(d) })
@@ -77,6 +79,8 @@ type subscriptionSummary struct {
 	Retries          uint32
 	NextAttemptAt    *int64 `json:"next_attempt_at"` // in milliseconds since 1970
 	LastError        string `json:"last_error"`
+	Workers          int    `json:"worker_count"`
+	FailingStreams   uint64 `json:"failing_streams"`
 }
 
 func (s *subscriptionCommands) list(ctx context.Context) error {
@@ -98,9 +102,15 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 		if sub.NextAttemptAt != nil {
 			next = time.UnixMilli(*sub.NextAttemptAt).UTC().Format(time.RFC3339)
 		}
+		if sub.Holder == nil && sub.Workers > 0 {
+			sub.Holder = new(fmt.Sprintf("workers:%d", sub.Workers)) // Scripts split the row at spaces.
+		}
+		if sub.LastError == "" && sub.FailingStreams > 0 {
+			sub.LastError = quantity(sub.FailingStreams, "failing stream") + "; see `mainstem subscription show`"
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\n",
-			sub.ID, sub.Type, orDash(sub.Pattern), sub.Status, sub.PendingStreams, sub.Generation,
-			orDash(sub.Holder), sub.Retries, next, cmp.Or(sub.LastError, "-"))
+			cellText(sub.ID), sub.Type, orDash(sub.Pattern), subscriptionStatus(sub.Status, sub.FailingStreams), sub.PendingStreams, sub.Generation,
+			orDash(sub.Holder), sub.Retries, next, cellText(cmp.Or(sub.LastError, "-")))
 	}
 	return w.Flush()
 }
@@ -126,57 +136,6 @@ func (s *subscriptionCommands) allPages(ctx context.Context) ([]json.RawMessage,
 	}
 }
 
-// subscriptionDetails contains the printed fields of a subscription (§6.3).
-type subscriptionDetails struct {
-	ID, Type, Status     string
-	Pattern, Description *string
-	WakeStream           *string  `json:"wake_stream"`
-	LeaseTTL             int64    `json:"lease_ttl_ms"`
-	CreatedAt            string   `json:"created_at"`
-	WakeOn               []string `json:"wake_on"`
-	MinInterval          int64    `json:"min_interval_ms"`
-	LastError            string   `json:"last_error"`
-	Webhook              *struct{ URL string }
-	Streams              []struct {
-		Path        string
-		LinkType    string `json:"link_type"`
-		AckedOffset string `json:"acked_offset"`
-	}
-}
-
-func (s *subscriptionCommands) printDetails(d subscriptionDetails) error {
-	w := newTable(s.out)
-	fmt.Fprintf(w, "id\t%s\ntype\t%s\nstatus\t%s\n", d.ID, d.Type, d.Status)
-	if d.LastError != "" {
-		fmt.Fprintf(w, "last error\t%s\n", d.LastError)
-	}
-	if d.WakeOn != nil {
-		fmt.Fprintf(w, "wake on\t%s\n", strings.Join(d.WakeOn, ", "))
-	}
-	if d.MinInterval != 0 {
-		fmt.Fprintf(w, "min interval\t%s\n", time.Duration(d.MinInterval)*time.Millisecond)
-	}
-	if d.Description != nil {
-		fmt.Fprintf(w, "description\t%s\n", *d.Description)
-	}
-	if d.Webhook != nil {
-		fmt.Fprintf(w, "webhook\t%s\n", d.Webhook.URL)
-	}
-	if d.WakeStream != nil {
-		fmt.Fprintf(w, "wake stream\t%s\n", nameFor(s.out, *d.WakeStream))
-	}
-	fmt.Fprintf(w, "pattern\t%s\nlease\t%s\ncreated\t%s\n", orDash(d.Pattern),
-		time.Duration(d.LeaseTTL)*time.Millisecond, d.CreatedAt)
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	fmt.Fprintln(w, "\nSTREAM\tLINK\tACKNOWLEDGED")
-	for _, l := range d.Streams {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", nameFor(s.out, l.Path), l.LinkType, l.AckedOffset)
-	}
-	return w.Flush()
-}
-
 // delete fails if the subscription does not exist. The server does not report this, because the
 // protocol defines the deletion of a missing subscription as a success.
 func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
@@ -189,9 +148,25 @@ func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
 	return s.printDone("deleted " + id)
 }
 
+// subscriptionStatus adds failing handlers to the protocol's status, which covers only the delivery of wakes.
+func subscriptionStatus(status string, failingStreams uint64) string {
+	if status == "active" && failingStreams > 0 {
+		return "failing"
+	}
+	return status
+}
+
+// quantity returns a number with a noun that has a regular plural.
+func quantity(n uint64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
 func orDash(s *string) string {
 	if s == nil {
 		return "-"
 	}
-	return *s
+	return cellText(*s)
 }

@@ -21,14 +21,20 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	var c subscriptionCreation
 	cmd := &cobra.Command{
 		Use: "create ID", Short: "Create a subscription", Args: argCount(1, 1), SuggestFor: []string{"add", "new"},
-		Long: "Create a subscription that calls a webhook, or that appends events for workers to a wake stream. " +
+		Long: "Create a subscription from which workers fetch messages. With --webhook it calls a URL, and with --wake-stream it " +
+			"appends wake events to a stream. " +
 			"It reports later changes of its streams, and with --from start also their existing data. The command also succeeds " +
 			"if the subscription exists with the same configuration.",
-		Example: "  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
+		Example: "  mainstem subscription create mailer --pattern 'orders/*' --from start\n" +
+			"  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
 			"    --webhook https://example.com/hook\n" +
 			"  mainstem subscription create jobs --pattern 'jobs/*' --wake-stream wake/jobs \\\n" +
 			"    --min-interval 5s",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// An empty value often comes from a missing shell variable, and must not select another type.
+			if c.webhook+c.wakeStream == "" && (cmd.Flags().Changed("webhook") || cmd.Flags().Changed("wake-stream")) {
+				return errors.New("--webhook or --wake-stream is empty; give it a value, or omit it for workers that fetch")
+			}
 			body, err := c.body()
 			if err != nil {
 				return err
@@ -43,7 +49,7 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	f.StringVar(&c.wakeStream, "wake-stream", "", "`NAME` of a JSON stream that receives the wakes; you create this stream")
 	f.StringSliceVar(&c.wakeOn, "wake-on", []string{"append"}, "`EVENTS` that cause a wake: append, close, or append,close")
 	f.DurationVar(&c.minInterval, "min-interval", 0, "minimum `DURATION` between the starts of two wakes, up to 24h")
-	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "`DURATION` in which a worker must acknowledge a wake, from 1s to 10m")
+	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "`DURATION` in which a worker must acknowledge or renew its work, from 1s to 10m")
 	f.StringVar(&c.from, "from", "now", "`POSITION` at which the existing streams begin: now or start")
 	f.StringVar(&c.description, "description", "", "`TEXT` for operators")
 	return cmd
@@ -52,11 +58,16 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 // body returns the body of the PUT (§6.2).
 func (c subscriptionCreation) body() (map[string]any, error) {
 	wakeOn, rejection := subs.ParseWakeOn(c.wakeOn)
+	isFetch := c.webhook == "" && c.wakeStream == ""
 	switch {
 	case c.pattern == "" && len(c.streams) == 0:
 		return nil, errors.New("no stream is selected; use --pattern, --streams, or both")
-	case (c.webhook == "") == (c.wakeStream == ""):
+	case c.webhook != "" && c.wakeStream != "":
 		return nil, errors.New("use either --webhook or --wake-stream")
+	case isFetch && c.pattern == "":
+		return nil, errors.New("workers that fetch need --pattern; add it, or use --webhook or --wake-stream")
+	case isFetch && c.minInterval != 0:
+		return nil, errors.New("--min-interval applies only to wakes; omit it, or use --webhook or --wake-stream")
 	case rejection != nil:
 		return nil, errors.New("--wake-on: use append, close, or append,close")
 	case c.from != "now" && c.from != "start":
@@ -69,7 +80,9 @@ func (c subscriptionCreation) body() (map[string]any, error) {
 	body := map[string]any{"type": subs.PullWake.String(), "pattern": c.pattern, "streams": c.streams,
 		"wake_stream": c.wakeStream, "wake_on": wakeOn.Events(), "min_interval_ms": c.minInterval.Milliseconds(),
 		"lease_ttl_ms": c.lease.Milliseconds(), "description": c.description, "from": c.from}
-	if c.webhook != "" {
+	if isFetch {
+		body["type"] = subs.FetchOnly.String()
+	} else if c.webhook != "" {
 		body["type"], body["webhook"] = subs.Webhook.String(), map[string]string{"url": c.webhook}
 	}
 	return body, nil

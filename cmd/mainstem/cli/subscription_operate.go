@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -15,9 +16,11 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rewind ID [STREAM]", Short: "Move a cursor back, to deliver data again", Args: argCount(1, 2),
 		SuggestFor: []string{"replay", "reset", "seek"},
-		Long: "Move the cursor of a stream back, or all cursors. The next wake reports the data after the offset again, and also " +
-			"the close. A wake in flight ends, so its worker cannot acknowledge it.",
-		Example: "  mainstem subscription rewind answers runs/42\n  mainstem subscription rewind answers --all",
+		Long: "Move the cursor of a stream back, or all cursors. Workers get the data after the offset again, and also the close. " +
+			"A rewind to a time leaves a cursor that is already earlier. Workers lose their leases on the rewound streams, and a " +
+			"claimed wake ends.",
+		Example: "  mainstem subscription rewind answers runs/42\n  mainstem subscription rewind answers --all\n" +
+			"  mainstem subscription rewind answers --all --offset time:2026-12-26T10:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body, done := map[string]any{"all": true}, "rewound "+args[0]
 			switch {
@@ -25,8 +28,10 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 				return errors.New("use either STREAM or --all")
 			case !all:
 				body, done = map[string]any{"stream": args[1], "offset": offset}, fmt.Sprintf("moved the cursor of %s back", args[1])
+			case strings.HasPrefix(offset, "time:"):
+				body["offset"] = offset
 			case offset != "-1":
-				return errors.New("--all moves each cursor to the start of its stream; omit --offset")
+				return errors.New("an offset belongs to one stream; with --all, omit --offset or use a time such as time:2026-12-26T10:00:00Z")
 			}
 			if _, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/rewind", body); err != nil {
 				return err
@@ -34,8 +39,9 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 			return s.printDone(done)
 		},
 	}
-	cmd.Flags().StringVar(&offset, "offset", "-1", "new `OFFSET` of the cursor; -1 for the start of the stream")
-	cmd.Flags().BoolVar(&all, "all", false, "move the cursors of all streams to their start")
+	cmd.Flags().StringVar(&offset, "offset", "-1",
+		"new `OFFSET` of the cursor; -1 for the start of the stream, or a time such as time:2026-12-26T10:00:00Z")
+	cmd.Flags().BoolVar(&all, "all", false, "move the cursors of all streams")
 	return cmd
 }
 
@@ -43,13 +49,16 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 	var offset string
 	cmd := &cobra.Command{
 		Use: "skip ID STREAM", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(2, 2),
-		Long: "Move the cursor of a stream past the next append, with all its messages. The stream keeps the data. " +
-			"A wake in flight ends, and the next one reports the stream from the new cursor.",
-		Example: "  mainstem subscription skip mailer orders/42",
+		Long: "Skip the next message of a stream, and revoke the lease on this stream. The stream keeps the data. If the workers use " +
+			"raw wakes, the command skips the next append with all its messages, and ends the wake. It prints how many messages it " +
+			"has skipped.\n\nWith --offset index:N, the workers continue at message N. A second run then skips nothing more.",
+		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body := map[string]string{"stream": args[1], "offset": offset}
 			var moved struct {
-				Offset string `json:"acked_offset"`
+				Done    bool    `json:"done"`
+				Offset  string  `json:"acked_offset"`
+				Skipped *uint64 `json:"skipped,omitempty"`
 			}
 			response, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/skip", body)
 			if err != nil {
@@ -58,10 +67,15 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 			if err := json.Unmarshal(response, &moved); err != nil {
 				return fmt.Errorf("decode the response: %w", err)
 			}
-			return s.printDone(fmt.Sprintf("moved the cursor of %s to %s", args[1], moved.Offset))
+			text := fmt.Sprintf("moved the cursor of %s to %s", args[1], moved.Offset)
+			if moved.Skipped != nil { // Scripts take the offset from the end of the line.
+				text = "skipped " + quantity(*moved.Skipped, "message") + " and " + text
+			}
+			moved.Done = true
+			return printLine(s.out, s.json, moved, text)
 		},
 	}
-	cmd.Flags().StringVar(&offset, "offset", "", "new `OFFSET` of the cursor; now for the end of the stream")
+	cmd.Flags().StringVar(&offset, "offset", "", "new `OFFSET` of the cursor; index:N for message N, or now for the end of the stream")
 	return cmd
 }
 

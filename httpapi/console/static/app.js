@@ -10,6 +10,7 @@ import runs from "./pages/runs.js"
 import settings from "./pages/settings.js"
 import stream from "./pages/stream.js"
 import streams from "./pages/streams.js"
+import subscription from "./pages/subscription.js"
 import subscriptions from "./pages/subscriptions.js"
 
 // A page is a function that gets {argument, signal, poll} and returns its elements. argument is the rest of
@@ -20,6 +21,7 @@ const pages = {
   stream: { render: stream, api: "streams", allowed: () => may("read"), parent: "streams" },
   runs: { render: runs, api: "streams", allowed: () => may("read"), parent: "streams" },
   subscriptions: { render: subscriptions, api: "streams", allowed: maySeeStatus },
+  subscription: { render: subscription, api: "streams", allowed: maySeeStatus, parent: "subscriptions" },
   cluster: { render: cluster, api: "cluster", allowed: maySeeStatus },
   health: { render: health, api: "cluster", allowed: isAdmin },
   backups: { render: backups, api: "cluster", allowed: maySeeStatus },

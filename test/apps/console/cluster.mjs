@@ -106,6 +106,22 @@ await click("Delete billing")
 await enter("to confirm", "billing")
 await page.locator("table").getByText("billing").waitFor({ state: "detached" })
 
+// The name of a worker and its errors stay text.
+await send("PUT", "__ds/subscriptions/mail%2Fer", { type: "fetch", pattern: "shop/*", from: "start" })
+const work = async (request) => (await fetch(`${nodes[0]}/v1/stream/__ds/subscriptions/mail%2Fer/fetch`,
+  { method: "POST", body: JSON.stringify({ worker: "<i>pod/1", ...request }) })).json()
+const [{ stream, lease }] = (await work({})).streams
+await work({ acks: [{ stream, lease, next_index: 3, error: "<b>no address</b>" }], wait_ms: 0 })
+await seeRow(/^mail\/er .* Failing 1 worker/)
+await page.getByRole("link", { name: "1 failing stream" }).click()
+await seeRow(/^shop\/orders 3 1 (Retry|Waiting) .* <b>no address<\/b>$/)
+await seeRow(/^<i>pod <i>pod\/1 Idle 0 /)
+await inspect("subscription")
+await open("stream/shop/orders", "messages received")
+await click("Subscriptions")
+await seeRow(/^mail\/er Failing /)
+await mainstem("subscription", "delete", "mail/er")
+
 // The node of the page becomes the leader, and is then killed.
 await open("cluster", "became the leader")
 for (const id of (await get(`${nodes[0]}/v1/cluster/status`)).leader === "n1" ? ["n2", "n1"] : ["n1"]) {

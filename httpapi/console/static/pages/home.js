@@ -60,7 +60,7 @@ function problems(status, { failing_subscriptions: failing }, findings) {
   const rows = [...status.summary.problems.map((p) => [p.message + since(p), p.fix, "cluster"]),
     status.tier?.failing && ["The tier fails", "run mainstem tier status for the reason", "cluster"],
     ...(failing?.oldest ?? []).map((s) => [`Subscription ${s.id} fails`,
-      `${s.reason || "the next attempt gives the reason"} (${count(s.failures, "attempt")})`, "subscriptions"]),
+      [s.reason || "the next attempt gives the reason", s.failures > 0 && ` (${count(s.failures, "attempt")})`], "subscriptions"]),
     more > 0 && [count(more, "further failing subscription"), "", "subscriptions"],
     checks.size > 0 && ["The doctor has findings", [...checks].join(", "), "health"]].filter(Boolean)
   const untaken = status.conditions?.find((c) => c.kind === "runs_not_taken")

@@ -8,7 +8,7 @@ import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js
 import { isJSON } from "../lib/messages.js"
 import { Tail } from "../lib/tail.js"
 import { breadcrumbs, createAndOpen, deleteStream, stateBadge } from "./streams.js"
-import { subscriptionState } from "./subscriptions.js"
+import { subscriptionLink, subscriptionState } from "./subscriptions.js"
 
 const DOWNLOAD_BYTES_MAX = 256 << 20
 
@@ -97,7 +97,7 @@ const producers = (s) => s.producers.length
   : empty("No producers", "Writers that send Producer-Id appear here.")
 
 const subscriptions = (s) => s.subscriptions.length
-  ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", l.id), State: subscriptionState,
+  ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", subscriptionLink(l)), State: subscriptionState,
     Lag: (l) => bytes(l.lag_bytes), Acknowledged: (l) => h("code", l.acked_offset) }), truncated(s.more_subscriptions)]
   : empty("No subscriptions", "A subscription wakes a worker when this stream has new data.")
 

@@ -2,7 +2,12 @@ import { getJSON, request, session } from "../lib/api.js"
 import { badge, button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
 import { count, duration, relative } from "../lib/format.js"
 
-export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical") : badge("Active", "ok")
+export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical")
+  : s.failing_streams || s.attempts ? badge("Failing", "warning") : badge("Active", "ok")
+export const subscriptionLink = (s, text = s.id) => h("a", { href: `#/subscription/${encodeURIComponent(s.id)}` }, text)
+
+// Workers that fetch never claim the wake of a pull-wake subscription.
+const awaitsWake = (s) => s.can_wake && (s.type === "webhook" || !s.worker_count)
 
 // The line is always there, so that the buttons below it do not move.
 function longestLag(page) {
@@ -21,15 +26,17 @@ export default async function subscriptions({ argument: after, poll }) {
   await poll(async () => {
     const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: session.auth_required })
     refill(list, page.subscriptions.length > 0 && longestLag(page.subscriptions), page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
-      Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`,
+      Subscription: (s) => [h("p", h("strong", subscriptionLink(s))), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`,
         s.wake_on && ` · on ${s.wake_on.join(" and ")}`,
         s.min_interval_ms && ` · at most every ${duration(s.min_interval_ms / 1000)}`))],
-      State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`))],
+      State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`)),
+        s.worker_count && h("p", h("small", count(s.worker_count, "worker")))],
       Lag: (s) => s.pending_streams
         ? [h("div", count(s.pending_streams, "stream")), h("small", "began ", relative(s.pending_since))] : "None",
-      "Last error": (s) => s.last_error && [h("p", s.last_error), h("small", count(s.retries, "attempt"))],
+      "Last error": (s) => s.last_error ? [h("p", s.last_error), h("small", count(s.retries, "attempt"))]
+        : s.failing_streams && subscriptionLink(s, count(s.failing_streams, "failing stream")),
       "Next retry": (s) => relative(s.next_attempt_at),
-      Actions: (s) => h("div.row", s.can_wake && button("Wake", () => wake(s), "plain", s.id),
+      Actions: (s) => h("div.row", awaitsWake(s) && button("Wake", () => wake(s), "plain", s.id),
         button("Delete", () => remove(s), "danger", s.id)),
     }) : empty("No subscriptions", "Applications create subscriptions with the HTTP API. They appear here."),
     page.next && h("p.bar", h("a", { href: `#/subscriptions/${page.next}` }, "Next page")))

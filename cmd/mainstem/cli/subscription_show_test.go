@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestShowPrintsWorkersAndStuckStreamsAsText(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		response := fmt.Sprintf(`{"status":"active","pending_streams":9,"failing_streams":5,"description":"a\nb",
+			"workers":[{"worker":"a/1","streams":2,"active_at":%[1]d},{"worker":"a/2","failing":true,"active_at":%[1]d},
+				{"worker":"b\tc","streams":1,"stopping":true,"active_at":%[1]d}],
+			"stuck":[{"stream":"bad","index":0,"attempts":3,"retry_at":%[2]d,"error":"x\n\u001b[2J\u202e"},
+				{"stream":"compacted","attempts":1},{"stream":"hung","index":7,"worker":"b\tc","running_since":%[1]d}]}`,
+			time.Now().Add(-9*time.Second).UnixMilli(), time.Now().Add(4*time.Second).UnixMilli())
+		var d subscriptionDetails
+		if err := json.Unmarshal([]byte(response), &d); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		s := subscriptionCommands{nodeClient: &nodeClient{out: &out}}
+		if err := s.printDetails(d); err != nil {
+			t.Fatal(err)
+		}
+		lines := map[string]bool{}
+		for line := range strings.Lines(out.String()) {
+			lines[strings.Join(strings.Fields(line), " ")] = true
+		}
+		for _, want := range []string{
+			"status failing", "backlog 9 streams, 5 failing", `description a\u000ab`,
+			"a a/1 busy 2 9s ago", "a a/2 failing 0 9s ago", `b\u0009c b\u0009c stopping 1 9s ago`,
+			`bad 0 3 retry in 4s x\u000a\u001b[2J\u202e`, "compacted - 1 waiting for a worker -",
+			`hung 7 0 running for 9s on b\u0009c -`, "and 3 more failing streams",
+		} {
+			if !lines[want] {
+				t.Fatalf("got\n%s\nwant the line %s", &out, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
+	_, base := devWith(t, nil, "--storage-mode=memory")
+	root := strings.TrimSuffix(base, "/v1/stream")
+	command := func(args string) string {
+		out, errOut, _ := runWith(t, nil, append(strings.Fields(args), "--url", root)...)
+		return strings.Join(strings.Fields(out+errOut), " ")
+	}
+	expect := func(args, want string) {
+		t.Helper()
+		if got := command(args); !regexp.MustCompile(want).MatchString(got) {
+			t.Fatalf("%s: got %q, want %q", args, got, want)
+		}
+	}
+	expectMetrics := func(pending, failing, workers int) {
+		t.Helper()
+		_, page := get(t, root+"/metrics")
+		for name, value := range map[string]int{"pending_streams": pending, "failing_streams": failing, "workers": workers} {
+			if line := fmt.Sprintf("mainstem_subscription_%s{subscription=\"mailer\"} %d\n", name, value); !strings.Contains(page, line) {
+				t.Fatalf("the metrics lack %s", line)
+			}
+		}
+	}
+	eventually(t, "the subscription", func() bool { return command("subscription create mailer --pattern=orders/*") == "created mailer" })
+	expectMetrics(0, 0, 0)
+	mustDo(t, "PUT", base+"/orders/1", "application/json", "[0,1,2,3,4]", 201)
+	expectMetrics(1, 0, 0)
+	failThirdMessage(t, base+"/__ds/subscriptions/mailer/fetch")
+	expectMetrics(1, 1, 1)
+	expect("subscription list", `mailer fetch orders/\* failing 1 0 workers:1 0 - 1 failing stream`)
+	expect("subscription show mailer", `status failing .* pod pod/1 idle 0 .* orders/1 2 1 .* no address`)
+	expect("doctor", `subscription "mailer" fails: the handler has failed on 1 of its streams`)
+	if _, overview := get(t, root+"/v1/cluster/overview"); strings.Contains(overview, "no address") {
+		t.Fatalf("the public overview has the handler's error: %s", overview)
+	}
+
+	expect("subscription skip mailer orders/1", "^skipped 1 message ")
+	expect("subscription list", " active 1 ")
+	expect("subscription skip mailer orders/1 --offset=index:5 --json", `"done":true,.*"skipped":2`)
+	expect("subscription skip mailer orders/1 --offset=index:5", "^skipped 0 messages ")
+	for _, target := range []string{"orders/1", "--all"} {
+		expect("subscription rewind mailer --offset=time:2200-01-01 "+target, "^(moved|rewound) ")
+		expectMetrics(0, 0, 1)
+		expect("subscription rewind mailer --offset=time:2020-01-01 "+target, "^(moved|rewound) ")
+		expect("subscription skip mailer orders/1 --offset=now", "^skipped 5 messages ")
+		expect("subscription rewind mailer --offset=time:soon "+target, "a time such as")
+	}
+}
+
+// failThirdMessage also checks that `mainstem dev` returns the messages inline.
+func failThirdMessage(t *testing.T, fetchURL string) {
+	res, err := http.Post(fetchURL, "application/json", strings.NewReader(`{"worker":"pod/1"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	var got struct {
+		Streams []struct {
+			Lease    uint64
+			Messages []int
+		}
+	}
+	if err := json.NewDecoder(res.Body).Decode(&got); err != nil || len(got.Streams) != 1 || len(got.Streams[0].Messages) != 5 {
+		t.Fatalf("got %+v and error %v, want one batch of five messages", got, err)
+	}
+	mustDo(t, "POST", fetchURL, "application/json", fmt.Sprintf(
+		`{"worker":"pod/1","wait_ms":0,"acks":[{"stream":"orders/1","lease":%d,"next_index":2,"error":"no address"}]}`,
+		got.Streams[0].Lease), 200)
+}
