@@ -71,6 +71,12 @@ var movedSections = map[string]map[string]string{
 	},
 	"guides/subscriptions.md": {
 		"wake-workers-with-webhooks-and-pull-wake": "guides/subscriptions.md",
+		"process-each-message":                     "guides/subscriptions.md",
+		"if-a-worker-gets-no-wakes":                "guides/subscriptions.md#troubleshooting",
+		"respond-to-a-wake":                        "http-api.md#respond-to-a-webhook",
+		"work-that-takes-longer":                   "http-api.md#respond-to-a-webhook",
+		"verify-the-signature":                     "http-api.md#verify-the-signature",
+		"pull-wake":                                "http-api.md#pull-wake",
 	},
 	"guides/long-streams.md": {
 		"snapshots-of-state": "guides/event-log.md#begin-at-a-snapshot",

@@ -29,7 +29,7 @@ security:
 tags:
   - {name: streams, description: The protocol and its extensions.}
   - {name: folders, description: 'Many streams, selected by the start of their names.'}
-  - {name: subscriptions, description: Webhooks and pull-wake. See docs/guides/subscriptions.md.}
+  - {name: subscriptions, description: Consumers and webhooks. See docs/guides/subscriptions.md.}
   - {name: server, description: What a client can find out about the server and its own rights.}
   - {name: monitoring, description: 'With `server.admin_address`, only that port serves the metrics.'}
   - name: cluster
@@ -913,6 +913,40 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/fetch:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: fetchMessages
+      tags: [subscriptions]
+      summary: Acknowledge messages, renew leases and fetch more messages
+      description: >-
+        Needs the scope `subscribe` for the pattern, `read` for the wake stream, or the token of a webhook's wake in the body.
+        It is safe to retry at any node. See docs/http-api.md.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/FetchRequest'}}
+      responses:
+        '200':
+          description: The acknowledgements are stored. The list of batches can be empty.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/FetchResult'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The worker has already sent a higher `seq` (FENCED).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '413': {$ref: '#/components/responses/TooLarge'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/stream/__ds/subscriptions/{id}/claim:
@@ -2416,6 +2450,7 @@ components:
         status: {type: string}
         acked_offset: {$ref: '#/components/schemas/Offset'}
         lag_bytes: {type: integer, format: int64}
+        attempts: {type: integer, format: int64, description: Failed attempts of the next message.}
     NamedEntry:
       description: The data of the events `deleted` and `folder`.
       type: object
@@ -2541,11 +2576,12 @@ components:
         actions: {type: array, items: {type: string}}
         streams: {type: array, items: {type: string}, description: Patterns of names.}
     SubscriptionConfig:
-      description: A subscription needs `pattern` or `streams`. A webhook needs `webhook`, and pull-wake needs `wake_stream`.
+      description: >-
+        A subscription needs `pattern` or `streams`. A webhook needs `webhook`, pull-wake needs `wake_stream`, and fetch needs `pattern`.
       type: object
       required: [type]
       properties:
-        type: {type: string, enum: [webhook, pull-wake]}
+        type: {type: string, enum: [webhook, pull-wake, fetch]}
         pattern: {type: string, description: '`*` stands for one segment of a name, and `**` for any number.'}
         streams: {type: array, items: {type: string}}
         webhook: {$ref: '#/components/schemas/WebhookTarget'}
@@ -2575,7 +2611,7 @@ components:
       properties:
         id: {type: string}
         subscription_id: {type: string}
-        type: {type: string, enum: [webhook, pull-wake]}
+        type: {type: string, enum: [webhook, pull-wake, fetch]}
         pattern: {type: [string, 'null']}
         streams: {type: array, items: {$ref: '#/components/schemas/Link'}}
         webhook:
@@ -2598,6 +2634,30 @@ components:
           maximum: 86400000
           description: The time between the starts of two wakes.
         last_error: {type: string}
+        pending_streams: {type: integer, format: int64, description: Only for a subscription that uses fetch.}
+        failing_streams: {type: integer, format: int64}
+        workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
+        stuck: {type: array, items: {$ref: '#/components/schemas/StuckStream'}}
+    Worker:
+      type: object
+      required: [worker, streams, active_at]
+      properties:
+        worker: {type: string}
+        streams: {type: integer, description: The number of its leases.}
+        active_at: {type: integer, format: int64, description: In Unix milliseconds. Idle waiting does not update it.}
+        failing: {type: boolean}
+        stopping: {type: boolean}
+    StuckStream:
+      type: object
+      required: [stream, attempts]
+      properties:
+        stream: {type: string}
+        index: {type: integer, format: int64, description: The first unacknowledged message.}
+        attempts: {type: integer, format: int64, description: Failed attempts of this message.}
+        error: {type: string}
+        retry_at: {type: integer, format: int64, description: In Unix milliseconds.}
+        worker: {type: string}
+        running_since: {type: integer, format: int64, description: In Unix milliseconds.}
     Link:
       type: object
       required: [path, link_type, acked_offset]
@@ -2630,7 +2690,7 @@ components:
         next_attempt_at]
       properties:
         id: {type: string}
-        type: {type: string, enum: [webhook, pull-wake]}
+        type: {type: string, enum: [webhook, pull-wake, fetch]}
         pattern: {type: [string, 'null']}
         wake_stream: {type: [string, 'null']}
         webhook_url: {type: [string, 'null']}
@@ -2643,6 +2703,9 @@ components:
         pending_since: {type: integer, format: int64, description: In Unix milliseconds. No pending stream has waited longer.}
         last_error: {type: string}
         can_wake: {type: boolean}
+        worker_count: {type: integer}
+        leased_streams: {type: integer, format: int64}
+        failing_streams: {type: integer, format: int64}
         wake_on:
           type: array
           items: {type: string, enum: [append, close]}
@@ -2658,6 +2721,54 @@ components:
       required: [streams]
       properties:
         streams: {type: array, items: {type: string}}
+    FetchRequest:
+      type: object
+      required: [worker]
+      properties:
+        worker: {type: string, description: 'Unique for each process start, by convention HOST/RANDOM. At most 256 bytes.'}
+        acks: {type: array, maxItems: 1000, items: {$ref: '#/components/schemas/LeaseAck'}}
+        max_streams: {type: integer, minimum: 0, maximum: 1000, default: 1, description: The number of new leases.}
+        max_messages: {type: integer, minimum: 1, maximum: 100000, default: 10, description: For each stream.}
+        wait_ms: {type: integer, format: int64, minimum: 0, description: The long-poll timeout is the default and the limit.}
+        exclusive: {type: boolean, description: Only one worker gets leases at a time.}
+        stop: {type: boolean, description: The worker takes no new leases and returns those that it does not mention.}
+        seq: {type: integer, format: int64, minimum: 0, description: A higher number replaces the earlier requests of the worker.}
+        token: {type: string, description: The `callback_token` of a wake. Only a webhook subscription needs it.}
+    LeaseAck:
+      type: object
+      required: [stream, lease, next_index]
+      properties:
+        stream: {type: string}
+        lease: {type: integer, format: int64}
+        next_index: {type: integer, format: int64, description: The first message that is not done.}
+        error: {type: string, description: Why the message at `next_index` has failed.}
+        keep: {type: boolean, description: The lease continues. Not allowed with `error`.}
+    FetchResult:
+      type: object
+      required: [streams, revoked, more, lease_ttl_ms, waited_ms]
+      properties:
+        streams: {type: array, items: {$ref: '#/components/schemas/LeasedBatch'}}
+        revoked: {type: array, items: {type: integer, format: int64}, description: The kept leases that are no longer valid.}
+        more: {type: boolean, description: This worker could get more streams.}
+        lease_ttl_ms: {type: integer, format: int64}
+        waited_ms: {type: integer, format: int64, description: The time from the arrival of the request to its last lease renewal.}
+    LeasedBatch:
+      type: object
+      description: Has either `messages` or `offset`.
+      required: [stream, lease, index, next_index, attempt, key_prefix]
+      properties:
+        stream: {type: string}
+        lease: {type: integer, format: int64, description: A rising fencing token.}
+        index: {type: integer, format: int64, description: The index of the first message.}
+        next_index: {type: integer, format: int64, description: The index after the last message.}
+        attempt: {type: integer, format: int64, description: The attempt number of the first message. It begins at 1.}
+        key_prefix: {type: string, description: Append the index of a message to get its idempotency key.}
+        messages: {type: array, items: {}}
+        offset: {$ref: '#/components/schemas/Offset'}
+        up_to_date: {type: boolean}
+        closed: {type: boolean}
+        trimmed: {type: boolean, description: Earlier messages were removed before a worker handled them.}
+        error: {type: string, description: Why the stream cannot be consumed.}
     ClaimRequest:
       type: object
       required: [worker]
@@ -2731,18 +2842,21 @@ components:
       description: Has either `stream` and `offset`, or `all`.
       properties:
         stream: {type: string}
-        offset: {type: string, description: 'An offset, or -1 for the start.'}
-        all: {type: boolean, description: Moves all cursors to the start.}
+        offset: {type: string, description: 'An offset, `time:TIME`, or -1 for the start.'}
+        all: {type: boolean, description: Moves all cursors to the start or to the time in `offset`.}
     Skip:
       type: object
       required: [stream]
       properties:
         stream: {type: string}
-        offset: {type: string, description: 'An offset, or `now` for the end. The default is the end of the next append.'}
+        offset:
+          type: string
+          description: An offset, `index:N`, or `now` for the end. The default skips one message, or one append if the workers use raw wakes.
     SkipResult:
       type: object
       required: [acked_offset]
       properties:
+        skipped: {type: integer, format: int64, description: The number of messages. Absent if the stream has no indexes.}
         acked_offset: {$ref: '#/components/schemas/Offset'}
     KeySet:
       description: A JSON Web Key Set (RFC 7517).

@@ -129,7 +129,7 @@ var (
 	SharedTooLarge = perClient.add(Kind{Status: 413, Reason: "BODY_TOO_LARGE", Cause: "SHARED", Fixed: "1 MiB",
 		What: "the body is too large for /v1/appends or /v1/reads", Remedy: unwritten + "split it into several requests",
 		Guide: "http-api.md#append-to-many-streams"})
-	SubscriptionTooLarge = perClient.add(Kind{Status: 413, Reason: "BODY_TOO_LARGE", Cause: "SUBSCRIPTION", Fixed: "1 MiB",
+	SubscriptionTooLarge = perClient.add(Kind{Status: 413, Reason: "BODY_TOO_LARGE", Cause: "SUBSCRIPTION", Fixed: "1 MiB, or 4 MiB for a fetch",
 		What: "the body is too large for subscriptions", Remedy: unwritten + "split it into several requests"})
 	_ = limits.add(Kind{Status: 431, Setting: "limits.max_header_bytes", Metric: "mainstem_connections_closed_total",
 		What: "the request line and the headers are too large", Remedy: "send fewer cookies, or a shorter token"})
@@ -399,7 +399,8 @@ var (
 	_ = subscriptions.add(Kind{Status: 409, Reason: "SUBSCRIPTION_ALREADY_EXISTS", subscription: subs.SubscriptionAlreadyExists,
 		What: "the subscription exists with another configuration", Remedy: "delete it first, or use another ID"})
 	_ = subscriptions.add(Kind{Status: 409, Reason: "FENCED", subscription: subs.Fenced,
-		What: "the wake has ended", Remedy: "stop processing it, and wait for the next wake"})
+		What:   "the wake has ended, or a later fetch has replaced this one",
+		Remedy: "stop processing it, and wait for the next wake or response"})
 	_ = subscriptions.add(Kind{Status: 409, Reason: "ALREADY_CLAIMED", subscription: subs.AlreadyClaimed,
 		What: "another worker has claimed the subscription", Remedy: "wait until its lease ends"})
 	_ = subscriptions.add(Kind{Status: 409, Reason: "NO_PENDING_WORK", subscription: subs.NoPendingWork,

@@ -24,6 +24,7 @@ func TestDescriptionMatchesTheNode(t *testing.T) {
 	n.callErrors()
 	n.callFolders()
 	n.callPullWake()
+	n.callFetch()
 	n.callWebhook()
 	n.callOperators()
 	n.callWithoutRights()
@@ -193,6 +194,23 @@ func (n *node) callPullWake() {
 	n.call("skipInSubscription", 409, id, `body={"stream":"jobs/1"}`)
 	n.call("rewindSubscription", 204, id, `body={"all":true}`)
 	n.call("deleteSubscription", 204, "id=missing")
+}
+
+func (n *node) callFetch() {
+	const id = "id=group"
+	n.call("createSubscription", 201, id, `body={"type":"fetch","pattern":"tasks/*"}`)
+	n.call("createStream", 201, "name=tasks/1", "body=[1,2]")
+	_, lease, _ := strings.Cut(n.call("fetchMessages", 200, id, `body={"worker":"w","seq":1}`).body, `"lease":`)
+	lease, _, _ = strings.Cut(lease, ",")
+	n.call("fetchMessages", 200, id,
+		`body={"worker":"w","seq":2,"wait_ms":0,"acks":[{"stream":"tasks/1","lease":`+lease+`,"next_index":1,"error":"no"}]}`)
+	n.call("fetchMessages", 409, id, `body={"worker":"w","seq":1}`)
+	n.call("fetchMessages", 400, id, "body={}")
+	n.call("fetchMessages", 404, "id=missing", `body={"worker":"w"}`)
+	n.call("getSubscription", 200, id)
+	n.call("listSubscriptions", 200)
+	n.call("listStreams", 200, "name=tasks/1")
+	n.call("skipInSubscription", 200, id, `body={"stream":"tasks/1","offset":"index:2"}`)
 }
 
 func (n *node) callWebhook() {

@@ -41,7 +41,9 @@ var schemaOfType = map[string]map[string]string{
 	"httpapi/subscriptions": {
 		"subscriptionRequest": "SubscriptionConfig", "subscriptionBody": "Subscription", "wakeOptions": "", "linkBody": "Link",
 		"webhookBody": "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",
-		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult",
+		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult", "skipBody": "SkipResult",
+		"fetchRequest": "FetchRequest", "leaseAck": "LeaseAck", "fetchBody": "FetchResult", "batch": "LeasedBatch",
+		"groupBody": "", "workerBody": "Worker", "stuckBody": "StuckStream",
 	},
 	"httpapi/adminapi/wire": {
 		"FailedBackup": "FailedBackup",
@@ -61,6 +63,11 @@ var schemaOfType = map[string]map[string]string{
 	"storage/datadir": {"LastBackup": "CompletedBackup"},
 	"stream/subs":     {"StreamBody": "WakeStream"},
 	"node/deliver":    {"wakeBody": "Wake"},
+}
+
+// addedFields has the fields that a handler adds to the JSON of a type, and whether each can be omitted.
+var addedFields = map[string]map[string]bool{
+	"ClusterStatus": {"tier": true}, "Access": {"node": true}, "FetchResult": {"streams": false}, "LeasedBatch": {"messages": true},
 }
 
 var (
@@ -193,9 +200,7 @@ func (n *node) compareTypes() {
 				continue
 			}
 			fields := fieldsOf(types, name)
-			if added := map[string]string{"ClusterStatus": "tier", "Access": "node"}[schema]; added != "" { // by its handler
-				fields[added] = true
-			}
+			maps.Copy(fields, addedFields[schema])
 			properties, required := propertiesOf(n.at("components", "schemas", schema))
 			compareSets(n.t, "fields of "+pkg+"."+name, slices.Collect(maps.Keys(fields)), properties)
 			for _, field := range required {

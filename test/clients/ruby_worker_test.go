@@ -1,0 +1,77 @@
+package clients
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// TestTheRubyWorkerOfTheGuide resumes inside an append, both after a full batch and after a skipped message.
+func TestTheRubyWorkerOfTheGuide(t *testing.T) {
+	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
+	t.Run("batches with messages", func(t *testing.T) {
+		c, key := startWithAPIKey(t, 1, "create,append,read,admin")
+		checkRubyWorker(t, c.Nodes[0], key)
+	})
+	t.Run("batches with offsets", func(t *testing.T) { checkRubyWorker(t, harness.StartCluster(t, 1).Nodes[0], "") })
+}
+
+func checkRubyWorker(t *testing.T, n *harness.Node, key string) {
+	const subscription = "__ds/subscriptions/labels"
+	client, h := n.Client(), harness.Headers("Content-Type", "application/json", "Authorization", "Bearer "+key)
+	succeeded := func(a harness.Answer, err error) error {
+		if err == nil && a.Status > 201 {
+			return fmt.Errorf("got %s", a)
+		}
+		return err
+	}
+	var parcels []string
+	want := ""
+	for i := range 25 {
+		if i == 13 {
+			parcels = append(parcels, "{}")
+		}
+		parcels, want = append(parcels, fmt.Sprintf(`{"to":"zoë %d"}`, i)), want+fmt.Sprintf("label for zoë %d\n", i)
+	}
+	harness.Eventually(t, time.Minute, "the backlog", func() error {
+		return errors.Join(succeeded(client.Create("parcels/a%20b", h, "["+strings.Join(parcels, ",")+"]")),
+			succeeded(client.Create(subscription, h, `{"type":"fetch","pattern":"parcels/*","from":"start"}`)))
+	})
+
+	guide, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/guides/subscriptions.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, code, _ := strings.Cut(string(guide), "```ruby file=worker.rb\n")
+	code, _, _ = strings.Cut(code, "```")
+	log := filepath.Join(t.TempDir(), "worker.log")
+	worker, err := harness.StartProcess(log, []string{"DS_URL=" + n.URL(), "DS_TOKEN=" + key}, harness.Need(t, "ruby"), "-e", code)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Kill()
+
+	harness.Eventually(t, time.Minute, "the failure of message 13", func() error {
+		a, err := client.Get("/v1/stream/"+subscription, h)
+		if body := string(a.Body); !strings.Contains(body, `"index":13,`) || !strings.Contains(body, "key not found") {
+			return fmt.Errorf("got %s, error %v, log %s", body, err, harness.LogTail(log, 5))
+		}
+		return nil
+	})
+	if err := succeeded(client.Append(subscription+"/skip", h, `{"stream":"parcels/a%20b"}`)); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, time.Minute, "each other message once and in order", func() error {
+		if got, err := os.ReadFile(log); string(got) != want {
+			return fmt.Errorf("got %q, error %v", got, err)
+		}
+		return nil
+	})
+}
