@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +23,12 @@ const (
 	defaultConsumerLease = 30 * time.Second
 	// wakeStreamBytes is the retention of a wake stream. A consumer needs only its newest event.
 	wakeStreamBytes = 64 << 10
+	// ackInterval is how often a busy consumer acknowledges its progress.
+	ackInterval = 250 * time.Millisecond
+	// consumerBeat is the longest work without an acknowledgement, and the length of a stream's turn while others wait.
+	consumerBeat = time.Second
+	// describedMax is the largest limit of a request with view=appends.
+	describedMax = 1000
 )
 
 var errTooOld = errors.New("the cluster does not support consumers; upgrade all its nodes, and remove cluster.max_feature_level")
@@ -36,6 +41,15 @@ type MessageInfo struct {
 	// a primary key or as an idempotency key.
 	Key      string
 	UpToDate bool // This was the last message of the stream when the consumer read it.
+}
+
+type attemptKey struct{}
+
+// Attempt returns the attempt number of the message whose handler received ctx, counting from 1. Errors, timeouts and
+// expired leases count, across all workers. For any other context, it returns 0.
+func Attempt(ctx context.Context) int {
+	attempt, _ := ctx.Value(attemptKey{}).(int)
+	return attempt
 }
 
 // ConsumeOptions configures Consume. The zero value is a good default.
@@ -55,26 +69,28 @@ type ConsumeOptions struct {
 	// lost lease. info is nil unless the handler has failed. It is called concurrently. The default logs the error
 	// with package slog.
 	OnError func(err error, info *MessageInfo)
+	// Shared lets all processes that run this consumer work at once. Each stream is leased to one of them at a time, so
+	// its messages stay in order. Without it, or below feature level 12, one process works while the others stand by.
+	Shared bool
+	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. It needs
+	// feature level 12. The default is no limit.
+	Timeout time.Duration
 }
 
-// consumer is the state that outlasts a wake.
+// consumer is the state of one call of Consume or Webhook.
 type consumer struct {
-	client      *Client
-	name, url   string // of the subscription
-	handle      func(ctx context.Context, message []byte, info MessageInfo) error
-	concurrency int
-	onError     func(error, *MessageInfo)
-
-	mu sync.Mutex // guards failed, and the state of each wakeWork
-	// failed has the streams whose last visit has failed. They outlast a wake that ends at its time limit.
-	failed map[string]*cursor
+	client        *Client
+	name, url     string // of the subscription
+	handle        func(ctx context.Context, message []byte, info MessageInfo) error
+	options       ConsumeOptions
+	refusalReport sync.Once
 }
 
 // subscription has the fields of a request and of a response.
 type subscription struct {
 	Type       string   `json:"type"`
 	Pattern    string   `json:"pattern"`
-	WakeStream string   `json:"wake_stream"`
+	WakeStream string   `json:"wake_stream,omitempty"`
 	WakeOn     []string `json:"wake_on"`
 	LeaseTTL   int64    `json:"lease_ttl_ms"`
 	From       string   `json:"from"`
@@ -82,18 +98,20 @@ type subscription struct {
 
 // Consume calls a handler for each message of all JSON streams that match a pattern, at least once and in the order of
 // each stream. It creates the subscription with this name if it is missing. If several processes use the same name,
-// one works at a time. Other servers than Mainstem do not support it.
+// one works at a time, unless they set Shared. Only Mainstem servers support it.
 //
-// If the handler returns an error or panics, or if a message is no T, its stream pauses and then continues with the
-// same message. The other streams go on. The context of the handler ends only if the lease is lost.
+// If the handler returns an error or panics, or if a message is not a T, that message is retried with backoff; see
+// Attempt. The other streams continue. The handler's context ends only if the lease is lost or the call times out. If
+// the call is still running five seconds later, Consume continues without it, so it can overlap with its retry.
 //
-// When ctx ends, the handler still gets the remaining messages of the current append in each stream. Consume then
-// acknowledges its work, and returns nil. It outlasts each outage. It returns an error if the credential is refused,
-// if the subscription exists with another pattern, type or WakeOnClose, or if the subscription is deleted.
+// When ctx ends, running calls finish. Without Shared, the handler also gets the remaining messages of the current
+// append in each stream. Consume then acknowledges its work, and returns nil. It survives outages. It returns an error
+// if the credential is refused, if the subscription exists with another pattern, type or WakeOnClose, or if the
+// subscription is deleted.
 func Consume[T any](
 	ctx context.Context, c *Client, name, pattern string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
 ) error {
-	k, err := newConsumer(c, name, handler, options.Concurrency, options.OnError)
+	k, err := newConsumer(c, name, handler, options)
 	if err != nil {
 		return err
 	}
@@ -111,10 +129,10 @@ func Consume[T any](
 }
 
 func newConsumer[T any](
-	c *Client, name string, handler func(context.Context, T, MessageInfo) error, concurrency int, onError func(error, *MessageInfo),
+	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
 ) (*consumer, error) {
-	if name == "" || handler == nil || concurrency < 0 {
-		return nil, errors.New("the name is empty, the handler is nil, or Concurrency is negative; check the arguments")
+	if name == "" || handler == nil || options.Concurrency < 0 || options.Timeout < 0 {
+		return nil, errors.New("the name is empty, the handler is nil, or Concurrency or Timeout is negative; check the arguments")
 	}
 	handle := func(ctx context.Context, text []byte, info MessageInfo) (err error) {
 		defer func() {
@@ -128,52 +146,92 @@ func newConsumer[T any](
 		}
 		return handler(ctx, message, info)
 	}
-	return &consumer{
-		client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle,
-		concurrency: cmp.Or(concurrency, defaultConcurrency), onError: onError, failed: map[string]*cursor{},
-	}, nil
+	options.Concurrency = cmp.Or(options.Concurrency, defaultConcurrency)
+	return &consumer{client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle, options: options}, nil
 }
 
-// run claims each wake of the subscription and works on it, until ctx ends.
+// run subscribes and works until ctx ends. It starts over after an outage.
 func (k *consumer) run(ctx context.Context, wanted subscription) error {
-	worker, wakeStream := rand.Text(), ""
-	for {
+	wakes, wakeStream, isSubscribed := newFallback(k), "", false
+	for ctx.Err() == nil {
 		var err error
 		// A subscription that an operator has deleted is not created again, because it would repeat all messages.
-		if wakeStream == "" {
+		if !isSubscribed {
 			wakeStream, err = k.subscribe(ctx, wanted)
+			isSubscribed = err == nil
 		}
-		if err == nil {
-			err = k.atEachWake(ctx, wakeStream, func() error { return k.claimAndRun(ctx, worker) })
+		if isSubscribed {
+			err = k.fetchOrFallBack(ctx, wakeStream, wakes)
 		}
 		switch {
 		case ctx.Err() != nil && errors.Is(err, context.Cause(ctx)):
 			return nil
-		case isOutage(err), wakeStream != "" && isUnrouted(err):
+		case isOutage(err), isSubscribed && isUnrouted(err):
 			k.report(err, nil)
 		case err != nil:
 			return fmt.Errorf("consume %s: %w", k.name, err)
 		}
-		_ = tasks.Sleep(ctx, consumerBeat) // The next request reports the end of ctx.
+		_ = tasks.Sleep(ctx, consumerBeat) // The loop checks ctx.
 	}
+	return nil
 }
 
-// subscribe creates the subscription unless it exists, and returns the name of its wake stream.
+func (k *consumer) fetchOrFallBack(ctx context.Context, wakeStream string, wakes *fallback) error {
+	if wakeStream == "" {
+		return runWorker(ctx, k, "")
+	}
+	if k.lacks(ctx, "fetch") {
+		return wakes.consume(ctx, wakeStream, upgradeProbes)
+	}
+	if err := k.createWakeStream(ctx, wakeStream); err != nil && !errors.Is(err, ErrPermission) {
+		return err
+	}
+	if err := runWorker(ctx, k, ""); !k.fallsBack(err) {
+		return err
+	}
+	return wakes.consume(ctx, wakeStream, refusalProbes)
+}
+
+// fallsBack reports whether a worker's error calls for wakes. It warns once if they lack a requested option.
+func (k *consumer) fallsBack(err error) bool {
+	isRefused := errors.Is(err, errFetchRefused)
+	if isRefused && (k.options.Shared || k.options.Timeout > 0) {
+		k.refusalReport.Do(func() {
+			k.report(fmt.Errorf("%w; Shared and Timeout have no effect until your proxy or authorisation service allows it", err), nil)
+		})
+	}
+	return isRefused
+}
+
+// subscribe creates the subscription unless it exists, and returns the name of its wake stream, or "" if it has none.
+// It prefers the type pull-wake, so that workers that use wakes can join.
 func (k *consumer) subscribe(ctx context.Context, wanted subscription) (string, error) {
 	// An old node would ignore From. A new cluster needs a moment to reach its feature level.
-	for tries := 0; k.isTooOld(ctx); tries++ {
+	for tries := 0; k.lacks(ctx, "consumers"); tries++ {
 		if tries%60 == 3 {
 			k.report(errTooOld, nil)
 		}
 		_ = tasks.Sleep(ctx, consumerBeat) // The next request reports the end of ctx.
 	}
 	var found subscription
-	conflict := k.client.call(ctx, request{method: http.MethodPut, url: k.url}, wanted, &found)
+	put := request{method: http.MethodPut, url: k.url}
+	conflict := k.client.call(ctx, put, wanted, &found)
+	if errors.Is(conflict, ErrPermission) && !k.client.isKnownToLack(ctx, k.client.base+"any", "fetch") {
+		// This type needs no access to a wake stream. An old node rejects it as invalid.
+		direct := wanted
+		direct.Type, direct.WakeStream = "fetch", ""
+		if err := k.client.call(ctx, put, direct, &found); !errors.Is(err, ErrInvalid) {
+			conflict = err
+		}
+	}
 	if !errors.Is(conflict, ErrConflict) {
 		return found.WakeStream, conflict
 	}
 	if err := k.client.call(ctx, request{method: http.MethodGet, url: k.url}, nil, &found); err != nil {
 		return "", err
+	}
+	if found.Type == "fetch" {
+		wanted.Type = found.Type
 	}
 	if found.describe() != wanted.describe() {
 		return "", fmt.Errorf("the subscription exists as %s, not as %s; use another name, or delete it (%w)",
@@ -182,8 +240,16 @@ func (k *consumer) subscribe(ctx context.Context, wanted subscription) (string, 
 	return found.WakeStream, nil
 }
 
-func (k *consumer) isTooOld(ctx context.Context) bool {
-	return k.client.lacks(ctx, k.client.base+"any", "consumers")
+func (k *consumer) createWakeStream(ctx context.Context, name string) error {
+	_, _, err := k.client.Create(ctx, name, CreateOptions{ContentType: jsonType, RetentionBytes: wakeStreamBytes})
+	if responseIn(err).Status == http.StatusConflict {
+		return nil
+	}
+	return err
+}
+
+func (k *consumer) lacks(ctx context.Context, extension string) bool {
+	return k.client.lacks(ctx, k.client.base+"any", extension)
 }
 
 func (s subscription) describe() string {
@@ -192,59 +258,24 @@ func (s subscription) describe() string {
 		" on " + cmp.Or(strings.Join(s.WakeOn, " and "), "append")
 }
 
-// atEachWake calls work at once, and then whenever a claim can succeed. It returns nil if the wake stream has lost its
-// position.
-func (k *consumer) atEachWake(ctx context.Context, name string, work func() error) error {
-	_, _, err := k.client.Create(ctx, name, CreateOptions{ContentType: jsonType, RetentionBytes: wakeStreamBytes})
-	if err != nil && responseIn(err).Status != http.StatusConflict {
-		return err
-	}
-	r := request{method: http.MethodGet, url: k.client.base + name + "?offset=now", header: noRules(), idempotent: true}
-	for {
-		h, _, err := k.client.readBody(ctx, r)
-		switch {
-		case errors.Is(err, ErrNotFound) || errors.Is(err, ErrGone) || responseIn(err).Reason == "INVALID_OFFSET":
-			return nil
-		case err != nil:
-			return err
-		case isTrue(h.Get("Stream-Closed")):
-			return fmt.Errorf("the wake stream %s is closed; delete it", name)
-		}
-		r.url, r.isLive = k.client.base+name+"?live=long-poll&offset="+url.QueryEscape(h.Get("Stream-Next-Offset")), true
-		if err := work(); err != nil {
-			return err
-		}
-	}
-}
-
-func (k *consumer) claimAndRun(ctx context.Context, worker string) error {
-	// A stop does not cancel a claim, because the lease would then have no worker that gives it back.
-	claim, lease := request{method: http.MethodPost, url: k.url + "/claim"}, wakeLease{endpoint: "ack"}
-	err := k.client.call(context.WithoutCancel(ctx), claim, map[string]string{"worker": worker}, &lease)
-	switch {
-	case errors.Is(err, ErrConflict):
-		clear(k.failed) // Another process can move the cursors. No visit runs.
-		return nil
-	case isOutage(err) || isUnrouted(err):
-		return err
-	// A claim needs the same right as the read of the wake stream before it. Only an administrator gets 404.
-	case errors.Is(err, ErrNotFound) || errors.Is(err, ErrPermission):
-		return fmt.Errorf("the subscription was deleted, and a new start of the consumer creates it again (%w)", err)
-	case err != nil:
-		return err
-	}
-	return newWakeWork(k, lease, wakeTimeMax, ctx.Done()).run(context.WithoutCancel(ctx))
-}
-
 func (k *consumer) report(err error, info *MessageInfo) {
 	switch {
-	case k.onError != nil:
-		k.onError(err, info)
+	case k.options.OnError != nil:
+		k.options.OnError(err, info)
 	case info != nil:
 		slog.Default().Error("handler failed", "consumer", k.name, "stream", info.Stream, "index", info.Index, "err", err)
 	default:
 		slog.Default().Error("consumer interrupted", "consumer", k.name, "err", err)
 	}
+}
+
+func (k *consumer) reportTrimmed(name string) {
+	k.report(fmt.Errorf("messages of %s were removed before the handler got them: %w", name, ErrGone), nil)
+}
+
+// isDenied reports whether the credential was refused.
+func isDenied(err error) bool {
+	return !isOutage(err) && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrPermission))
 }
 
 // isOutage reports whether an error can pass without a change of the program or of its rights.

@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// describedMax is the largest limit of a request with view=appends.
-const describedMax = 1000
-
 // cursor is the progress in one stream. During a visit, only this visit uses it.
 type cursor struct {
 	path   string
@@ -43,7 +40,7 @@ type visit struct {
 
 func (c *cursor) ack() ack { return ack{c.path, c.offset, c.closed} }
 
-// take works on the stream up to its end, or until it must yield.
+// run works on the stream up to its end, or until it must yield.
 func (v *visit) run(ctx context.Context) error {
 	for chunk, err := range v.wake.client.Read(ctx, v.cursor.path, v.cursor.offset) {
 		goesOn := false
@@ -107,6 +104,7 @@ func (v *visit) call(ctx context.Context, message []byte, info MessageInfo) bool
 	if v.beganAt.IsZero() {
 		v.beganAt = time.Now()
 	}
+	ctx = context.WithValue(ctx, attemptKey{}, v.cursor.failures+1)
 	if err := v.wake.handle(ctx, message, info); err != nil {
 		v.hasFailed = true
 		v.wake.report(err, new(info))
@@ -151,23 +149,6 @@ func (v *visit) boundaries(ctx context.Context, index uint64, end boundary) ([]b
 // passes reports whether the last boundary lies after a message.
 func passes(list []boundary, index uint64) bool {
 	return len(list) > 0 && list[len(list)-1].index > index
-}
-
-// indexedMessages returns the messages of a chunk, and the index of the first one.
-func indexedMessages(chunk Chunk) (messages [][]byte, first uint64, err error) {
-	if !isJSON(chunk.ContentType) {
-		return nil, 0, errors.New("it is not a JSON stream; exclude it from the pattern")
-	}
-	if chunk.NextIndex == nil {
-		return nil, 0, errors.New("the stream is compacted, so it has no indexes; exclude it from the pattern")
-	}
-	for text, err := range chunk.Messages() {
-		if err != nil {
-			return nil, 0, err
-		}
-		messages = append(messages, text)
-	}
-	return messages, *chunk.NextIndex - uint64(len(messages)), nil
 }
 
 func incarnationOf(offset string) string {

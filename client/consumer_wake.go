@@ -13,11 +13,6 @@ import (
 )
 
 const (
-	// ackInterval is how often a consumer that works acknowledges its progress, and learns of further streams.
-	ackInterval = 250 * time.Millisecond
-	// consumerBeat is the first pause after a failure, the length of a visit while other streams wait, and the longest
-	// work without an acknowledgement.
-	consumerBeat = time.Second
 	// wakeTimeMax ends the wake of a consumer that is always busy, because the token of a wake is valid for a day.
 	wakeTimeMax = 12 * time.Hour
 
@@ -65,7 +60,7 @@ type ackResponse struct {
 // progress, renews the lease, and returns the streams that have become pending. A stream that it acknowledges is
 // returned again if it is still pending, so each list is current for all streams whose visit had ended before the request.
 type wakeWork struct {
-	*consumer
+	*fallback
 	lease  wakeLease
 	stopAt time.Time
 	stop   <-chan struct{}
@@ -75,7 +70,7 @@ type wakeWork struct {
 	wakeState
 }
 
-// wakeState has the fields that consumer.mu guards.
+// wakeState has the fields that fallback.mu guards.
 type wakeState struct {
 	order      []string // of ready
 	ready      map[string]*cursor
@@ -87,9 +82,9 @@ type wakeState struct {
 	isOver     bool
 }
 
-func newWakeWork(k *consumer, lease wakeLease, limit time.Duration, stop <-chan struct{}) *wakeWork {
+func newWakeWork(k *fallback, lease wakeLease, limit time.Duration, stop <-chan struct{}) *wakeWork {
 	return &wakeWork{
-		consumer: k, lease: lease, stopAt: time.Now().Add(limit), stop: stop, hurry: tasks.NewTrigger(),
+		fallback: k, lease: lease, stopAt: time.Now().Add(limit), stop: stop, hurry: tasks.NewTrigger(),
 		wakeState: wakeState{
 			ready: map[string]*cursor{}, running: map[string]bool{}, acks: map[string]ack{}, renewal: make(chan struct{}),
 		},
@@ -137,7 +132,7 @@ func (w *wakeWork) work(ctx context.Context) error {
 			w.after = *pending.Next
 			for _, s := range pending.Streams {
 				if w.add(s.Path, s.Acked) && s.Trimmed {
-					w.report(fmt.Errorf("messages of %s were removed before the handler got them: %w", s.Path, ErrGone), nil)
+					w.reportTrimmed(s.Path)
 				}
 			}
 		}
@@ -234,7 +229,7 @@ func (w *wakeWork) renew(ctx context.Context, validFor time.Duration, hasNews bo
 
 // startVisits needs the lock.
 func (w *wakeWork) startVisits(ctx context.Context) {
-	for len(w.order) > 0 && len(w.running) < w.concurrency && !w.isStopping(time.Now()) {
+	for len(w.order) > 0 && len(w.running) < w.options.Concurrency && !w.isStopping(time.Now()) {
 		c := w.ready[w.order[0]]
 		w.order = w.order[1:]
 		delete(w.ready, c.path)
@@ -246,7 +241,7 @@ func (w *wakeWork) startVisits(ctx context.Context) {
 func (w *wakeWork) runVisit(ctx context.Context, c *cursor) {
 	offset, v := c.offset, visit{wake: w, cursor: c}
 	err := v.run(ctx)
-	isRefused := !isOutage(err) && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrPermission))
+	isRefused := isDenied(err)
 	if err != nil && !isRefused && ctx.Err() == nil {
 		w.report(fmt.Errorf("read %s: %w", c.path, err), nil)
 	}

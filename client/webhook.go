@@ -35,16 +35,17 @@ type WebhookOptions struct {
 	// After TimeLimit, a request begins no further append, and leaves the remaining work to the next request. Choose it
 	// so that the handler can finish its append within the time limit of your host. The default is 20 s.
 	TimeLimit time.Duration
-	// Concurrency and OnError are as in ConsumeOptions.
+	// Concurrency, OnError and Timeout are as in ConsumeOptions.
 	Concurrency int
 	OnError     func(err error, info *MessageInfo)
+	Timeout     time.Duration
 }
 
 type webhook struct {
 	*consumer
 	timeLimit time.Duration
-	current   *wakeWork // guarded by consumer.mu
-	hasWorked atomic.Bool
+	wakes     *fallback
+	hasFetch  atomic.Bool // The last request could fetch.
 
 	keysMu   tasks.Mutex // guards the next fields
 	keys     map[string]ed25519.PublicKey
@@ -53,11 +54,11 @@ type webhook struct {
 
 // Webhook returns a route that calls a handler as Consume does, for the webhook of the subscription with this name.
 // The route verifies the signature, and responds when its work is done. Create it once, and not for each request,
-// because it remembers the pauses of failed streams. Webhook returns an error only for an invalid argument.
+// because it caches the cluster's signing keys. Webhook returns an error only for an invalid argument.
 func Webhook[T any](
 	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options WebhookOptions,
 ) (http.Handler, error) {
-	k, err := newConsumer(c, name, handler, options.Concurrency, options.OnError)
+	k, err := newConsumer(c, name, handler, ConsumeOptions{Concurrency: options.Concurrency, OnError: options.OnError, Timeout: options.Timeout})
 	if err != nil {
 		return nil, err
 	}
@@ -65,43 +66,40 @@ func Webhook[T any](
 		return nil, errors.New("TimeLimit is negative; use 0 for the default")
 	}
 	limit := min(cmp.Or(options.TimeLimit, defaultWebhookTimeLimit), wakeTimeMax)
-	return &webhook{consumer: k, timeLimit: limit, keysMu: tasks.NewMutex()}, nil
+	return &webhook{consumer: k, timeLimit: limit, wakes: newFallback(k), keysMu: tasks.NewMutex()}, nil
 }
 
 func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	lease, err := h.verify(r)
-	if err == nil && !h.hasWorked.Load() && h.isTooOld(r.Context()) {
-		err = errTooOld
-	}
 	if err == nil {
-		h.hasWorked.Store(true)
-		work := newWakeWork(h.consumer, lease, h.timeLimit, r.Context().Done())
-		if !h.begin(work) {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
-		}
-		err = work.run(context.WithoutCancel(r.Context()))
+		err = h.work(r.Context(), lease)
 	}
-	status := http.StatusNoContent
-	if err != nil {
+	if err != nil && !errors.Is(err, errBusy) {
 		h.report(err, nil)
-		status = http.StatusServiceUnavailable
 	}
-	if errors.Is(err, errNoWebhook) {
-		status = http.StatusUnauthorized
+	switch {
+	case err == nil:
+		w.WriteHeader(http.StatusNoContent)
+	case errors.Is(err, errNoWebhook):
+		w.WriteHeader(http.StatusUnauthorized)
+	default:
+		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	w.WriteHeader(status)
 }
 
-// begin reports false if another request works. A new leader can send a wake again.
-func (h *webhook) begin(work *wakeWork) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.current != nil && !h.current.isOver {
-		return false
+// work runs a new worker for each request, so a call that hangs in an earlier one delays only its own stream.
+func (h *webhook) work(ctx context.Context, lease wakeLease) error {
+	if h.hasFetch.Load() || !h.lacks(ctx, "fetch") {
+		limited, cancel := context.WithTimeout(ctx, h.timeLimit)
+		defer cancel()
+		err := runWorker(limited, h.consumer, lease.Token)
+		isRefused := h.fallsBack(err)
+		h.hasFetch.Store(!isRefused)
+		if !isRefused {
+			return err
+		}
 	}
-	h.current = work
-	return true
+	return h.wakes.serve(ctx, lease, h.timeLimit)
 }
 
 // verify returns the lease of a request that the cluster has signed.

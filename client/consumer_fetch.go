@@ -1,0 +1,117 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// The server's limits for a fetch.
+const (
+	leasesMax        = 1000
+	batchMessagesMax = 100_000
+	failureBytesMax  = 256
+)
+
+type fetchRequest struct {
+	Worker      string     `json:"worker"`
+	Seq         uint64     `json:"seq"`
+	Acks        []leaseAck `json:"acks,omitempty"`
+	MaxStreams  int        `json:"max_streams"`
+	MaxMessages int        `json:"max_messages"`
+	Wait        int64      `json:"wait_ms"`
+	Exclusive   bool       `json:"exclusive,omitempty"`
+	Stop        bool       `json:"stop,omitempty"`
+	Token       string     `json:"token,omitempty"`
+}
+
+type leaseAck struct {
+	Stream    string `json:"stream"`
+	Lease     uint64 `json:"lease"`
+	NextIndex uint64 `json:"next_index"`
+	Error     string `json:"error,omitempty"`
+	Keep      bool   `json:"keep,omitempty"`
+}
+
+type fetchResponse struct {
+	Streams  []grant  `json:"streams"`
+	Revoked  []uint64 `json:"revoked"`
+	More     bool     `json:"more"`
+	LeaseTTL int64    `json:"lease_ttl_ms"`
+	Waited   int64    `json:"waited_ms"`
+}
+
+// grant is one leased stream. It has either its messages or the Offset at which to read them.
+type grant struct {
+	Stream    string `json:"stream"`
+	Lease     uint64 `json:"lease"`
+	Index     uint64 `json:"index"`
+	NextIndex uint64 `json:"next_index"`
+	Attempt   int    `json:"attempt"` // of the first message
+	KeyPrefix string `json:"key_prefix"`
+	Offset    string `json:"offset"`
+	UpToDate  bool   `json:"up_to_date"`
+	Trimmed   bool   `json:"trimmed"`
+	Error     string `json:"error"`
+	Count     uint   `json:"messages"` // see decodeFetch
+	messages  [][]byte
+}
+
+// fetch sends a request once. The worker retries by itself, because its leases count from the time of each attempt.
+func (k *consumer) fetch(ctx context.Context, q fetchRequest, silence time.Duration) (*fetchResponse, error) {
+	body, _ := json.Marshal(q) // Strings and numbers always encode.
+	_, body, err := k.client.readBody(ctx, request{
+		method: http.MethodPost, url: k.url + "/fetch", header: http.Header{"Content-Type": {jsonType}}, body: body,
+		idempotent: true, isOnce: true, silence: silence,
+	})
+	if err != nil {
+		return nil, err
+	}
+	res, err := decodeFetch(body)
+	if err != nil {
+		return nil, fmt.Errorf("the response is not from Mainstem; check the URL: %w", err)
+	}
+	return res, nil
+}
+
+// decodeFetch replaces each array of messages with its length before it decodes the rest. A valid message can be nested
+// so deeply that package json would reject the response around it, which would stop all streams.
+func decodeFetch(body []byte) (*fetchResponse, error) {
+	var (
+		key      = []byte(`"messages":`) // Inside a string, the quotes would be escaped.
+		envelope []byte
+		messages [][]byte
+		message  json.RawMessage
+	)
+	for i := bytes.Index(body, key); i >= 0; i = bytes.Index(body, key) {
+		envelope, body = append(envelope, body[:i+len(key)]...), body[i+len(key):]
+		d, before := json.NewDecoder(bytes.NewReader(body)), len(messages)
+		if first, _ := d.Token(); first != json.Delim('[') {
+			return nil, errNoArray
+		}
+		for d.More() {
+			if err := d.Decode(&message); err != nil {
+				return nil, err
+			}
+			end := int(d.InputOffset())
+			messages = append(messages, body[end-len(message):end])
+		}
+		if _, err := d.Token(); err != nil {
+			return nil, err
+		}
+		envelope, body = strconv.AppendInt(envelope, int64(len(messages)-before), 10), body[d.InputOffset():]
+	}
+	res := new(fetchResponse)
+	if err := json.Unmarshal(append(envelope, body...), res); err != nil {
+		return nil, err
+	}
+	for i := range res.Streams {
+		n := min(res.Streams[i].Count, uint(len(messages)))
+		res.Streams[i].messages, messages = messages[:n], messages[n:]
+	}
+	return res, nil
+}

@@ -1,0 +1,111 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestDecodeFetchAcceptsAnyValidMessage(t *testing.T) {
+	deep := strings.Repeat("[", 9999) + strings.Repeat("]", 9999)
+	body := `{"streams":[{"messages":[{"messages":[1]} , 2]},{"offset":"1","error":"\"messages\":["},{"messages":[]},` +
+		`{"messages":[` + deep + `]}],"more":true}`
+	res, err := decodeFetch([]byte(body))
+	if err != nil || !res.More {
+		t.Fatalf("got %v, or no more", err)
+	}
+	for i, want := range []string{`[{"messages":[1]} 2]`, "[]", "[]", "[" + deep + "]"} {
+		if got := fmt.Sprintf("%s", res.Streams[i].messages); got != want {
+			t.Errorf("stream %d: got %.40s, want %.40s", i, got, want)
+		}
+	}
+	for end := range 120 {
+		if _, err := decodeFetch([]byte(body[:end])); err == nil {
+			t.Errorf("got no error for %s", body[:end])
+		}
+	}
+}
+
+// workForAMinute runs a worker against a function that returns the members of each response, or "" for an outage.
+func workForAMinute(t *testing.T, serve func(fetchRequest) string, handle func()) {
+	t.Helper()
+	c, err := New(Config{URL: "http://node.test", HTTPClient: &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		var q fetchRequest
+		json.NewDecoder(r.Body).Decode(&q)
+		if members := serve(q); members != "" {
+			return respond(http.StatusOK, strings.NewReader(`{"lease_ttl_ms":10000,`+members+`}`)), nil
+		}
+		return nil, errors.New("no route")
+	})}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	k, _ := newConsumer(c, "c", func(context.Context, int, MessageInfo) error {
+		handle()
+		return nil
+	}, ConsumeOptions{OnError: func(error, *MessageInfo) {}})
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	if err := runWorker(ctx, k, ""); err != nil && !isOutage(err) {
+		t.Fatal(err)
+	}
+}
+
+// Each call takes 300 ms, and only the first request gets a response.
+func TestAWorkerCallsOnlyWithAValidLeaseAndRecentAcks(t *testing.T) {
+	for name, c := range map[string]struct{ delay, waited, calls int64 }{
+		"a second of unconfirmed work": {0, 0, 5},
+		"an expired lease":             {11_000, 0, 0},
+		"an almost expired lease":      {9500, 0, 2},
+		"a lease after a long wait":    {11_000, 11_000, 5},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			workForAMinute(t, func(q fetchRequest) string {
+				if q.Seq > 1 {
+					return ""
+				}
+				time.Sleep(time.Duration(c.delay) * time.Millisecond)
+				return fmt.Sprintf(`"waited_ms":%d,"streams":[{"stream":"s","lease":1,"next_index":8,"messages":[0,1,2,3,4,5,6,7]}]`, c.waited)
+			}, func() {
+				calls.Add(1)
+				time.Sleep(300 * time.Millisecond)
+			})
+			if got := calls.Load(); got != c.calls {
+				t.Errorf("%s: got %d calls, want %d", name, got, c.calls)
+			}
+		})
+	}
+}
+
+func TestAWorkerPrefetchesOnlyForFastHandlers(t *testing.T) {
+	for callTime, want := range map[time.Duration]int{0: leasesMax, time.Second: defaultConcurrency} {
+		synctest.Test(t, func(t *testing.T) {
+			lease, largest := 0, 0
+			workForAMinute(t, func(q fetchRequest) string {
+				var streams []string
+				if q.Seq <= 5 && q.MaxStreams > 0 {
+					largest = max(largest, q.MaxStreams)
+					for range q.MaxStreams {
+						lease++
+						streams = append(streams, fmt.Sprintf(`{"stream":"%d","lease":%[1]d,"next_index":1,"messages":[0]}`, lease))
+					}
+				} else if q.Wait > 0 && len(q.Acks) > 0 {
+					time.Sleep(callTime * 3 / 5)
+				}
+				return `"more":true,"streams":[` + strings.Join(streams, ",") + `]`
+			}, func() { time.Sleep(callTime) })
+			if largest != want {
+				t.Errorf("calls of %v: got requests for up to %d streams, want %d", callTime, largest, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,293 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"mainstem/internal/tasks"
+)
+
+const (
+	fetchWaitMax = 20 * time.Second
+	// lingerTime lets running handlers finish before a fetch, so that one request acknowledges them all.
+	lingerTime = 5 * time.Millisecond
+	// graceTime is how long a worker waits for a cancelled handler, and at least for a silent node.
+	graceTime = 5 * time.Second
+	// never is the time of an event that has not happened. Adding a lease to it does not overflow.
+	never time.Duration = 1 << 62
+)
+
+var errFetchRefused = errors.New("the fetch request was refused")
+
+// worker runs the fetch loop. Each request acknowledges progress, renews the leases, and asks for more batches.
+//
+// A request mentions every lease that the worker holds, and the server redelivers those that it does not mention. The
+// worker can therefore ignore any response, and replace a waiting request as soon as it has something to report.
+type worker struct {
+	*consumer
+	id, token string
+	began     time.Time       // All times of the worker count from here.
+	stop      func()          // begins a clean stop
+	stopping  <-chan struct{} // is closed by stop
+	changed   tasks.Trigger   // wakes the loop
+
+	// mu guards the remaining fields and the batches. The loop holds it except while it waits.
+	mu       sync.Mutex
+	answered sync.Cond // announces a response or a cancellation to the batches
+	denial   error     // of a read; it ends the worker
+	slots
+	exchange
+}
+
+// exchange is the state of a worker's requests.
+type exchange struct {
+	seq         uint64
+	sentAt      time.Duration
+	hasSentStop bool
+	// The times of the oldest progress and batch end that are unsent, and of the oldest progress without a response.
+	progressAt, endAt, unconfirmedAt time.Duration
+
+	hasResponse bool
+	hasMore     bool // Other streams are waiting for a worker.
+	leaseTTL    time.Duration
+	leaseEnd    time.Duration // The server ends the leases no earlier.
+}
+
+// runWorker works until ctx ends. With the token of a webhook's wake, it also stops when it runs out of work. The error
+// matches errFetchRefused if wakes may work instead.
+func runWorker(ctx context.Context, k *consumer, token string) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	host, _ := os.Hostname() // The name is only for operators.
+	w := &worker{
+		consumer: k, id: fmt.Sprintf("%.60s/%.12s", cmp.Or(host, "go"), rand.Text()), token: token, began: time.Now(),
+		stop: stop, stopping: ctx.Done(), changed: tasks.NewTrigger(),
+		slots:    slots{held: map[uint64]*batch{}, running: map[string]*batch{}},
+		exchange: exchange{progressAt: never, endAt: never, unconfirmedAt: never, leaseTTL: defaultConsumerLease},
+	}
+	w.answered.L = &w.mu
+	context.AfterFunc(ctx, w.changed.Request)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := w.loop(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, 1))
+	for _, b := range w.held {
+		b.cancel(err)
+	}
+	w.waitUntil(func() time.Duration { return nowIf(w.active() == 0) })
+	switch {
+	case w.isRefusal(err):
+		return fmt.Errorf("%w (%w)", errFetchRefused, err)
+	case errors.Is(err, ErrNotFound) && !isUnrouted(err), errors.Is(err, ErrPermission): // Only an administrator gets 404.
+		return fmt.Errorf("the subscription was deleted, or the credential lost access; restart the consumer to create it again (%w)", err)
+	}
+	return cmp.Or(err, w.denial)
+}
+
+func (w *worker) loop(ctx context.Context) error {
+	requests, abort := context.WithCancel(ctx)
+	defer abort()
+	for mayWait, retries := false, (patience{}); ; {
+		q := w.nextRequest(mayWait)
+		isLast := w.hasSentStop && w.active() == 0
+		res, err := w.send(requests, q, retries.failures)
+		switch {
+		case isLast && (err == nil || len(w.held) == 0):
+			return nil
+		case err != nil:
+			if !w.backOff(err, &retries, isLast || w.token != "") {
+				return err
+			}
+			mayWait = false
+			continue
+		case res == nil:
+			continue
+		}
+		w.accept(ctx, q, res)
+		if w.token != "" && len(w.held) == 0 {
+			w.stop()
+		}
+		isEmpty, idleAt := len(res.Streams) == 0, time.Duration(0)
+		mayWait, retries = isEmpty || !res.More, patience{}
+		if isEmpty && q.Wait > 0 { // A wait that ends early must not cause a busy loop.
+			idleAt = w.sentAt + ackInterval
+		} else if w.active() > 0 {
+			idleAt = w.now() + lingerTime
+		}
+		w.waitUntil(func() time.Duration {
+			if due := w.dueAt(); due < never {
+				return due
+			}
+			return idleAt
+		})
+	}
+}
+
+func (w *worker) nextRequest(mayWait bool) fetchRequest {
+	w.seq++
+	w.sentAt, w.hasSentStop = w.now(), w.isStopping()
+	w.unconfirmedAt, w.progressAt, w.endAt = min(w.unconfirmedAt, w.progressAt), never, never
+	q := fetchRequest{Worker: w.id, Seq: w.seq, MaxMessages: batchMessagesMax, Exclusive: !w.options.Shared, Token: w.token}
+	hasResults := w.unconfirmedAt < never
+	// The order of the acks is the order in which their streams return to the queue.
+	for _, lease := range slices.Sorted(maps.Keys(w.held)) {
+		if b := w.held[lease]; b.hasEnded {
+			q.Acks, hasResults = append(q.Acks, leaseAck{b.Stream, lease, b.next, b.failure, false}), true
+		} else if !b.isRevoked {
+			q.Acks = append(q.Acks, leaseAck{b.Stream, lease, b.next, "", true})
+		}
+	}
+	if w.hasSentStop {
+		q.Stop = w.token == "" || w.denial == nil // After a denied read, ending a webhook's wake would cause the next one at once.
+	} else {
+		q.MaxStreams = w.demand(w.options.Concurrency, w.sentAt)
+	}
+	switch {
+	case !mayWait:
+	// Running batches need their results confirmed, and could replace one waiting request after another.
+	case w.active() > 0 && !hasResults:
+		q.Wait = min(w.leaseTTL/4, fetchWaitMax).Milliseconds()
+	case w.active() == 0 && w.token == "" && !w.hasSentStop:
+		q.Wait = fetchWaitMax.Milliseconds()
+	}
+	return q
+}
+
+// send returns neither a response nor an error if the request is waiting and the next one is due.
+func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetchResponse, error) {
+	// Leave a silent node while there is still time to renew the leases at another.
+	silence := time.Duration(q.Wait)*time.Millisecond + max(w.leaseTTL/4, graceTime<<min(failures, 3))
+	type result struct {
+		res *fetchResponse
+		err error
+	}
+	done := make(chan result, 1)
+	go func() { // The next request ends this one, and so does ctx.
+		res, err := w.fetch(ctx, q, silence)
+		done <- result{res, err}
+		w.changed.Request()
+	}()
+	w.waitUntil(func() time.Duration {
+		if len(done) == 0 && q.Wait > 0 {
+			return w.dueAt()
+		}
+		return nowIf(len(done) > 0)
+	})
+	if len(done) == 0 {
+		return nil, nil
+	}
+	r := <-done
+	return r.res, r.err
+}
+
+// backOff pauses after a failed request, or reports false if it must not be retried.
+func (w *worker) backOff(err error, p *patience, mayGiveUp bool) bool {
+	if w.isRefusal(err) || !isOutage(err) && !isUnrouted(err) {
+		return false
+	}
+	p.limit = min(w.client.retryTimeout, w.leaseTTL)
+	p.fail(w.now() - w.sentAt)
+	pause := max(min(p.nextPause(), w.leaseTTL/4), responseIn(err).RetryAfter)
+	if isNodeFailure(err) && p.failures%len(w.client.nodes) != 0 {
+		pause = 0 // The client has selected the next node.
+	}
+	switch isBrief := p.allows(pause); {
+	case !isBrief && mayGiveUp:
+		return false
+	case !isBrief, isUnrouted(err) && p.failures == 1:
+		w.report(err, nil)
+		p.spent, p.pauses = 0, p.pauses+1
+	case w.client.retrying != nil && isNodeFailure(err) && p.spent > retryNoticeAfter:
+		w.client.retrying(err)
+	}
+	retryAt := w.now() + min(pause, time.Minute)
+	w.waitUntil(func() time.Duration { return min(retryAt, nowIf(w.isStopping() && !w.hasSentStop)) })
+	return true
+}
+
+// isRefusal reports whether an error can come from a node, proxy or authorisation service that only knows wakes.
+func (w *worker) isRefusal(err error) bool {
+	e := responseIn(err)
+	return e.Reason == "UPGRADE_UNFINISHED" || !w.hasResponse &&
+		slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, e.Status)
+}
+
+func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse) {
+	w.hasResponse, w.hasMore, w.unconfirmedAt = true, res.More, never
+	w.leaseTTL = time.Duration(res.LeaseTTL) * time.Millisecond
+	w.leaseEnd = w.sentAt + time.Duration(res.Waited)*time.Millisecond + w.leaseTTL
+	for _, a := range q.Acks {
+		if !a.Keep {
+			delete(w.held, a.Lease)
+		}
+	}
+	for _, lease := range res.Revoked {
+		if b := w.held[lease]; b != nil {
+			b.isRevoked = true
+			b.lose("it expired, or the stream was skipped or rewound")
+		}
+	}
+	for _, g := range res.Streams {
+		if w.held[g.Lease] == nil {
+			w.enqueue(ctx, g)
+		}
+	}
+	w.answered.Broadcast()
+}
+
+// dueAt returns when the unsent events must be sent.
+func (w *worker) dueAt() time.Duration {
+	switch {
+	case w.isStopping() && !w.hasSentStop, w.endAt < never && w.active() == 0:
+		return 0
+	case w.endAt < never && len(w.queue) == 0:
+		return w.endAt + lingerTime
+	case min(w.endAt, w.progressAt) < never:
+		return w.sentAt + ackInterval
+	}
+	return never
+}
+
+// waitUntil waits for a time that each event can change. Meanwhile, it enforces the deadlines of the batches.
+func (w *worker) waitUntil(due func() time.Duration) {
+	for {
+		now := w.now()
+		if now >= w.leaseEnd {
+			for _, b := range w.held {
+				b.lose("no node responded in time")
+			}
+		}
+		w.dispatch(now)
+		pause := due() - now
+		if pause <= 0 {
+			return
+		}
+		if w.active() > 0 && now < w.leaseEnd {
+			pause = min(pause, ackInterval, w.leaseEnd-now)
+		}
+		w.mu.Unlock()
+		select {
+		case <-w.changed:
+		case <-time.After(pause):
+		}
+		w.mu.Lock()
+	}
+}
+
+func (w *worker) now() time.Duration { return time.Since(w.began) }
+func (w *worker) isStopping() bool   { return tasks.IsClosed(w.stopping) }
+
+func nowIf(isDue bool) time.Duration {
+	if isDue {
+		return 0
+	}
+	return never
+}
