@@ -18,7 +18,7 @@ from mainstem import Mainstem, MessageInfo, blocking
 
 is_async = sys.argv[1] == "async"
 loop, lock, calls = asyncio.new_event_loop(), threading.Lock(), itertools.count(1)
-replies: dict[int, Future[None]] = {}
+replies: dict[int, Future[bool]] = {}
 stops: dict[str, Callable[[], object]] = {}
 clients: list[object] = []  # The garbage collector would warn of their open connections.
 routes: dict[str, Callable[..., Any]] = {}
@@ -43,29 +43,49 @@ def in_background(work: Callable[[], Any], kind: str, name: str, id: int = 0) ->
 
 
 def start(name: str, command: dict[str, Any]) -> None:
-    def handler(message: object, info: MessageInfo) -> object:
-        id, reply = next(calls), Future[None]()
+    def begin(message: object, info: MessageInfo) -> tuple[int, Future[bool]]:
+        id, reply = next(calls), Future[bool]()
         replies[id] = reply
-        emit("call", name, info, id=id, message=message)
-        time.sleep(command["blockSeconds"])
-        return asyncio.wrap_future(reply) if is_async else reply.result()
+        emit("call", name, info, id=id, message=message, attempt=info.attempt)
+        return id, reply
 
+    def end(fails: bool) -> None:
+        time.sleep(command["blockSeconds"])
+        if fails:
+            raise ValueError("bad message")
+
+    def blocking_handler(message: object, info: MessageInfo) -> None:
+        end(begin(message, info)[1].result())
+
+    async def async_handler(message: object, info: MessageInfo) -> None:
+        id, reply = begin(message, info)
+        while not reply.done():
+            try:
+                await asyncio.shield(asyncio.wrap_future(reply))
+            except asyncio.CancelledError:
+                emit("cancel", name, info, id=id)
+                if command["onCancel"] != "ignore":
+                    raise
+        end(reply.result())
+
+    handler, subscription = async_handler if is_async else blocking_handler, command["subscription"]
     token = (lambda: command["token"]) if command["token"] else None
     mainstem: Any = (Mainstem if is_async else blocking.Mainstem)(command["urls"], token=token, retry_seconds=60)
     clients.append(mainstem)
     options = {
         "concurrency": command["concurrency"],
+        "timeout": command.get("timeoutSeconds"),
         "on_error": lambda error, info: emit("error", name, info, text=str(error)),
     }
     if command["seconds"]:
-        routes[name] = mainstem.webhook(name, handler, seconds=command["seconds"], **options)
+        routes[name] = mainstem.webhook(subscription, handler, seconds=command["seconds"], **options)
         return
     stop = asyncio.Event() if is_async else threading.Event()
     stops[name] = partial(loop.call_soon_threadsafe, stop.set)
     options |= {"start": "now"} if command["fromNow"] else {}
     options |= {"wake_on": "close"} if command["onClose"] else {}
-    options |= {"lease_seconds": command["leaseSeconds"], "stop": stop}
-    in_background(partial(mainstem.consume, name, command["pattern"], handler, **options), "end", name)
+    options |= {"lease_seconds": command["leaseSeconds"], "shared": command["shared"], "stop": stop}
+    in_background(partial(mainstem.consume, subscription, command["pattern"], handler, **options), "end", name)
 
 
 threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -75,9 +95,7 @@ for command in map(json.loads, sys.stdin):
             start(name, command)
         case {"kind": "stop", "name": name}:
             stops[name]()
-        case {"kind": "reply", "id": id, "fails": True}:
-            replies.pop(id).set_exception(ValueError("bad message"))
-        case {"kind": "reply", "id": id}:
-            replies.pop(id).set_result(None)
+        case {"kind": "reply", "id": id, "fails": fails}:
+            replies.pop(id).set_result(fails)
         case {"kind": "request", "name": name, "id": id}:
             in_background(partial(routes[name], command["body"], command["signature"]), "response", name, id)

@@ -33,6 +33,13 @@ type consumerSettings struct {
 	LeaseSeconds int      `json:"leaseSeconds"`
 	Seconds      float64  `json:"seconds"`      // of a webhook; 0 selects the function consume
 	BlockSeconds int      `json:"blockSeconds"` // Each call blocks the event loop for this time.
+
+	Subscription   string `json:"subscription"` // The default is Name.
+	Shared         bool   `json:"shared"`
+	TimeoutSeconds int    `json:"timeoutSeconds,omitempty"`
+	// OnCancel makes a cancelled call emit an event, and then "end" or "ignore" it. An async call ends by default, and a
+	// blocking one cannot be cancelled.
+	OnCancel string `json:"onCancel"`
 }
 
 type consumerCommand struct {
@@ -45,17 +52,20 @@ type consumerCommand struct {
 }
 
 type consumerEvent struct {
-	Kind    string // call, error, end of the function, or response of a webhook
+	Kind    string // call, cancel, error, end of the function, or response of a webhook
 	Name    string
 	ID      int64
 	Text    string // of an error
 	Status  int
 	Message int
+	Attempt int
 	client.MessageInfo
+	by *runningConsumer
 }
 
 // consumerProcess is the program of one language.
 type consumerProcess struct {
+	language  string
 	cmd       *exec.Cmd
 	ended     chan struct{} // is closed after the last event
 	consumers sync.Map      // from the name to its *runningConsumer
@@ -70,7 +80,7 @@ type runningConsumer struct {
 	log     *consumerLog
 	// handle can block. It returns whether the handler fails.
 	handle func(consumerEvent) bool
-	active map[string]bool // the streams with a call; log.mu guards it
+	active map[string]int64 // the ID of each stream's running call; log.mu guards it
 }
 
 // consumerLog has the events of the consumers of one subscription.
@@ -91,13 +101,18 @@ func startConsumerProcess(t *testing.T, language string) *consumerProcess {
 	default:
 		cmd = exec.Command(harness.Need(t, python), "consumers.py", language)
 	}
+	return runConsumerProcess(t, language, cmd)
+}
+
+func runConsumerProcess(t *testing.T, language string, cmd *exec.Cmd) *consumerProcess {
+	t.Helper()
 	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(os.Environ(), consumerVariable+"=1"), os.Stderr, harness.OwnGroup()
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	p := &consumerProcess{cmd: cmd, ended: make(chan struct{}), commands: json.NewEncoder(in)}
+	p := &consumerProcess{language: language, cmd: cmd, ended: make(chan struct{}), commands: json.NewEncoder(in)}
 	go p.receive(out)
 	t.Cleanup(p.kill)
 	return p
@@ -132,7 +147,8 @@ func (p *consumerProcess) send(c consumerCommand) {
 func (p *consumerProcess) start(t *testing.T, log *consumerLog, s consumerSettings, handle func(consumerEvent) bool) *runningConsumer {
 	t.Helper()
 	s.Concurrency, s.LeaseSeconds = cmp.Or(s.Concurrency, 4), cmp.Or(s.LeaseSeconds, 120)
-	c := &runningConsumer{consumerSettings: s, process: p, log: log, handle: handle, active: map[string]bool{}}
+	s.Subscription = cmp.Or(s.Subscription, s.Name)
+	c := &runningConsumer{consumerSettings: s, process: p, log: log, handle: handle, active: map[string]int64{}}
 	p.consumers.Store(s.Name, c)
 	p.send(consumerCommand{Kind: "start", consumerSettings: s})
 	t.Cleanup(func() {
@@ -156,25 +172,45 @@ func (c *runningConsumer) stop() {
 func (c *runningConsumer) receive(e consumerEvent) {
 	c.log.mu.Lock()
 	defer c.log.mu.Unlock()
+	e.by = c
 	c.log.events = append(c.log.events, e)
+	if e.Kind == "cancel" {
+		c.endCall(e)
+	}
 	if e.Kind != "call" {
 		return
 	}
-	if c.active[e.Stream] || len(c.active) >= c.Concurrency {
+	if c.active[e.Stream] != 0 || len(c.active) >= c.Concurrency {
 		c.log.events = append(c.log.events, consumerEvent{Kind: "overlap"})
 	}
-	c.active[e.Stream] = true
+	c.active[e.Stream] = e.ID
 	go func() {
 		fails := c.handle != nil && c.handle(e)
 		c.log.mu.Lock()
-		delete(c.active, e.Stream)
-		if !fails {
+		if c.endCall(e) && !fails {
 			e.Kind = "success"
 			c.log.events = append(c.log.events, e)
 		}
 		c.log.mu.Unlock()
 		c.process.send(consumerCommand{Kind: "reply", ID: e.ID, Fails: fails})
 	}()
+}
+
+// endCall reports whether a call still counted as running. It needs log.mu.
+func (c *runningConsumer) endCall(e consumerEvent) bool {
+	isRunning := c.active[e.Stream] == e.ID
+	if isRunning {
+		delete(c.active, e.Stream)
+	}
+	return isRunning
+}
+
+// add records an action of the test, and returns the number of events.
+func (l *consumerLog) add(e consumerEvent) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.events = append(l.events, e)
+	return len(l.events)
 }
 
 // of returns the events of a kind. Unless stream is "", it selects the streams whose names end with it.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -80,6 +81,39 @@ func TestConsumersOutlastAnUpgradeAndARestore(t *testing.T) {
 	}
 }
 
+// In each language, one consumer is idle during the upgrade. The other has a failing stream, so its wake never ends.
+func TestConsumersSwitchToFetchAfterAnUpgrade(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
+	cluster := harness.StartCluster(t, 1, "--max-feature-level", "11")
+	node, c := cluster.Nodes[0], clusterClient(t, cluster)
+	end := appendNumbers(t, c, "orders/1", 1, 2)
+	appendNumbers(t, c, "orders/bad", -1)
+	var scenes []scene
+	for _, language := range consumerLanguages {
+		process := startConsumerProcess(t, language)
+		for name, fails := range map[string]bool{language + "-idle": false, language + "-busy": true} {
+			s := scene{T: t, consumerLog: new(consumerLog), name: name, url: node.URL(), client: c, process: process}
+			s.start(consumerSettings{Pattern: "orders/*", Shared: true}, func(e consumerEvent) bool { return fails && e.Message == -1 })
+			scenes = append(scenes, s)
+		}
+	}
+	for _, s := range scenes {
+		s.awaitCursor("orders/1", end)
+		s.equal("the workers at level 11", len(s.group().Workers), 0)
+	}
+	node.Stop()
+	node.Args = nil
+	node.Start()
+	node.WaitReady()
+	for _, s := range scenes {
+		s.awaitWorkers(1)
+	}
+	appendNumbers(t, c, "orders/1", 3)
+	for _, s := range scenes {
+		s.equal("the calls of "+s.name, messagesOf(s.await(t, 3, "call", "/1")), []int{1, 2, 3})
+	}
+}
+
 // In these languages, a handler can keep the consumer from renewing its lease.
 func TestConsumersAdvanceIfEachCallOutlastsTheLease(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
@@ -108,21 +142,13 @@ func TestConsumersAdvanceIfEachCallOutlastsTheLease(t *testing.T) {
 }
 
 func (s scene) proxyWithoutNodes() {
-	target, err := url.Parse(s.url)
-	s.check(err)
-	proxy := httputil.NewSingleHostReverseProxy(target)
-	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	var hasNoNode atomic.Bool
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if hasNoNode.Load() && r.URL.Path == "/v1/stream/_wakes/"+s.name {
-			http.NotFound(w, r)
-			return
+	through := s.behindProxy(func(r *http.Request) int {
+		if hasNoNode.Load() && (isFetch(r) || r.URL.Path == "/v1/stream/_wakes/"+s.name) {
+			return http.StatusNotFound
 		}
-		proxy.ServeHTTP(w, r)
-	}))
-	s.Cleanup(server.Close)
-	through := s
-	through.url = server.URL
+		return 0
+	})
 	s.append("s", 0)
 	through.start(consumerSettings{}, func(e consumerEvent) bool {
 		hasNoNode.Store(e.Message == 0)
@@ -133,6 +159,32 @@ func (s scene) proxyWithoutNodes() {
 	s.append("s", 1)
 	s.equal("the messages", messagesOf(s.await(s.T, 2, "success", "")), []int{0, 1})
 }
+
+// behindProxy returns the scene with the URL of a proxy, which responds by itself if status returns one. The proxy adds
+// X-Forwarded-For, so fetch responses contain no messages.
+func (s scene) behindProxy(status func(*http.Request) int) scene {
+	target, err := url.Parse(s.url)
+	s.check(err)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.ErrorHandler = badGateway
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if code := status(r); code != 0 {
+			http.Error(w, http.StatusText(code), code)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	s.Cleanup(server.Close)
+	s.Cleanup(server.CloseClientConnections) // Close would wait for a long-poll.
+	s.url = server.URL
+	return s
+}
+
+func badGateway(w http.ResponseWriter, _ *http.Request, _ error) {
+	w.WriteHeader(http.StatusBadGateway)
+}
+
+func isFetch(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/fetch") }
 
 func (l *consumerLog) awaitSuccess(t *testing.T, message int) consumerEvent {
 	t.Helper()

@@ -69,10 +69,21 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := func(_ context.Context, message int, info client.MessageInfo) error {
+	handler := func(ctx context.Context, message int, info client.MessageInfo) error {
 		id, reply := g.calls.Add(1), make(chan bool, 1)
 		g.replies.Store(id, reply)
-		emit(consumerEvent{Kind: "call", Name: s.Name, ID: id, Message: message, MessageInfo: info})
+		emit(consumerEvent{Kind: "call", Name: s.Name, ID: id, Message: message, MessageInfo: info, Attempt: client.Attempt(ctx)})
+		if s.OnCancel != "" {
+			select {
+			case fails := <-reply:
+				reply <- fails
+			case <-ctx.Done():
+				emit(consumerEvent{Kind: "cancel", Name: s.Name, ID: id, MessageInfo: info})
+				if s.OnCancel == "end" {
+					return ctx.Err()
+				}
+			}
+		}
 		if !<-reply {
 			return nil
 		}
@@ -88,10 +99,11 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 		}
 		emit(e)
 	}
+	timeout := time.Duration(s.TimeoutSeconds) * time.Second
 	if s.Seconds > 0 {
 		limit := time.Duration(s.Seconds * float64(time.Second))
-		options := client.WebhookOptions{TimeLimit: limit, Concurrency: s.Concurrency, OnError: onError}
-		if g.routes[s.Name], err = client.Webhook(c, s.Name, handler, options); err != nil {
+		options := client.WebhookOptions{TimeLimit: limit, Concurrency: s.Concurrency, OnError: onError, Timeout: timeout}
+		if g.routes[s.Name], err = client.Webhook(c, s.Subscription, handler, options); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -100,9 +112,9 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 	g.stops[s.Name] = stop
 	go func() {
 		end := consumerEvent{Kind: "end", Name: s.Name}
-		if err := client.Consume(ctx, c, s.Name, s.Pattern, handler, client.ConsumeOptions{
+		if err := client.Consume(ctx, c, s.Subscription, s.Pattern, handler, client.ConsumeOptions{
 			FromNow: s.FromNow, WakeOnClose: s.OnClose, Concurrency: s.Concurrency, OnError: onError,
-			Lease: time.Duration(s.LeaseSeconds) * time.Second,
+			Lease: time.Duration(s.LeaseSeconds) * time.Second, Shared: s.Shared, Timeout: timeout,
 		}); err != nil {
 			end.Text = err.Error()
 		}

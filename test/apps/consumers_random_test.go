@@ -15,7 +15,7 @@ import (
 	"mainstem/test/harness"
 )
 
-var consumerSeed = flag.Uint64("consumer-seed", 1, "seed of TestConsumersSurviveKillsAndFailures")
+var consumerSeed = flag.Uint64("consumer-seed", 1, "seed of the randomised consumer tests")
 
 // orderBook appends to random streams. Each message is a new number, so it identifies its stream and its index.
 type orderBook struct {
@@ -32,24 +32,27 @@ func TestConsumersSurviveKillsAndFailures(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	t.Logf("-consumer-seed=%d", *consumerSeed)
 	cluster := harness.StartCluster(t, 3)
-	urls := cluster.URLs()
-	c, err := client.New(client.Config{
-		URL: urls[0] + "/v1/stream", OtherURLs: []string{urls[1] + "/v1/stream", urls[2] + "/v1/stream"}, RetryTimeout: stepTimeout,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	random := rand.New(rand.NewPCG(*consumerSeed, 0))
+	c := clusterClient(t, cluster)
 	processes := map[string][]*consumerProcess{}
 	for _, language := range consumerLanguages {
 		processes[language] = []*consumerProcess{startConsumerProcess(t, language), startConsumerProcess(t, language)}
 	}
-	newBook := func(folder string) *orderBook {
-		return &orderBook{t: t, client: c, random: random, folder: folder, streams: map[string][]int{}, before: map[int]int{}}
+	checkCalmDay(t, newOrderBook(t, c, "calm"), cluster.URLs(), processes)
+	checkBadDay(t, newOrderBook(t, c, "bad"), cluster, processes)
+}
+
+func clusterClient(t *testing.T, cluster *harness.Cluster) *client.Client {
+	t.Helper()
+	var urls []string
+	for _, url := range cluster.URLs() {
+		urls = append(urls, url+"/v1/stream")
 	}
-	checkCalmDay(t, newBook("calm"), urls, processes)
-	checkBadDay(t, newBook("bad"), cluster, processes)
+	c, err := client.New(client.Config{URL: urls[0], OtherURLs: urls[1:], RetryTimeout: stepTimeout})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
 }
 
 // checkCalmDay has a backlog, new messages and clean stops. No message may be handled twice.
@@ -58,7 +61,7 @@ func checkCalmDay(t *testing.T, book *orderBook, urls []string, processes map[st
 	book.write(100)
 	logs, consumers := map[string]*consumerLog{}, map[string][]*runningConsumer{}
 	start := func(language string, i int) *runningConsumer {
-		s := consumerSettings{Name: "calm-" + language, Pattern: "calm/*", URLs: slices.Concat(urls[i:], urls[:i])}
+		s := consumerSettings{Name: "calm-" + language, Pattern: "calm/*/orders", URLs: slices.Concat(urls[i:], urls[:i])}
 		return processes[language][i].start(t, logs[language], s, func(e consumerEvent) bool {
 			time.Sleep(time.Duration(diceOf(e)%20) * time.Millisecond)
 			return false
@@ -95,7 +98,7 @@ func checkBadDay(t *testing.T, book *orderBook, cluster *harness.Cluster, proces
 	logs := map[string]*consumerLog{}
 	var failed sync.Map
 	start := func(language string, p *consumerProcess) {
-		s := consumerSettings{Name: "bad-" + language, Pattern: "bad/*", URLs: cluster.URLs(), LeaseSeconds: 4}
+		s := consumerSettings{Name: "bad-" + language, Pattern: "bad/*/orders", URLs: cluster.URLs(), LeaseSeconds: 4}
 		p.start(t, logs[language], s, func(e consumerEvent) bool {
 			time.Sleep(time.Duration(diceOf(e)%50) * time.Millisecond)
 			_, isRepeated := failed.LoadOrStore(language+e.Key, true)
@@ -142,27 +145,43 @@ func diceOf(e consumerEvent) uint64 {
 	return h.Sum64()
 }
 
-// write makes appends of up to five messages. The first streams get most of them.
+func newOrderBook(t *testing.T, c *client.Client, folder string) *orderBook {
+	random := rand.New(rand.NewPCG(*consumerSeed, 0))
+	return &orderBook{t: t, client: c, random: random, folder: folder, streams: map[string][]int{}, before: map[int]int{}}
+}
+
+// name gives each stream its own folder, which can be erased.
+func (b *orderBook) name(n int) string { return b.folder + "/" + strconv.Itoa(n) + "/orders" }
+
+// pick returns a random stream. It prefers the first ones.
+func (b *orderBook) pick() string { return b.name(b.random.IntN(1 + b.random.IntN(24))) }
+
+// write makes appends of up to five messages.
 func (b *orderBook) write(appends int) {
 	b.t.Helper()
 	for range appends {
-		name := b.folder + "/" + strconv.Itoa(b.random.IntN(1+b.random.IntN(24)))
-		list := numbers(len(b.before)+1, len(b.before)+2+b.random.IntN(5))
-		appendNumbers(b.t, b.client, name, list...)
-		for _, n := range list {
-			b.before[n] = 0
-			if stream := b.streams[name]; len(stream) > 0 {
-				b.before[n] = stream[len(stream)-1]
-			}
-			b.streams[name] = append(b.streams[name], n)
-		}
+		b.writeTo(b.pick(), 1+b.random.IntN(5))
 	}
+}
+
+// writeTo makes one append, and returns the offset after it.
+func (b *orderBook) writeTo(name string, messages int) string {
+	b.t.Helper()
+	list := numbers(len(b.before)+1, len(b.before)+1+messages)
+	for _, n := range list {
+		b.before[n] = 0
+		if stream := b.streams[name]; len(stream) > 0 {
+			b.before[n] = stream[len(stream)-1]
+		}
+		b.streams[name] = append(b.streams[name], n)
+	}
+	return appendNumbers(b.t, b.client, name, list...)
 }
 
 // deleteOne deletes a stream, which a later write can create again.
 func (b *orderBook) deleteOne() {
 	b.t.Helper()
-	name := b.folder + "/" + strconv.Itoa(1+b.random.IntN(12))
+	name := b.name(1 + b.random.IntN(12))
 	if b.streams[name] == nil {
 		return
 	}
@@ -188,7 +207,7 @@ func (b *orderBook) check(language string, log *consumerLog) {
 	defer log.mu.Unlock()
 	isDone, keys, owners := map[int]bool{0: true}, map[int]string{}, map[string]int{}
 	for _, e := range log.events {
-		isDone[e.Message] = isDone[e.Message] || e.Kind == "success"
+		isDone[e.Message] = isDone[e.Message] || e.Kind == "success" || e.Kind == "skip"
 		if e.Kind != "call" {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
@@ -30,17 +31,51 @@ var refusal = regexp.MustCompile(`\b401\b`)
 type scene struct {
 	*testing.T
 	*consumerLog
-	name    string
-	url     string
-	token   string
-	client  *client.Client
-	process *consumerProcess
+	name      string
+	url       string
+	token     string
+	client    *client.Client
+	process   *consumerProcess
+	usesWakes bool // The node has no fetch request.
+}
+
+// commonScenes hold with and without the fetch request.
+var commonScenes = map[string]func(scene){
+	"failure":  scene.failureWithinAnAppend,
+	"slow":     scene.slowStream,
+	"turns":    scene.backlogsTakeTurns,
+	"many":     scene.manyFailingStreams,
+	"lost":     scene.lostLease,
+	"stop":     scene.stopWithinAnAppend,
+	"changes":  scene.changedStreams,
+	"keys":     scene.keysOfAFork,
+	"close":    scene.wakeOnClose,
+	"settings": scene.wrongSettings,
+	"webhook":  scene.webhook,
+	"deleted":  scene.deletedWhileIdle,
+	"offset":   scene.dataByOffset,
+	"proxy":    scene.proxyWithoutNodes,
 }
 
 func TestConsumersOfAllLanguages(t *testing.T) {
+	playScenes(t, false)
+}
+
+func TestConsumersFallBackToWakes(t *testing.T) {
+	harness.ReleaseTier(t)
+	playScenes(t, true)
+}
+
+func playScenes(t *testing.T, usesWakes bool) {
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
-	node := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath, "--webhooks-allow-insecure").Nodes[0]
+	scenes, args := maps.Clone(commonScenes), []string{"--auth-jwt-key", keyPath, "--webhooks-allow-insecure"}
+	if usesWakes {
+		args = append(args, "--max-feature-level", "11")
+	} else {
+		maps.Copy(scenes, groupScenes)
+	}
+	node := harness.StartCluster(t, 1, args...).Nodes[0]
 	c, err := client.New(client.Config{URL: node.URL() + "/v1/stream", Authorization: "Bearer " + token})
 	if err != nil {
 		t.Fatal(err)
@@ -52,28 +87,13 @@ func TestConsumersOfAllLanguages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	scenes := map[string]func(scene){
-		"failure":  scene.failureWithinAnAppend,
-		"slow":     scene.slowStream,
-		"turns":    scene.backlogsTakeTurns,
-		"many":     scene.manyFailingStreams,
-		"lost":     scene.lostLease,
-		"stop":     scene.stopWithinAnAppend,
-		"changes":  scene.changedStreams,
-		"keys":     scene.keysOfAFork,
-		"close":    scene.wakeOnClose,
-		"settings": scene.wrongSettings,
-		"webhook":  scene.webhook,
-		"deleted":  scene.deletedWhileIdle,
-		"proxy":    scene.proxyWithoutNodes,
-	}
 	var running sync.WaitGroup // The scenes mostly wait, so they share the slot of this test.
 	for _, language := range consumerLanguages {
 		process := startConsumerProcess(t, language)
 		for name, play := range scenes {
 			name = language + "-" + name
 			running.Go(func() {
-				t.Run(name, func(t *testing.T) { play(scene{t, new(consumerLog), name, node.URL(), token, c, process}) })
+				t.Run(name, func(t *testing.T) { play(scene{t, new(consumerLog), name, node.URL(), token, c, process, usesWakes}) })
 			})
 		}
 	}
@@ -91,6 +111,7 @@ func (s scene) failureWithinAnAppend() {
 	if e := failures[0]; e.Index != 5 || e.Key == "" || e.Key != failures[1].Key || !strings.Contains(e.Text, "bad message") {
 		s.Errorf("got the errors %v", failures)
 	}
+	s.equal("the attempts", attemptsOf(s.of("call", "/bad")[4:7]), []int{1, 1, 2})
 	s.awaitAcknowledged("bad", before)
 	s.append("good", 0)
 	s.await(s.T, 1, "success", "/good")
@@ -172,7 +193,11 @@ func (s scene) lostLease() {
 		return false
 	})
 	s.await(s.T, 1, "call", "")
-	s.manage(http.MethodPost, "/skip", `{"stream":"`+s.name+`/s"}`)
+	offset := "now"
+	if s.usesWakes {
+		offset = "" // The default is the end of the append.
+	}
+	s.equal("the skipped messages", s.skip("s", offset), 50)
 	close(isSkipped)
 	s.awaitError(s.T, "lost its lease")
 	s.awaitAcknowledged("s", s.append("s", 50))
@@ -321,6 +346,36 @@ func (s scene) webhook() {
 		time.Sleep(200 * time.Millisecond)
 		return e.Message == -1 && !isFixed.Load()
 	})
+	request, last := s.serveWebhook()
+	s.equal("the backlog", messagesOf(s.await(s.T, count, "success", "/long")), numbers(0, count))
+	s.await(s.T, 2, "response", "") // The backlog outlasts the time limit of a request.
+	s.await(s.T, 2, "error", "/bad")
+	isFixed.Store(true)
+	s.equal("the failed stream", messagesOf(s.await(s.T, 3, "success", "/bad")), []int{0, -1, 2})
+
+	wake := last.Load()
+	s.equal("the status without a signature", request(s.name, "", wake[1]), http.StatusUnauthorized)
+	s.equal("the status for another body", request(s.name, wake[0], wake[1]+" "), http.StatusUnauthorized)
+	s.start(consumerSettings{Name: s.name + "-other", Seconds: 1}, nil)
+	s.equal("the status for another subscription", request(s.name+"-other", wake[0], wake[1]), http.StatusUnauthorized)
+
+	s.awaitAcknowledged("long", s.append("long", count))
+	s.start(consumerSettings{Token: "wrong", Seconds: 60}, nil)
+	next := count
+	harness.Eventually(s, stepTimeout, "the refusal", func() error { // The old route can get the first messages.
+		next++
+		s.append("long", next)
+		time.Sleep(time.Second)
+		if !slices.ContainsFunc(s.of("error", ""), func(e consumerEvent) bool { return refusal.MatchString(e.Text) }) {
+			return errors.New("no error has the status 401")
+		}
+		return nil
+	})
+}
+
+// serveWebhook creates the subscription, and relays its wakes to the route. It returns a function that calls a route, and
+// the signature and body of the last wake.
+func (s scene) serveWebhook() (func(name, signature, body string) int, *atomic.Pointer[[2]string]) {
 	var requests atomic.Int64
 	request := func(name, signature, body string) int {
 		c := consumerCommand{Kind: "request", ID: requests.Add(1), Signature: signature, Body: body}
@@ -344,30 +399,7 @@ func (s scene) webhook() {
 	s.Cleanup(server.Close)
 	s.manage(http.MethodPut, "", `{"type":"webhook","pattern":"`+s.name+`/*","from":"start","lease_ttl_ms":120000,`+
 		`"webhook":{"url":"`+server.URL+`"}}`)
-	s.equal("the backlog", messagesOf(s.await(s.T, count, "success", "/long")), numbers(0, count))
-	s.await(s.T, 2, "response", "") // Only the time limit can end a request, because a stream fails.
-	s.await(s.T, 2, "error", "/bad")
-	isFixed.Store(true)
-	s.equal("the failed stream", messagesOf(s.await(s.T, 3, "success", "/bad")), []int{0, -1, 2})
-
-	wake := last.Load()
-	s.equal("the status without a signature", request(s.name, "", wake[1]), http.StatusUnauthorized)
-	s.equal("the status for another body", request(s.name, wake[0], wake[1]+" "), http.StatusUnauthorized)
-	s.start(consumerSettings{Name: s.name + "-other", Seconds: 1}, nil)
-	s.equal("the status for another subscription", request(s.name+"-other", wake[0], wake[1]), http.StatusUnauthorized)
-
-	s.awaitAcknowledged("long", s.append("long", count))
-	s.start(consumerSettings{Token: "wrong", Seconds: 60}, nil)
-	next := count
-	harness.Eventually(s, stepTimeout, "the refusal", func() error { // The old route can get the first messages.
-		next++
-		s.append("long", next)
-		time.Sleep(time.Second)
-		if !slices.ContainsFunc(s.of("error", ""), func(e consumerEvent) bool { return refusal.MatchString(e.Text) }) {
-			return errors.New("no error has the status 401")
-		}
-		return nil
-	})
+	return request, &last
 }
 
 func (s scene) start(settings consumerSettings, handle func(consumerEvent) bool) *runningConsumer {
