@@ -74,7 +74,7 @@ def start(name: str, command: dict[str, Any]) -> None:
     clients.append(mainstem)
     options = {
         "concurrency": command["concurrency"],
-        "timeout": command.get("timeoutSeconds"),
+        "timeout_seconds": command.get("timeoutSeconds"),
         "on_error": lambda error, info: emit("error", name, info, text=str(error)),
     }
     if command["seconds"]:

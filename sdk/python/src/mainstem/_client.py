@@ -724,7 +724,7 @@ class Mainstem:
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
         shared: bool = False,
-        timeout: float | None = None,
+        timeout_seconds: float | None = None,
         lease_seconds: float = 30,
         on_error: OnError | None = None,
         stop: asyncio.Event | None = None,
@@ -760,7 +760,7 @@ class Mainstem:
             shared: Lets all processes that run this consumer work at once. Each stream is leased to one of them at a
                 time, so its messages stay in order. Without this option, or below feature level 12, one process works
                 while the others stand by.
-            timeout: The time limit for one handler call, in seconds. A call that exceeds it counts as a failed
+            timeout_seconds: The time limit for one handler call. A call that exceeds it counts as a failed
                 attempt. This option needs a cluster at feature level 12.
             lease_seconds: The time after which another process takes over from one that has died, from 1 to 600. A
                 handler can take longer than this, unless it blocks the event loop. An existing subscription keeps its
@@ -777,7 +777,7 @@ class Mainstem:
         """
         if not isinstance(stop, asyncio.Event | None):
             raise InvalidRequestError("stop is no asyncio.Event. Pass one, or cancel the task.")
-        consumer = Consumer(name, handler, concurrency, on_error, timeout, shared)
+        consumer = Consumer(name, handler, concurrency, on_error, timeout_seconds, shared)
         work = consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
         await (until(stop, work) if stop else work)
 
@@ -787,7 +787,7 @@ class Mainstem:
         handler: Handler,
         *,
         concurrency: int = 16,
-        timeout: float | None = None,
+        timeout_seconds: float | None = None,
         seconds: float = 20,
         on_error: OnError | None = None,
     ) -> Callable[[bytes | str, str | None], Coroutine[Any, Any, int]]:
@@ -809,12 +809,12 @@ class Mainstem:
 
         Args:
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
-            timeout: As in [`Mainstem.consume`](#mainstemconsume).
+            timeout_seconds: As in [`Mainstem.consume`](#mainstemconsume).
             seconds: After this time, a request begins no further append, and leaves the remaining work to the next
                 request. Choose it so that the handler can finish its append within the time limit of your host.
             on_error: As in [`Mainstem.consume`](#mainstemconsume).
         """
-        webhook = Webhook(Consumer(name, handler, concurrency, on_error, timeout), seconds)
+        webhook = Webhook(Consumer(name, handler, concurrency, on_error, timeout_seconds), seconds)
 
         async def receive(body: bytes | str, signature: str | None) -> int:
             return await webhook.receive(self._connection, self._local.webhooks, body, signature)

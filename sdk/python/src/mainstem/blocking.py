@@ -188,7 +188,7 @@ class Mainstem:
         wake_on: Literal["append", "close"] = "append",
         concurrency: int = 16,
         shared: bool = False,
-        timeout: float | None = None,
+        timeout_seconds: float | None = None,
         lease_seconds: float = 30,
         on_error: OnError | None = None,
         stop: threading.Event | None = None,
@@ -205,7 +205,7 @@ class Mainstem:
             wake_on=wake_on,
             concurrency=concurrency,
             shared=shared,
-            timeout=timeout,
+            timeout_seconds=timeout_seconds,
             lease_seconds=lease_seconds,
             on_error=in_a_thread(on_error),
             stop=inner_stop,
@@ -219,14 +219,19 @@ class Mainstem:
         handler: Handler,
         *,
         concurrency: int = 16,
-        timeout: float | None = None,
+        timeout_seconds: float | None = None,
         seconds: float = 20,
         on_error: OnError | None = None,
     ) -> Callable[[bytes | str, str | None], int]:
         """Like `mainstem.Mainstem.webhook`."""
         threaded = ThreadedHandler(handler)
         inner = self._client.webhook(
-            name, threaded, concurrency=concurrency, timeout=timeout, seconds=seconds, on_error=in_a_thread(on_error)
+            name,
+            threaded,
+            concurrency=concurrency,
+            timeout_seconds=timeout_seconds,
+            seconds=seconds,
+            on_error=in_a_thread(on_error),
         )
 
         def receive(body: bytes | str, signature: str | None) -> int:

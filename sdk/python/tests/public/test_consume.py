@@ -49,8 +49,8 @@ async def test_refuses_wrong_arguments(client: Mainstem) -> None:
         await client.consume("never", "never/*", print, stop=stop)
     with pytest.raises(InvalidRequestError, match="lease_seconds"):
         await client.consume("never", "never/*", print, lease_seconds="30")
-    with pytest.raises(InvalidRequestError, match="timeout"):
-        await client.consume("never", "never/*", print, timeout=0)
+    with pytest.raises(InvalidRequestError, match="timeout_seconds"):
+        await client.consume("never", "never/*", print, timeout_seconds=0)
 
 
 def test_the_attempt_is_no_field() -> None:
@@ -75,7 +75,7 @@ async def test_a_swallowed_timeout_is_a_failure(connect: Connect, name: str) -> 
             calls.append("cancelled")
 
     await client.append_all(f"{name}/a", ["a", "b"], create=True)
-    await client.consume(name.replace("/", "-"), f"{name}/*", handler, timeout=0.05, stop=stop)
+    await client.consume(name.replace("/", "-"), f"{name}/*", handler, timeout_seconds=0.05, stop=stop)
     assert calls == [("a", 1), "cancelled", ("a", 2), ("b", 1)]
 
 
@@ -92,7 +92,7 @@ def test_hung_threads_block_neither_other_streams_nor_the_exit(cluster: Cluster,
     with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
         for number in range(3):
             client.append(f"{name}/{number}", number, create=True)
-        client.consume(name.replace("/", "-"), f"{name}/*", handler, concurrency=1, timeout=0.05, stop=stop)
+        client.consume(name.replace("/", "-"), f"{name}/*", handler, concurrency=1, timeout_seconds=0.05, stop=stop)
     assert [thread.is_alive() and thread.daemon for thread in threads.values()] == [True] * 3
     release.set()
 

@@ -150,7 +150,7 @@ class LeasedBatch:
 
     def _time_out(self) -> None:
         seconds = self._owner.consumer.timeout
-        self._fail(MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout."))
+        self._fail(MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds."))
         self.cancel()
 
     def _fail(self, error: BaseException) -> None:

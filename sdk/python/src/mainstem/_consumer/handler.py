@@ -69,7 +69,7 @@ class Consumer:
         if not (isinstance(self.concurrency, int) and self.concurrency > 0):
             raise InvalidRequestError("concurrency is not a positive whole number. Pass 1 or more.")
         if not (self.timeout is None or (isinstance(self.timeout, int | float) and self.timeout > 0)):
-            raise InvalidRequestError("timeout is not a positive number. Pass seconds such as 60, or omit it.")
+            raise InvalidRequestError("timeout_seconds is not positive. Pass a time such as 60, or omit it.")
 
     def report(self, error: BaseException, info: MessageInfo | None = None) -> None:
         """Passes an error to `on_error`, whose own failure must not end the consumer."""

@@ -29,6 +29,6 @@ class FetchSupport:
 
     def on_refusal(self, cause: Exception) -> None:
         if not self._retry_at and (self._consumer.is_shared or self._consumer.timeout):
-            text = "The fetch request was refused, so shared and timeout have no effect."
+            text = "The fetch request was refused, so shared and timeout_seconds have no effect."
             self._consumer.report(UnavailableError(f"{text} Allow it in your proxy or authorisation service. {cause}"))
         self._may_work, self._retry_at = False, time.monotonic() + _times.RETRY_SECONDS
