@@ -47,7 +47,7 @@ const (
 // has not seen this stream, so its clients must read the data with a GET.
 func (a *API) mayInline(c *request.Context, name stream.Name) bool {
 	p := c.Principal
-	if p != nil && p.RequestOnly() || !c.CanRead(name) {
+	if a.HasAuthService || p != nil && p.RequestOnly() || !c.CanRead(name) {
 		return false
 	}
 	return a.InlineMessages || p != nil && !forwarded.IsProxied(c.Request())

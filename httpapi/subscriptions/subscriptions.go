@@ -81,6 +81,7 @@ type API struct {
 	Quota     subs.Quota // of a client without the permission admin
 
 	InlineMessages bool
+	HasAuthService bool // It can refuse a read even to a client that it has made an administrator.
 
 	growing growingUsers
 	turns   turns
