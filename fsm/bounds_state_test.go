@@ -26,6 +26,7 @@ const (
 // largeState is a node with many keys of each kind, and with counters for the work of its database.
 //
 //	s/N       streams that the subscriptions "all" and "deleted" have linked
+//	job/N     pending streams of the subscription "group"
 //	long/N    streams with many records and producers; long/0 is archived in many extents
 //	wide      one record with a large append and many small ones; the subscription "hook" has linked it
 //	popular   a stream with many subscriptions
@@ -127,9 +128,10 @@ func (w *largeState) addStreams() {
 func (w *largeState) addSubscriptions() {
 	w.subscribe("all", subs.Config{Kind: subs.PullWake, Pattern: "s/*", WakeStream: "wakes"})
 	w.subscribe("deleted", subs.Config{Kind: subs.PullWake, Pattern: "s/*", WakeStream: "wakes"})
+	w.subscribe("group", subs.Config{Kind: subs.PullWake, Pattern: "job/*", WakeStream: "wakes"})
 	commands := []stream.Command{subs.Wrap(subs.Delete{ID: "deleted"}), create("hooked", "x")}
 	for i := range many {
-		commands = append(commands, subscriptionTo(i, "popular"))
+		commands = append(commands, subscriptionTo(i, "popular"), create(numbered("job/", i), "x"))
 	}
 	w.apply(commands...)
 }
@@ -221,6 +223,20 @@ func (w *largeState) awake(id subs.ID) *subs.Subscription {
 	w.decide(subs.StartWake{Number: w.idle(id).Number, WakeID: "w"})
 	s, _ := w.Subscription(id)
 	return s
+}
+
+// busyWorker leases streams to a worker, and returns the command that fails them and asks for as many others.
+func (w *largeState) busyWorker() subs.Fetch {
+	s, _ := w.Subscription("group")
+	c := subs.Fetch{Number: s.Number, Worker: "worker", StreamsMax: 1 + w.IntN(subs.StreamsMax)}
+	out, _ := w.decide(c)
+	for step := (subs.Outcome{More: true}); step.More; { // The first command begins to fill the queue.
+		step, _ = w.decide(subs.Continue{Number: s.Number})
+	}
+	for _, g := range out.Grants {
+		c.Acks = append(c.Acks, subs.LeaseAck{Lease: g.Lease, Error: "failed"})
+	}
+	return c
 }
 
 func (w *largeState) tierState() stream.TierState {

@@ -186,6 +186,12 @@ func subscriptionBounds() map[string]bound {
 			w.decide(subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]})
 			return subs.Skip{ID: "hook", To: subs.Cursor{Stream: "wide", Offset: w.wideEnds[1]}}
 		}},
+		"subs.Fetch": {reads: 3 * named, writes: 2 * moved, random: func(w *largeState) any { return w.busyWorker() }},
+		"subs.RunTimers": {reads: 2 * named, writes: 2 * moved, random: func(w *largeState) any {
+			c := w.busyWorker()
+			w.now = w.now.Add(time.Minute)
+			return subs.RunTimers{Number: c.Number}
+		}},
 		"subs.RewindAll":  one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
 		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
 		"subs.Release": one(func(w *largeState) any {

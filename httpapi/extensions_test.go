@@ -26,8 +26,8 @@ func TestTheServerAnnouncesTheDocumentedExtensions(t *testing.T) {
 		cfg    httpapi.Config
 		absent []string
 	}{
-		{httpapi.Config{}, []string{"state-offsets", "wake-options", "consumers"}},
-		{httpapi.Config{DisableCompression: true, StateOffsets: true}, []string{"compression", "wake-options", "consumers"}},
+		{httpapi.Config{}, []string{"state-offsets", "wake-options", "consumers", "fetch"}},
+		{httpapi.Config{DisableCompression: true, StateOffsets: true}, []string{"compression", "wake-options", "consumers", "fetch"}},
 	} {
 		names := slices.DeleteFunc(slices.Clone(documented), func(name string) bool { return slices.Contains(tt.absent, name) })
 		_, s, _ := newChat(t, tt.cfg)

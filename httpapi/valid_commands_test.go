@@ -129,7 +129,7 @@ func (in inputs) remove() (method, target, body string, headers []string) {
 func (in inputs) subscription(token string) (method, target, body string, headers []string) {
 	id := subscriptionsPath + url.PathEscape(in.text(256, "a", "é", " ", "/", "\u0085", "\u2028"))
 	fields := map[string]any{"streams": []string{in.plainPath(), in.plainPath()}}
-	switch in.IntN(5) {
+	switch in.IntN(6) {
 	case 0:
 		return "DELETE", id + "/streams/" + url.PathEscape(in.plainPath()), "", nil
 	case 1:
@@ -140,8 +140,12 @@ func (in inputs) subscription(token string) (method, target, body string, header
 			"acks": []any{map[string]string{"stream": in.plainPath(), "offset": in.offset()}},
 		}
 		method, target, headers = "POST", subscriptionsPath+"p/ack", []string{"Authorization", token}
+	case 3:
+		ack := map[string]any{"stream": in.plainPath(), "lease": in.Uint64(), "next_index": 0, "error": in.text(257, "a", "é", "\xff", "<")}
+		fields = map[string]any{"worker": in.text(256, "w", "é", "\x00"), "wait_ms": 0, "acks": []any{ack}}
+		method, target = "POST", subscriptionsPath+"p/fetch"
 	default:
-		fields["type"], fields["wake_stream"] = in.pick("webhook", "pull-wake"), in.plainPath()
+		fields["type"], fields["wake_stream"] = in.pick("webhook", "pull-wake", "fetch"), in.plainPath()
 		fields["webhook"] = map[string]string{"url": "https://h/" + in.text(2038, "a", "é", "&", "\u2028")}
 		fields["description"] = in.text(4096, "a", "é", "<", "\x00")
 		fields["lease_ttl_ms"] = in.number(1000, 600_000)
@@ -200,7 +204,7 @@ func TestRequestsAtTheLimitsMakeValidCommands(t *testing.T) {
 	t.Logf("commands: %v", made)
 	for _, kind := range []string{
 		"stream.Create", "stream.Append", "stream.Delete", "stream.Erase", "stream.Trim",
-		"subs.Create", "subs.AddStreams", "subs.RemoveStream", "subs.Ack",
+		"subs.Create", "subs.AddStreams", "subs.RemoveStream", "subs.Ack", "subs.Fetch",
 	} {
 		if made[kind] < 50 {
 			t.Errorf("the requests caused %d commands of type %s, want at least 50", made[kind], kind)

@@ -3,6 +3,7 @@ package node_test
 import (
 	"archive/zip"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -25,6 +26,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/node"
+	"mainstem/node/deliver"
 	"mainstem/storage/datadir"
 	"mainstem/stream"
 )
@@ -45,7 +47,7 @@ var unmarked = regexp.MustCompile(strings.Join([]string{
 	`^Create\.Body\.Packed$`,             // Only an append is packed.
 	`^ChecksumRange\.`, `^TierCommand\.`, // The leader fills them.
 	`^(Block|Unblock)Folder\.(Folder|Client|Sealed)$`, // digests and an encrypted name; see TestABlockLeavesNoName
-	`^SubscriptionCommand\.`,                          // A subscription belongs to no stream, and stays after an erase.
+	`^SubscriptionCommand\.`,                          // A subscription stays after an erase; see TestEraseRemovesTheErrorsOfHandlers.
 }, "|"))
 
 // appendSizes has a size for each way of a body to the disk.
@@ -338,6 +340,47 @@ func TestABlockLeavesNoName(t *testing.T) {
 			t.Errorf("got %v after a refused creation and an erase", found)
 		}
 		m.call(409, "PUT", folder+"late", "")
+	})
+}
+
+func TestEraseRemovesTheErrorsOfHandlers(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		m := &marker{t: t, node: openWith(t, node.Config{Dir: datadir.Dir(dir), Webhooks: &deliver.Config{}}), marks: map[string]string{}}
+		time.Sleep(5 * time.Second) // for the feature level
+		const group = "__ds/subscriptions/g"
+		m.call(201, "PUT", group, `{"type":"fetch","pattern":"leaves/*","streams":["leaves/named"],"lease_ttl_ms":600000}`)
+		for _, name := range []string{"leaves/matched", "leaves/named"} {
+			m.call(201, "PUT", name, "1", "Content-Type", "application/json")
+		}
+		var leased struct {
+			Streams []struct {
+				Stream string
+				Lease  uint64
+			}
+		}
+		fail := func(when string) {
+			for _, b := range leased.Streams {
+				m.call(200, "POST", group+"/fetch", fmt.Sprintf(`{"worker":"w","max_streams":0,"wait_ms":0,`+
+					`"acks":[{"stream":%q,"lease":%d,"next_index":0,"error":%q}]}`, b.Stream, b.Lease, m.mark(when+" error of "+b.Stream)))
+			}
+		}
+		for _, when := range []string{"first", "second"} { // The second fetch waits until the leader ends the backoff.
+			got := call(m.node, "POST", "/v1/stream/"+group+"/fetch", `{"worker":"w","max_streams":2}`)
+			if must(t, json.Unmarshal(got.Body.Bytes(), &leased)); len(leased.Streams) == 0 {
+				t.Fatalf("the %s fetch got %s", when, got.Body)
+			}
+			fail(when)
+		}
+		erase(t, m.node, "nobody/") // The errors move to the tables and the snapshot.
+		if found := marksOnDisk(t, dir, m.marks); len(found) < 2 {
+			t.Fatalf("before the erase, the search finds only %v", found)
+		}
+		erase(t, m.node, "leaves/")
+		fail("late")
+		if found := marksOnDisk(t, dir, m.marks); len(found) > 0 {
+			t.Errorf("got %v after the erase", found)
+		}
 	})
 }
 

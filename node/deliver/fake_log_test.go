@@ -309,6 +309,10 @@ func (v view) LinkedStreams(number uint64, after stream.Name, limit int) (names 
 func (v view) LinkCount(name stream.Name) int                          { return len(v.LinksOf(name, 0, math.MaxInt)) }
 func (v view) MatchingSubscriptions(stream.Name, uint64, int) []uint64 { return nil }
 func (v view) UnlinkedMatches(stream.Name, bool, int) []uint64         { return nil }
+func (v view) Worker(uint64, string) *subs.Worker                      { return nil }
+func (v view) Timers(uint64, stream.Time, int) []subs.Timer            { return nil }
+func (v view) BranchedAt() uint64                                      { return 0 }
+func (v view) FirstAppendAt(*stream.State, stream.Time) uint64         { return 0 }
 func (v view) PatternCount(subs.Pattern) int                           { return 0 }
 func (v view) HasRoom(uint64) bool                                     { return true }
 func (v view) OwnerCount(string) int                                   { return 0 }

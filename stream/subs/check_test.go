@@ -1,6 +1,8 @@
 package subs
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,6 +26,7 @@ func TestCheckRejectsInvalidCommands(t *testing.T) {
 	if err := CheckCommand(webhook(func(*Create) {})); err != nil {
 		t.Fatal(err)
 	}
+	fetch := func(acks ...LeaseAck) []byte { return AppendCommand(nil, Fetch{Number: 9, Worker: "w", Acks: acks}) }
 	for name, b := range map[string][]byte{
 		"nothing":             nil,
 		"unknown command":     {version, 200, '{', '}'},
@@ -36,6 +39,12 @@ func TestCheckRejectsInvalidCommands(t *testing.T) {
 		"name with zero byte": webhook(func(c *Create) { c.Config.Streams = []stream.Name{"a\x00"} }),
 		"wake stream's name": AppendCommand(nil, Create{ID: "s",
 			Config: Config{Kind: PullWake, Streams: []stream.Name{"a"}, WakeStream: "\x00", LeaseTTL: time.Minute}}),
+		"no worker":          AppendCommand(nil, Fetch{Number: 9}),
+		"no token":           fetch(LeaseAck{Lease: Lease{"a", 0}}),
+		"stream of a lease":  fetch(LeaseAck{Lease: Lease{"a/./b", 1}}),
+		"kept failure":       fetch(LeaseAck{Lease: Lease{"a", 1}, Error: "e", Keep: true}),
+		"long error":         fetch(LeaseAck{Lease: Lease{"a", 1}, Error: strings.Repeat("e", ErrorBytesMax+1)}),
+		"too many leases":    fetch(slices.Repeat([]LeaseAck{{Lease: Lease{"a", 1}}}, StreamsMax+1)...),
 		"stream to add":      AppendCommand(nil, AddStreams{ID: "s", Streams: []stream.Name{"a", ""}}),
 		"stream to remove":   AppendCommand(nil, RemoveStream{ID: "s", Stream: "%2f"}),
 		"stream of a cursor": AppendCommand(nil, Ack{Number: 9, Acks: []Cursor{{Stream: "a/./b"}}}),

@@ -52,9 +52,12 @@ func sampleCommands() []Command {
 			WakeOn: OnClose, MinInterval: time.Minute}},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at, true}}, WebhookResponse: true},
 		Rewind{"s", "a", &at}, Rewind{ID: "s", Stream: "a"},
-		RewindAll{"s"}, Skip{"s", Cursor{"a", at, true}}, SetWebhook{"s", "https://h/"},
+		RewindAll{ID: "s"}, Skip{ID: "s", To: Cursor{"a", at, true}}, SetWebhook{"s", "https://h/"},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", Lenient: true},
 		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
+		Create{ID: "g", Config: Config{Kind: FetchOnly, Pattern: "a", LeaseTTL: time.Second}},
+		RewindAll{"s", epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
+		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true},
 	}
 }
 
@@ -65,7 +68,8 @@ func sampleSubscription() *Subscription {
 		Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
-		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7},
+		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7, RewindTo: epoch},
+		Group:  Group{12, true, epoch + 7, 1, 2, 3, 4, 5, 6, 7, 8, 9},
 		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
@@ -80,7 +84,9 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1"}},
+	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1", nil, nil, 0, 0}},
+		{Outcome: Outcome{Revoked: []uint64{10}, Version: 11, Revocations: 1, Grants: []Grant{
+			{Lease{"a", 11}, stream.Offset{Incarnation: 7}, stream.Offset{Incarnation: 7, Pos: 9}, 1, 2, true, true, true}}}},
 		{Rejection: &Rejection{Fenced, "d", "h", 4}}, {}} {
 		b := AppendResult(nil, r)
 		if got, err := DecodeResult(b); err != nil || !reflect.DeepEqual(got, r) {
@@ -88,11 +94,13 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	withoutQueue := sampleSubscription() // as 0.4.0 stores it
+	withoutGroup := sampleSubscription() // as 0.5.0 stores it
+	withoutGroup.Group, withoutGroup.Queue.RewindTo = Group{}, 0
+	withoutQueue := new(*withoutGroup) // as 0.4.0 stores it
 	withoutQueue.FirstURL, withoutQueue.FromStart, withoutQueue.Queue, withoutQueue.Rounds = "", false, Queue{}, Rounds{}
 	released := *withoutQueue // as 0.1.0 stores it
 	released.NotBefore = 0
-	for _, s := range []*Subscription{&released, withoutQueue, sampleSubscription()} {
+	for _, s := range []*Subscription{&released, withoutQueue, withoutGroup, sampleSubscription()} {
 		b := AppendSubscription(nil, s)
 		if got, err := DecodeSubscription(b); err != nil || !reflect.DeepEqual(got, s) {
 			t.Fatalf("got %+v, %v", got, err)
@@ -115,13 +123,20 @@ func TestEncodingsAreGolden(t *testing.T) {
 	}
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
-		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2}} {
+		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2},
+		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false}}, {Work: Work{Trimmed: true}}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)
 		}
 		line(b)
 	}
+	worker := &Worker{"w", 2, epoch, epoch + 1, true, true, 3, epoch + 2, []Lease{{"a", 11}}}
+	b = AppendWorker(nil, worker)
+	if got, err := DecodeWorker(b); err != nil || !reflect.DeepEqual(got, worker) {
+		t.Fatalf("got %+v, %v", got, err)
+	}
+	line(b)
 	golden(t, "encodings.golden", lines)
 }
 

@@ -67,6 +67,12 @@ func (w *testView) LinksOf(name stream.Name, above uint64, limit int) (links []S
 	return links
 }
 
+// The tests of package fsm cover consumer groups.
+func (w *testView) Worker(uint64, string) *Worker                   { return nil }
+func (w *testView) Timers(uint64, stream.Time, int) []Timer         { return nil }
+func (w *testView) BranchedAt() uint64                              { return 0 }
+func (w *testView) FirstAppendAt(*stream.State, stream.Time) uint64 { return 0 }
+
 func (w *testView) HasRoom(uint64) bool { return true }
 
 func (w *testView) OwnerCount(owner string) (n int) {
