@@ -83,6 +83,7 @@ func TestConsumersOutlastAnUpgradeAndARestore(t *testing.T) {
 
 // In each language, one consumer is idle during the upgrade. The other has a failing stream, so its wake never ends.
 func TestConsumersSwitchToFetchAfterAnUpgrade(t *testing.T) {
+	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	cluster := harness.StartCluster(t, 1, "--max-feature-level", "11")
 	node, c := cluster.Nodes[0], clusterClient(t, cluster)
