@@ -1,5 +1,8 @@
 package applications
 
 // expectedFailures has the checks that pass with their own release, but fail today. An entry whose check passes fails
-// the test. An entry can stay beyond the next release only for a loss that docs/releases.md lists.
-var expectedFailures []failure
+// the test. An entry can stay beyond the next release only for a loss or a correction that docs/releases.md lists.
+var expectedFailures = []failure{{
+	application: "0.5.0/invoices.py", check: "an operator skips an append of a running consumer", got: `["same append","valid"]`,
+	reason: "a skip no longer drops the valid messages that a writer has batched with the failed one",
+}}
