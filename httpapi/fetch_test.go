@@ -185,6 +185,35 @@ func TestFetchOfAFailingWorkerYields(t *testing.T) {
 	})
 }
 
+func TestFetchOfAnExclusiveWorkerGoesOnBesideASlowCall(t *testing.T) {
+	const exclusive = `"exclusive":true`
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.fetch("standby", exclusive).has()
+		g.write("slow", "0")
+		slow := g.fetch("active", exclusive).has("slow 0-1 [0]").keptAt(0)
+		for _, name := range []stream.Name{"a", "b", "c", "d", "e"} {
+			g.write(name, "0")
+			batch := g.fetch("active", exclusive, acks(slow)).has(string(name) + " 0-1 [0]")
+			g.fetch("active", exclusive, acks(slow, batch.failedAt(0))).has()
+		}
+	})
+}
+
+func TestFetchLeavesAShareToIdleWorkers(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		workers := []string{"first", "second", "third"}
+		for _, worker := range workers {
+			g.fetch(worker).has()
+		}
+		for n := range 12 {
+			g.write(stream.Name(fmt.Sprint("s", n)), "0")
+		}
+		for _, worker := range workers {
+			g.equal(len(g.fetch(worker, `"max_streams":16`).parse().Streams), 4)
+		}
+	})
+}
+
 func TestFetchAfterAnExpiry(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "[0,1,2,3]")

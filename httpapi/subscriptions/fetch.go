@@ -193,14 +193,38 @@ func (f *fetch) refresh() (*subs.Subscription, error) {
 
 // propose submits the command, and leaves only the kept leases for the next one.
 func (f *fetch) propose() error {
-	waited, cost := time.Since(f.began), int64(1+len(f.cmd.Acks)+f.cmd.StreamsMax)*leaseCost
-	out, err := admit.Submit(f.c.Ctx(), &f.c.Permit, cost, func(ctx context.Context) (subs.Outcome, error) { return f.submit(ctx, f.cmd) })
+	cmd, kept := f.cmd, slices.DeleteFunc(slices.Clone(f.cmd.Acks), func(a subs.LeaseAck) bool { return !a.Keep })
+	cmd.StreamsMax = min(cmd.StreamsMax, f.fairShare(len(kept)))
+	waited, cost := time.Since(f.began), int64(1+len(cmd.Acks)+cmd.StreamsMax)*leaseCost
+	out, err := admit.Submit(f.c.Ctx(), &f.c.Permit, cost, func(ctx context.Context) (subs.Outcome, error) { return f.submit(ctx, cmd) })
 	if err != nil {
 		return err
 	}
 	f.out, f.waited, f.yieldsSince, f.cmd.HasYielded = out, waited, time.Time{}, false
-	f.cmd.Acks = slices.DeleteFunc(f.cmd.Acks, func(a subs.LeaseAck) bool { return !a.Keep })
+	f.cmd.Acks = kept
 	return nil
+}
+
+// fairShare returns how many new leases leave an equal part of the streams to each idle worker. Otherwise one worker would keep all
+// streams as long as they fit into its concurrency. The idle workers can be dead, so a command that ends no lease gets at least one.
+func (f *fetch) fairShare(kept int) int {
+	sub, err := f.current()
+	if err != nil || f.cmd.IsExclusive {
+		return subs.StreamsMax
+	}
+	g, held := &sub.Group, len(f.cmd.Acks)
+	idle := g.Workers - g.Busy - g.FailingWorkers
+	if held == 0 && f.worker != nil && len(f.worker.Leases) == 0 {
+		idle-- // this worker
+	}
+	if idle <= 0 {
+		return subs.StreamsMax
+	}
+	share := (int(sub.ReadyLinks())+held+idle)/(idle+1) - kept
+	if held == kept {
+		return max(share, 1)
+	}
+	return max(share, 0)
 }
 
 // turn lets the waiting requests of one subscription propose one after the other. One message then causes one command on each

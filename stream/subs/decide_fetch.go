@@ -1,6 +1,7 @@
 package subs
 
 import (
+	"math"
 	"slices"
 
 	"mainstem/stream"
@@ -115,7 +116,12 @@ func (d *decision) settleLeases(s *Subscription, w *Worker, c *Fetch, out *Outco
 		unmentioned[lease] = true
 	}
 	w.Leases = nil
-	hasSucceeded := false
+	hasSucceeded, oldestKept := false, uint64(math.MaxUint64)
+	for _, a := range c.Acks {
+		if a.Keep {
+			oldestKept = min(oldestKept, a.Token)
+		}
+	}
 	for _, a := range c.Acks {
 		isOwn := unmentioned[a.Lease]
 		delete(unmentioned, a.Lease)
@@ -126,7 +132,8 @@ func (d *decision) settleLeases(s *Subscription, w *Worker, c *Fetch, out *Outco
 			w.Leases = append(w.Leases, a.Lease)
 		case a.Keep:
 			out.Revoked = append(out.Revoked, a.Token)
-		case a.Error != "" && isValid:
+		// While an older call runs, no other worker could take over from an exclusive one, so yielding would only stall the group.
+		case a.Error != "" && isValid && (!c.IsExclusive || a.Token < oldestKept):
 			w.Failures, w.TriedAt = w.Failures+1, d.now
 		}
 	}
