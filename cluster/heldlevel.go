@@ -51,7 +51,8 @@ func (f *featureLevels) holding(ids []string) []string {
 func (f *featureLevels) watchHold(list *conditions.List, status func() Status) {
 	list.Watch(conditions.LevelHeld, func() []conditions.Fault { return heldLevelFaults(status().Members) })
 	list.WatchError(conditions.LevelNotHeld, func() error {
-		if offered := f.offered(); offered > f.limit {
+		// A limit below the level of the cluster still holds that level, so a rollback remains possible.
+		if offered := f.offered(); offered > f.limit && offered == f.own {
 			return fmt.Errorf("%s is %d, but the cluster already uses level %d", maxLevelKey, f.limit, offered)
 		}
 		return nil

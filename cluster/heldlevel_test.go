@@ -213,6 +213,19 @@ func TestALimitCannotLowerTheLevel(t *testing.T) {
 	})
 }
 
+func TestALimitBelowTheLevelInUseHoldsThatLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := startHolding(t, 1, "n1")
+		h.used.Store(heldLevel + 1)
+		h.wantLevel(heldLevel + 1)
+		time.Sleep(5 * time.Second)
+		want := fmt.Sprintf("cluster.max_feature_level holds feature level %d on n1", heldLevel+1)
+		if got := h.conditions(); len(got) != 1 || got[0].Message != want {
+			t.Errorf("got %+v, want only the reminder %q", got, want)
+		}
+	})
+}
+
 // After a crash, a node finds the level of its data only when it has applied its log.
 func TestASingleNodeFollowsTheLevelOfItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
