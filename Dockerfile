@@ -5,13 +5,16 @@
 # "host", deploy/image.sh has written them to the directory parts of the context.
 ARG PARTS=build
 
-FROM golang:1.26 AS build
+# Go cross-compiles, so an image for another processor needs no emulator.
+FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=dev
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/mainstem ./cmd/mainstem \
+ARG VERSION
+ARG TARGETARCH
+RUN CGO_ENABLED=0 GOARCH=${TARGETARCH} go build -trimpath \
+      -ldflags "-s -w -X main.version=${VERSION:-$(cat VERSION)}" -o /out/mainstem ./cmd/mainstem \
  && mkdir -p /out/data /out/root/tmp /out/licenses && chmod 1777 /out/root/tmp \
  && cp LICENSE NOTICE /out/licenses/ \
  && cp /etc/ssl/certs/ca-certificates.crt /usr/local/go/lib/time/zoneinfo.zip /out/
@@ -22,7 +25,7 @@ COPY parts /out/
 FROM ${PARTS} AS parts
 
 FROM scratch
-ARG VERSION=dev
+ARG VERSION
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="mainstem" \
       org.opencontainers.image.description="A clustered, replicated store of append-only streams" \

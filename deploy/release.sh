@@ -34,7 +34,7 @@ image_obstacle=
 command -v buildah >/dev/null || image_obstacle="buildah is missing. Install it on Linux; it needs no Docker engine."
 [[ $PLATFORMS == *linux/* ]] || image_obstacle="PLATFORMS does not contain Linux."
 if [ "$PUSH" = 1 ]; then
-  can_build_image || fail "cannot push the image: $image_obstacle"
+  can_build_image || fail "cannot push the image: $image_obstacle To push it with Docker, see docs/releases.md."
   [ "$REGISTRY" != localhost ] || fail "PUSH=1 needs a registry; add REGISTRY=registry.example.com/team"
 fi
 
