@@ -7,6 +7,9 @@
 #
 # Also runs an S3 server (profile tier), to which the nodes move old data:
 #   docker compose --env-file tier.env up
+#
+# Stops everything, including the services of profiles:
+#   docker compose --profile '*' down
 name: mainstem
 
 x-node: &node

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -159,6 +160,25 @@ func TestComposeBuildsTheImageOnce(t *testing.T) {
 		if s := c.Services[name]; s.Build != nil || s.Image != builder.Image || s.PullPolicy != "never" ||
 			s.DependsOn["join-token"] == nil {
 			t.Errorf("%s does not use the image of join-token: %+v", name, s)
+		}
+	}
+}
+
+func TestTheDocumentedDownSelectsAllServices(t *testing.T) {
+	compose := tool(t, "docker-compose")
+	page, err := os.ReadFile(inRepository(t, "docs", "guides", "install.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	down := regexp.MustCompile(`(?m)^\$ docker compose -f (\S+)(.*) down$`).FindStringSubmatch(string(page))
+	if down == nil {
+		t.Fatal("the guide has no command that stops the cluster")
+	}
+	flags := strings.Fields(strings.ReplaceAll(down[2], "'", ""))
+	services := run(t, "", compose, append(flags, "-f", inRepository(t, down[1]), "config", "--services")...)
+	for _, want := range []string{"node1", "prometheus", "grafana", "s3"} {
+		if !slices.Contains(strings.Fields(services), want) {
+			t.Errorf("%s leaves %s running", down[0], want)
 		}
 	}
 }
