@@ -66,16 +66,21 @@ jobs:
     needs: release
     runs-on: ubuntu-24.04
     timeout-minutes: 30
+    permissions:
+      contents: read
+      id-token: write # for trusted publishing to npm
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v5 # Trusted publishing needs npm 11.5.1 or later.
+        with: {node-version: "24", check-latest: true}
       - name: Download the wheels and the npm packages
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release download "$GITHUB_REF_NAME" --dir dist --pattern '*.whl' --pattern '*.tgz'
-      - name: Publish them in each registry whose token is set
+      - name: Publish them in each registry that is set up
         env:
           PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+          NPM_PUBLISH: ${{ vars.NPM_PUBLISH }}
         run: deploy/publish.sh dist
