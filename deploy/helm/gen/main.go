@@ -83,7 +83,9 @@ func renderSchema(values *value, config schema) ([]byte, error) {
 	}
 	s["$schema"] = "http://json-schema.org/draft-07/schema#"
 	s["title"] = "Values of the chart mainstem"
-	s["properties"].(schema)["global"] = schema{"type": "object"} // Helm adds it if this chart is a dependency of another one.
+	// A parent chart passes down its global values, and the value that is the condition of its dependency.
+	s["properties"].(schema)["global"] = schema{"type": "object"}
+	s["properties"].(schema)["enabled"] = schema{"type": "boolean"}
 	if err := addOldValues(s, config); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,14 @@
 # @schema {"minimum": 1, "maximum": 9}
 replicaCount: 3
 
+# -- Run idle pods instead of nodes, so that `kubectl exec` can restore a backup or recover a lost quorum on their volumes. The cluster is down meanwhile. The value itself changes no data. See docs/guides/kubernetes.md.
+maintenance: false
+
+# -- Update strategy of the StatefulSets. Maintenance mode ignores it; remove a partition before you leave that mode.
+# @schema {"additionalProperties": true, "properties": {"type": {"enum": ["RollingUpdate", "OnDelete"]}}}
+updateStrategy:
+  type: RollingUpdate
+
 readReplicas:
   # -- Number of read replicas: nodes that serve clients through the Service RELEASE-read, and never vote. They have the settings of the other nodes. Their volumes are deleted after a scale-down.
   # @schema {"minimum": 0, "maximum": 32}
@@ -45,7 +53,7 @@ image:
 imagePullSecrets: []
 
 cluster:
-  # -- Number of new nodes that create the cluster together (cluster.bootstrap_expect). The default is 3, or replicaCount if it is lower. Do not change it later.
+  # -- Number of new nodes that create the cluster together (cluster.bootstrap_expect). The default is 3, or replicaCount if it is lower. Maintenance mode needs it to equal replicaCount.
   # @schema {"type": ["integer", "null"], "minimum": 1, "maximum": 9}
   bootstrapExpect: null
   adminToken:
@@ -168,7 +176,7 @@ ingress:
   enabled: false
   # -- Class of the Ingress. The default is the default class of the Kubernetes cluster.
   className: ""
-  # -- Annotations of the Ingress. The defaults are for ingress-nginx: they forward server-sent events immediately and allow bodies of any size.
+  # -- Annotations of the Ingress. The defaults turn off buffering and the body size limit in ingress-nginx, which is retired. docs/guides/proxies.md covers other controllers.
   # @schema {"additionalProperties": {"type": "string"}}
   annotations:
     nginx.ingress.kubernetes.io/proxy-buffer-size: 8k
@@ -212,6 +220,27 @@ podLabels: {}
 # -- Annotations of the pods of nodes and jobs.
 # @schema {"additionalProperties": {"type": "string"}}
 podAnnotations: {}
+
+# -- Security context of all pods. Set a field to null to remove it, as OpenShift requires for runAsUser, runAsGroup and fsGroup.
+# @schema {"additionalProperties": true}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+# -- Security context of all containers. Set a field to null to remove it.
+# @schema {"additionalProperties": true}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  runAsNonRoot: true
+  capabilities:
+    drop: [ALL]
+  seccompProfile:
+    type: RuntimeDefault
 
 jobs:
   # -- Labels of the pods of the backup, the scale-down and the test. They override podLabels.
@@ -264,7 +293,7 @@ backup:
   # -- Schedule of the CronJob, in UTC. An alert fires if the last backup is older than 26 hours.
   # @schema {"minLength": 1}
   schedule: "17 2 * * *"
-  # -- Secret whose keys become environment variables of the backup, such as AWS_ACCESS_KEY_ID.
+  # -- Secret whose keys become environment variables of backups and restores, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
   # -- Seconds after which Kubernetes stops a backup, so that the next one can start.
   # @schema {"minimum": 1}
@@ -319,9 +348,9 @@ decommission:
   timeoutSeconds: 300
 
 tests:
-  # -- Create the pod for `helm test`. It checks that the cluster is ready, appends data and reads it back.
+  # -- Create the pod for `helm test`. It appends data and reads it back. If it lacks the credentials for that, it checks that the cluster is ready.
   enabled: true
-  # -- Secret with the value of the Authorization header for this test, in the key `authorization`. It is needed if auth.existingSecret is set.
+  # -- Secret with the value of the Authorization header for this test, in the key `authorization`. With access control, the test needs it to create, append to, read and delete its streams.
   authSecret: ""
 
 # -- More environment variables of the nodes and jobs.

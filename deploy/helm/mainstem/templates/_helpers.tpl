@@ -128,7 +128,16 @@ http://{{ include "mainstem.fullname" . }}-admin.{{ .Release.Namespace }}.svc.{{
 {{- end }}
 {{- end }}
 
+{{/* Not empty if lookup works. It does not in `helm template`, in Argo CD and in a client-side dry run. */}}
+{{- define "mainstem.canLookUp" -}}
+{{ if lookup "v1" "Secret" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{/* Both contexts repeat their defaults, which are missing after an upgrade from an older chart with --reuse-values. */}}
 {{- define "mainstem.podSecurity" -}}
+{{- with .Values.podSecurityContext }}
+{{- toYaml . }}
+{{- else -}}
 runAsNonRoot: true
 runAsUser: 65532
 runAsGroup: 65532
@@ -137,17 +146,30 @@ fsGroupChangePolicy: OnRootMismatch
 seccompProfile:
   type: RuntimeDefault
 {{- end }}
+{{- end }}
 
 {{- define "mainstem.containerSecurity" -}}
+{{- with .Values.securityContext }}
+{{- toYaml . }}
+{{- else -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
 capabilities:
   drop: [ALL]
 seccompProfile:
   type: RuntimeDefault
+{{- end }}
+{{- end }}
+
+{{/* Without an explicit partition, a pod that is deleted during a rollout can return with the old template. */}}
+{{- define "mainstem.updateStrategy" -}}
+{{- $strategy := ternary dict (default dict .Values.updateStrategy) (default false .Values.maintenance) }}
+{{- if eq (default "" $strategy.type) "OnDelete" -}}
+type: OnDelete
+{{- else }}
+{{- mergeOverwrite (dict "type" "RollingUpdate" "rollingUpdate" (dict "partition" 0)) $strategy | toYaml }}
+{{- end }}
 {{- end }}
 
 {{/* The variable, mount and volume of trustedCA. The value is missing after an upgrade with --reuse-values. */}}
@@ -188,6 +210,9 @@ volumes:
 {{- end }}
 {{- if and (gt (int .Values.replicaCount) 1) (eq (int (include "mainstem.bootstrapExpect" .)) 1) }}
 {{- fail "cluster.bootstrapExpect is 1, but replicaCount is higher: if the first node lost its volume, it would create a second cluster. Remove cluster.bootstrapExpect" }}
+{{- end }}
+{{- if and .Values.maintenance (gt (int .Values.replicaCount) (int (include "mainstem.bootstrapExpect" .))) }}
+{{- fail (printf "after maintenance, nodes with empty volumes could create a second cluster: set cluster.bootstrapExpect to %d, and keep it until all nodes have rejoined" (int .Values.replicaCount)) }}
 {{- end }}
 {{- if and (not .Values.auth.existingSecret) (or .Values.auth.apiKeys .Values.auth.jwtKey .Values.auth.jwks .Values.auth.signedUrlSecrets) }}
 {{- fail "auth.apiKeys, auth.jwtKey, auth.jwks and auth.signedUrlSecrets are keys of a Secret, but auth.existingSecret is empty: set it to the name of the Secret" }}

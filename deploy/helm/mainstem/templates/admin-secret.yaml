@@ -10,6 +10,10 @@ metadata:
   labels:
     {{- include "mainstem.labels" . | nindent 4 }}
 type: Opaque
+{{- /* If the next rendering is rejected for its new join token, it must not replace this token either. */}}
+{{- if not (or $found .Values.cluster.joinToken.existingSecret (include "mainstem.canLookUp" .)) }}
+immutable: true
+{{- end }}
 data:
   {{- if and $found $found.data (hasKey $found.data $key) }}
   {{ $key }}: {{ get $found.data $key }}

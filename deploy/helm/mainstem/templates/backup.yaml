@@ -10,6 +10,9 @@ metadata:
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   timeZone: Etc/UTC
+  {{- if .Values.maintenance }}
+  suspend: true
+  {{- end }}
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   jobTemplate:

@@ -2,13 +2,15 @@
 This Job runs before an upgrade that lowers replicaCount or readReplicas.count. It removes the members whose
 pods the upgrade deletes: a member that is only stopped still counts for the quorum. Other upgrades do not
 create the Job, because they must also work while the cluster is unavailable. A client-side dry run cannot
-look up the StatefulSet and always shows the Job.
+look up the StatefulSet and always shows the Job. An upgrade that adds this chart to a parent chart finds no
+StatefulSet either, but has no members to remove.
 */}}
 {{- $found := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "mainstem.fullname" .) }}
-{{- $lowers := or (not $found) (gt (int (dig "spec" "replicas" 0 (default dict $found))) (int .Values.replicaCount)) }}
+{{- $unknown := and (not $found) (not (include "mainstem.canLookUp" .)) }}
+{{- $lowers := or $unknown (gt (int (dig "spec" "replicas" 0 (default dict $found))) (int .Values.replicaCount)) }}
 {{- $readCount := int (.Values.readReplicas).count }}
 {{- $reads := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-read" (include "mainstem.fullname" .)) }}
-{{- $lowersReads := or (and (not $found) $readCount) (gt (int (dig "spec" "replicas" 0 (default dict $reads))) $readCount) }}
+{{- $lowersReads := or (and $unknown $readCount) (gt (int (dig "spec" "replicas" 0 (default dict $reads))) $readCount) }}
 {{- if and .Values.decommission.enabled .Release.IsUpgrade (or $lowers $lowersReads) }}
 apiVersion: batch/v1
 kind: Job

@@ -38,8 +38,10 @@ spec:
         {{- end }}
   egress:
     {{- include "mainstem.egress" . | nindent 4 }}
-    {{- with .Values.networkPolicy.egress }}
-    {{- toYaml . | nindent 4 }}
+    {{- if .Values.maintenance }}
+    - {} # A restore connects to the object store.
+    {{- else if .Values.networkPolicy.egress }}
+    {{- toYaml .Values.networkPolicy.egress | nindent 4 }}
     {{- end }}
 ---
 apiVersion: networking.k8s.io/v1

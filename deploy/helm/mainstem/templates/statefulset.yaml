@@ -26,7 +26,7 @@ spec:
     matchLabels:
       {{- include "mainstem.selectorLabels" . | nindent 6 }}
   updateStrategy:
-    type: RollingUpdate
+    {{- include "mainstem.updateStrategy" . | nindent 4 }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: {{ ternary "Delete" .Values.persistence.whenDeleted $reads }}
     whenScaled: {{ ternary "Delete" .Values.persistence.whenScaled $reads }}
@@ -95,17 +95,25 @@ spec:
         - name: mainstem
           image: {{ include "mainstem.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args:
-            - serve
-            {{- range .Values.extraArgs }}
-            - {{ . | quote }}
-            {{- end }}
           ports:
             - {name: client, containerPort: 4437}
             - {name: peers, containerPort: 4438}
             - {name: gossip, containerPort: 4439}
             - {name: gossip-udp, containerPort: 4439, protocol: UDP}
             - {name: admin, containerPort: 4440}
+          {{- if .Values.maintenance }}
+          # The image has no sleep. This command also runs until SIGTERM, and never opens the volume.
+          args: [cluster, status, --watch, --interval, 24h]
+          {{- /* A restore reaches the object store with the environment of the backup job. */}}
+          {{- $env := list (dict "name" "DS_CLUSTER__JOIN_TOKEN_FILE" "value" (printf "/etc/mainstem/join/%s" .Values.cluster.joinToken.key)) }}
+          {{- $tool := include "mainstem.toolContainer" (dict "root" . "env" $env "secret" .Values.backup.existingSecret) | fromYaml }}
+          {{- pick $tool "env" "envFrom" | toYaml | nindent 10 }}
+          {{- else }}
+          args:
+            - serve
+            {{- range .Values.extraArgs }}
+            - {{ . | quote }}
+            {{- end }}
           env:
             {{- include "mainstem.nodeEnv" . | nindent 12 }}
           {{- $envFrom := .Values.extraEnvFrom | default list }}
@@ -133,6 +141,7 @@ spec:
             periodSeconds: {{ .Values.probes.readiness.periodSeconds }}
             failureThreshold: {{ .Values.probes.readiness.failureThreshold }}
             timeoutSeconds: 5
+          {{- end }}
           resources:
             {{- toYaml (or (and $reads .Values.readReplicas.resources) .Values.resources) | nindent 12 }}
           securityContext:

@@ -13,7 +13,9 @@
 {{- $volumes = list (dict "name" "mainstem-nodes-ca" "secret" $secret) }}
 {{- end }}
 {{- end }}
-{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $needsKey := or .Values.auth.existingSecret (omit (dig "auth" dict .Values.config) "allow_anonymous") }}
+{{- /* `helm test --logs` needs a pod that outlives the test and has only one container. */}}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 {{- $labels := include "mainstem.metaLabels" . | fromYaml }}
 apiVersion: v1
 kind: Pod
@@ -24,10 +26,11 @@ metadata:
 spec:
   {{- include "mainstem.toolPod" (dict "root" . "volumes" $volumes) | nindent 2 }}
   containers:
+    {{- if or (eq .Values.tls.client.mode "mtls") (and $needsKey (not .Values.tests.authSecret)) }}
     - name: ready
       args: [health, --ready, --url, {{ include "mainstem.adminURL" . | quote }}]
       {{- include "mainstem.toolContainer" (dict "root" .) | nindent 6 }}
-    {{- if ne .Values.tls.client.mode "mtls" }}
+    {{- else }}
     # Appends messages and reads them back. Fails if a message is lost, duplicated, out of order or rejected.
     - name: streams
       args: [bench, append, --target, "{{ include "mainstem.url" . }}{{ dig "http" "stream_base_path" "/v1/stream" .Values.config }}", --connections, "2", --streams, "2", --duration, 3s{{ if .Values.tests.authSecret }}, --header, "Authorization: $(AUTHORIZATION)"{{ end }}]
