@@ -225,14 +225,14 @@ OWN_MOUNTS = -exec '$(call unshare,--mount)'
 test-chaos: build ##   faults of disks, networks and machines, each for a short time
 	@$(call shared,test/chaos,$(OWN_MOUNTS) $(OMIT_CI))
 
-# The tests with Kubernetes need fixed ports and addresses.
+# The tests with an API server need fixed ports.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
-test-chart: build ##   the Helm chart with the controllers of Kubernetes
-ifndef ONLY_CI
-	@$(TEST) -C test/deploy -timeout 30m -run TestEarlierReleaseBuilds -build-earlier
-endif
+test-chart: build ##   the Helm chart, and the manual's commands on a real Kubernetes
 	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
 	  -skip TestMakeRelease $(RELEASE_FLAG) -tools "$$(test/deploy/setup.sh path)")
+ifndef ONLY_CI
+	@test/deploy/guide/run.sh $(FLAGS)
+endif
 
 OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
 test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the compose file and the image

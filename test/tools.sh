@@ -20,6 +20,7 @@ need nsenter util-linux
 compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || need initdb postgresql
 if [ "$tier" != ci ]; then
   need buildah
+  need jq
   need rpm
   docker info >/dev/null 2>&1 || { need podman; need runc; }
 fi
@@ -45,4 +46,6 @@ deploy/setup.sh "$tier"
 ../sdk/js/setup.sh runtimes
 ../sdk/python/versions.sh install
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
+[ ! -e /sys/fs/cgroup/cpuacct/tasks ] || [ "$(id -u)" != 0 ] || deploy/kubernetes.sh tools ||
+  echo "could not install Kubernetes: make test-chart fails without it" >&2
 s3/setup.sh || echo "could not install all S3 servers: make test-s3 fails without them" >&2

@@ -29,5 +29,16 @@ jobs:
         with: {node-version: "24"}
       - uses: mamba-org/setup-micromamba@v2 # for make test-tools
         with: {init-shell: none}
+      # The runners have cgroups v2, on which test/deploy/kubernetes.sh does not run.
+      - name: Start Kubernetes with kind, and add routes to its pods and Services
+        if: contains(matrix.command, 'release-check')
+        run: |
+          go install sigs.k8s.io/kind@v0.30.0
+          kind=$(go env GOPATH)/bin/kind
+          "$kind" create cluster --kubeconfig "$RUNNER_TEMP/kubeconfig" --wait 5m
+          node=$(docker inspect --format '{{.NetworkSettings.Networks.kind.IPAddress}}' kind-control-plane)
+          for network in 10.244.0.0/16 10.96.0.0/16; do sudo ip route add "$network" via "$node"; done
+          echo "TEST_KUBECONFIG=$RUNNER_TEMP/kubeconfig" >>"$GITHUB_ENV"
+          echo "TEST_LOAD_IMAGE=$kind load image-archive" >>"$GITHUB_ENV"
       - name: Run the tests as root, because they mount disks and create networks
-        run: sudo env "PATH=$PATH" CI=true ${{ matrix.command }}
+        run: sudo --preserve-env=TEST_KUBECONFIG,TEST_LOAD_IMAGE env "PATH=$PATH" CI=true ${{ matrix.command }}

@@ -253,7 +253,7 @@ func TestNodesAuthenticateByDefault(t *testing.T) {
 	}
 }
 
-// The network of TestRelease enforces no policy.
+// The cluster of kubernetes.sh enforces no policy.
 func TestNetworkPolicyOpensEachPortOfTheNodes(t *testing.T) {
 	objects := renderByName(t, "networkPolicy: {enabled: true}")
 	rules := fmt.Sprint(objects["NetworkPolicy mainstem"].at("spec", "ingress"))

@@ -30,8 +30,7 @@ const (
 
 var isolated = flag.Bool("isolated", false, "the test has its own network namespace, so its fixed ports are free")
 
-// controlPlane runs etcd, the API server and the controller manager of Kubernetes. The types
-// kubelet and network replace the other parts.
+// controlPlane runs etcd, the API server and the controller manager of Kubernetes. It runs no pods.
 type controlPlane struct {
 	t      *testing.T
 	dir    string
@@ -60,7 +59,6 @@ func startAPIServer(t *testing.T, program string) *controlPlane {
 		harness.Skip(t, "this test needs its own network namespace; run make test-chart as root")
 	}
 	harness.Need(t, "ip")
-	harness.Need(t, "nsenter")
 	if err := ip("link", "set", "lo", "up"); err != nil {
 		harness.Skip(t, "%v", err)
 	}
@@ -151,9 +149,6 @@ func (c *controlPlane) do(method, path string, body, into any) error {
 	}
 	req.Header.Set("Authorization", "Bearer "+apiToken)
 	req.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
-		req.Header.Set("Content-Type", "application/strategic-merge-patch+json")
-	}
 	res, err := c.client.Do(req)
 	if err != nil {
 		return err
@@ -198,18 +193,6 @@ func (c *controlPlane) kubectl(input string, args ...string) (string, error) {
 	cmd.Stdin = bytes.NewReader([]byte(input))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
-}
-
-// helm runs helm with this control plane.
-func (c *controlPlane) helm(args ...string) {
-	c.t.Helper()
-	start := time.Now()
-	out, err := run("", tool(c.t, "helm"), append([]string{"--kubeconfig", c.path("kubeconfig"), "--namespace",
-		namespace}, args...)...)
-	if err != nil {
-		c.t.Fatalf("%v\n%s", err, out)
-	}
-	c.t.Logf("helm %s: %v", args[0], time.Since(start).Round(time.Millisecond))
 }
 
 // ip runs the program ip, which configures the network.

@@ -1,9 +1,6 @@
-// Package deploy tests the Helm chart:
-//
-//   - with many combinations of values, it renders the chart and checks the result with helm lint,
-//     kube-score, and the API servers of two versions of Kubernetes;
-//   - it installs and upgrades a release with the controllers of Kubernetes. Its own small kubelet runs
-//     the pods as processes of the binary.
+// Package deploy tests the files of a release and the Helm chart. It renders the chart with many combinations of values,
+// and checks the result with helm lint, kube-score, and the API servers of two versions of Kubernetes. Package guide
+// runs the chart on a real cluster.
 //
 // The tests need the programs that setup.sh installs for `make test-tools`. `make test-chart` sets
 // the flag -tools to their directory. Without this flag, all tests are skipped.

@@ -49,6 +49,8 @@ var invalidValues = map[string]struct{ values, message string }{
 	"auth Secret without keys":           {"auth: {existingSecret: s}", "every client would have access"},
 	"bootstrapExpect above replicaCount": {"{replicaCount: 1, cluster: {bootstrapExpect: 3}}", "would wait forever"},
 	"bootstrapExpect 1 with more nodes":  {"{replicaCount: 3, cluster: {bootstrapExpect: 1}}", "second cluster"},
+	"maintenance with five nodes":        {"{replicaCount: 5, maintenance: true}", "set cluster.bootstrapExpect to 5"},
+	"unknown update strategy":            {"updateStrategy: {type: Recreate}", "updateStrategy"},
 	"ingress without a host":             {"ingress: {enabled: true}", "ingress.hosts is empty"},
 	"two sources of CAs":                 {"trustedCA: {configMap: a, secret: b}", "are both set"},
 	"invalid digest":                     {"image: {digest: 'sha256:12'}", "digest"},

@@ -1,0 +1,66 @@
+package guide
+
+import "strings"
+
+const bucket = "backups"
+
+// startS3 serves a directory that outlives the step, with a certificate from the private CA.
+func (o operator) startS3() {
+	address := o.ownAddress() + ":19000"
+	o.write("backup.env", "AWS_ACCESS_KEY_ID=test-user\nAWS_SECRET_ACCESS_KEY=test-password\nAWS_REGION=us-east-1\n"+
+		"AWS_EC2_METADATA_DISABLED=true\nAWS_ENDPOINT_URL=https://"+address+"\n")
+	o.run("mkdir -p certs s3/" + bucket + "; cp tls.crt certs/public.crt; cp tls.key certs/private.key")
+	o.start("MINIO_ROOT_USER=test-user MINIO_ROOT_PASSWORD=test-password MINIO_BROWSER=off MINIO_UPDATE=off " +
+		"MINIO_CALLHOME_ENABLE=off exec minio server --quiet --certs-dir certs --address " + address + " s3")
+	o.await("curl -ksS -w 'status %{http_code}' https://"+address+"/minio/health/cluster", "status 200")
+}
+
+func backUp(o operator) {
+	o.startS3()
+	o.underLoad(func() { o.follow("Trust a private CA") })
+	o.follow("With Kubernetes")
+}
+
+func restore(o operator) {
+	o.startS3()
+	o.recreateNamespace()
+	o.follow("Restore a backup")
+	again := o.section("Restore a backup")[1]
+	o.wantRefusal(again, "restore into an empty directory")
+	o.follow("Start the nodes again")
+	o.awaitMembers(3, 0)
+	o.underLoad(func() { o.run(o.section("With Kubernetes")[1]) }) // The new cluster backs up to the same location.
+}
+
+// recoverQuorum loses two of three volumes, including the first pod's, in a cluster with read replicas.
+func recoverQuorum(o operator) {
+	const section = "Recover from a lost quorum"
+	replicas := o.section("Read replicas")
+	o.underLoad(func() { o.run(replicas[0]) })
+	o.awaitMembers(3, 2)
+	o.run(kubectl + "delete pvc data-mainstem-{0,2} --wait=false; " + kubectl + "delete pod mainstem-{0,2} --now")
+	o.await(status, "A majority is lost")
+	o.await(kubectl+"exec mainstem-1 -- /mainstem cluster status", "A majority is lost")
+	out := o.follow(section)
+	o.Log(out)
+	o.want(out, "node mainstem-1: it keeps its data")
+	o.want(o.run(o.section(section)[2]), "already belongs to the new cluster")
+	o.follow("Start the nodes again")
+	o.awaitMembers(3, 2)
+	o.underLoad(func() { o.run(replicas[2] + upgrade + "--set readReplicas.count=0 --wait") })
+	o.compareData()
+
+	// Repeating the procedure on the healthy cluster changes nothing.
+	if out := o.follow(section); strings.Count(out, "nothing was changed") != 3 {
+		o.Fatalf("got\n%s\nwant three refusals", out)
+	}
+	o.follow("Start the nodes again")
+}
+
+func replaceVolume(o operator) {
+	o.underLoad(func() {
+		o.follow("Replace a volume")
+		o.run(rollout)
+		o.awaitMembers(3, 0)
+	})
+}
