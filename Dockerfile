@@ -6,12 +6,12 @@
 ARG PARTS=build
 
 # Go cross-compiles, so an image for another processor needs no emulator.
-FROM --platform=${BUILDPLATFORM:-linux} golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION
+ARG VERSION=""
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=${TARGETARCH} go build -trimpath \
       -ldflags "-s -w -X main.version=${VERSION:-$(cat VERSION)}" -o /out/mainstem ./cmd/mainstem \
@@ -25,7 +25,7 @@ COPY parts /out/
 FROM ${PARTS} AS parts
 
 FROM scratch
-ARG VERSION
+ARG VERSION=""
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="mainstem" \
       org.opencontainers.image.description="A clustered, replicated store of append-only streams" \

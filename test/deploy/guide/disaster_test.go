@@ -42,7 +42,6 @@ func recoverQuorum(o operator) {
 	o.await(status, "A majority is lost")
 	o.await(kubectl+"exec mainstem-1 -- /mainstem cluster status", "A majority is lost")
 	out := o.follow(section)
-	o.Log(out)
 	o.want(out, "node mainstem-1: it keeps its data")
 	o.want(o.run(o.section(section)[2]), "already belongs to the new cluster")
 	o.follow("Start the nodes again")
