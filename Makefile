@@ -362,7 +362,7 @@ fuzz: ## run each fuzz test for FUZZTIME (5s)
 	done
 
 # An import line contains only an optional name, the path in quotes and an optional comment.
-rename-module: ## change the module path: make rename-module MODULE=example.org/mainstem
+rename-module: ## change the module path, only in a copy to publish, because it breaks existing imports: make rename-module MODULE=example.org/mainstem
 	@test -n "$(MODULE)" || { echo "usage: make rename-module MODULE=example.org/mainstem"; exit 1; }
 	@old=$$($(GO) list -m) && $(GO) mod edit -module "$(MODULE)" && \
 	find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | OLD="$$old" NEW="$(MODULE)" \

@@ -1,47 +1,25 @@
 package client_test
 
+// Tests of this package must not import the server, because go mod tidy would then download its dependencies for
+// every user of the client.
 import (
 	"context"
 	"fmt"
 	"log"
-	"net/http/httptest"
 
 	"mainstem/client"
-	"mainstem/embed"
 )
 
+// The program reads a stream from a running node. Package embed has an example that also writes.
 func Example() {
-	node, err := embed.Open(embed.Config{}) // a server in the same process, which keeps streams in memory
+	c, err := client.New(client.Config{URL: "http://127.0.0.1:4437/v1/stream"})
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer node.Close()
-	server := httptest.NewServer(node)
-	defer server.Close()
-
-	c, err := client.New(client.Config{URL: server.URL + "/v1/stream"})
-	if err != nil {
-		log.Fatal(err)
-	}
-	ctx := context.Background()
-	if _, _, err := c.Create(ctx, "chat/room-1", client.CreateOptions{ContentType: "application/json"}); err != nil {
-		log.Fatal(err)
-	}
-	for seq, text := range []string{"hello", "goodbye"} {
-		message := fmt.Appendf(nil, `{"text":%q}`, text)
-		_, err := c.Append(ctx, "chat/room-1", message, client.AppendOptions{
-			ContentType: "application/json",
-			Producer:    &client.Producer{ID: "example", Seq: uint64(seq)}, // The client can repeat the append safely.
-		})
-		if err != nil {
-			log.Fatal(err)
-		}
-	}
-	for chunk, err := range c.Read(ctx, "chat/room-1", client.Start) {
+	for chunk, err := range c.Read(context.Background(), "chat/room-1", client.Start) {
 		if err != nil {
 			log.Fatal(err)
 		}
 		fmt.Printf("%s\n", chunk.Data)
 	}
-	// Output: [{"text":"hello"},{"text":"goodbye"}]
 }

@@ -84,3 +84,22 @@ jobs:
           PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
           NPM_PUBLISH: ${{ vars.NPM_PUBLISH }}
         run: deploy/publish.sh dist
+
+  npm-branch:
+    needs: release
+    if: ${{ !contains(github.ref_name, '-') }} # not for a prerelease
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Push the JavaScript client to the branch npm
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release download "$GITHUB_REF_NAME" --dir dist --pattern 'mainstem-sdk-*.tgz'
+          gh auth setup-git
+          deploy/npm/branch.sh dist/mainstem-sdk-*.tgz "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
