@@ -51,22 +51,21 @@ unless the load says something else. Each has 20 tokens per second, its own stre
 A token is a JSON object of about 48 bytes. The answers begin at random times, and a writer does not wait for other writers.
 These loads measure the middle of answers. [Whole answers](#whole-answers) cost more, and have a higher p99.
 
-- **One request for each token:** each writer has a connection, and sends an append or an ´XADD´ for each token.
-  Its stream has a TTL, and in Mainstem also a lease and a producer. The writers of a cluster use all nodes.
-- **Through the package:** one Node.js process writes all answers with ´writer.pipe´ of the JavaScript
-  package. In a cluster, it uses a follower. If the process falls behind, the package joins the
-  tokens of an answer, and p50 rises.
-- The CPU time, the disk flushes and the disk space are for one token. They and the memory are sums over all nodes, or
-  over Redis and its relay. The CPU time of the application includes the timers that simulate the model.
-- p50 and p99 are the time from the moment at which a token is due to its arrival at the reader. The readers of a
-  cluster use all nodes. A run is valid only if each reader receives each token once and in order.
-  The readers' process collects its garbage before a run, and then only at 2 GiB.
+- **One request for each token:** each writer sends one append or ´XADD´ per token on its own connection. Its
+  stream has a TTL, plus a lease and a producer in Mainstem. In a cluster, writers use all nodes.
+- **Through the package:** one Node.js process writes all answers with ´writer.pipe´, through a follower in a
+  cluster. If it falls behind, the client coalesces tokens and p50 rises.
+- CPU time, disk flushes and disk space are per token. Like memory, they are summed over all nodes, or over
+  Redis and its relay. Application CPU includes the timers that simulate the model.
+- p50 and p99 are end-to-end latency, from when a token is due until it reaches the reader. In a cluster,
+  readers use all nodes. Every reader must receive every token once and in order. The reader process runs GC
+  before a run, and then only at 2 GiB.
 - A run is measured for %v, after a warm-up of %v, or of %v with the package. Creating and closing the streams lie
   outside of this time. The answers of 400 tokens take 20 s, which includes the work in the background.
-- The memory is the resident size at the end. The disk space is that of the tables after a snapshot, or of the RDB
-  file of Redis. It omits the logs, which both servers shorten from time to time.
-- A server that waits for a processor forms larger batches, and then needs less CPU time and fewer disk flushes for a
-  token. Measure on a quiet machine.`
+- Memory is the final resident size. Disk space covers the tables after a snapshot, or Redis's RDB file. It
+  excludes logs, which both servers truncate periodically.
+- A CPU-starved server forms larger batches, which lowers its CPU time and flushes per token. Measure on a
+  quiet machine.`
 
 func pacedSection() section {
 	paced := func(name string, warmup time.Duration, prepare prepareFunc, servers ...string) row {

@@ -20,30 +20,30 @@ import (
 // introduction is the text before the tables. ´ stands for a backquote.
 const introduction = `# Benchmarks
 
-´make bench´ measures the loads, and writes this page. ´make bench SECTIONS=Appends´ does so for one section.
-Each section therefore says when and where it was measured. Do not compare figures from different machines.
-[Size a machine](guides/capacity.md#measure-your-cluster) explains how to measure on your machine.
-´make bench-compare´ compares two versions of Mainstem.
+This page reports throughput, latency and resource usage. ´make bench´ regenerates it, and
+´make bench SECTIONS=Appends´ regenerates one section, so each section says when and where it ran. Do not
+compare figures across machines; [measure your own](guides/capacity.md#measure-your-cluster) instead.
+´make bench-compare´ compares two Mainstem versions.
 
 ## Method
 
-**Compare the ratios.** The absolute values depend on the machine, and the servers share its
-processors and its disk with the client. A cluster runs all its nodes on this machine. Unless a section says
-otherwise, it has no network delay, and connections use HTTP/1.1 without TLS or credentials.
+**Compare the ratios.** Absolute values depend on the machine, whose CPUs and disk are shared by the client
+and all nodes. Unless stated otherwise, there is no network latency, and connections use HTTP/1.1 without TLS
+or credentials.
 
-- The servers of a load run one after the other, and each round reverses their order. Each run starts a new
-  server without data. A result is the median of the rounds.
+- Servers run one at a time, in reverse order each round, and always start empty. Results are medians across
+  rounds.
 - Most runs take %v, after a warm-up of 1s. That is too short for compactions of old data.
-- Messages are JSON with 256 bytes of varied words, unless the load says something else.
+- Messages are 256 bytes of JSON with varied words, unless stated otherwise.
 - The client reads all messages back. A run is valid only if no message is lost, duplicated or
   reordered.
-- A ratio is Mainstem / the server of its line, for the first figure of the result. Above 1 is better
-  for rates, and worse for times and memory. The range of the rounds follows in parentheses. Differences
-  below 10 %% are noise, and single rounds can differ by 50 %%.
-- If a load has several lines for Mainstem, its ratios use the first.
-- The time of an fsync is the median of ´mainstem bench disk´, just before the measurement.
-- CPU time is that of all nodes together. Written bytes come from the counter of the disk, after a
-  final sync. They include compression, and the whole block that each fsync writes.
+- A ratio divides Mainstem's first figure by that row's. Above 1 is better for throughput, and worse for
+  latency and memory. The range across rounds is in parentheses. Differences below 10 %% are noise, and single
+  rounds can vary by 50 %%.
+- If a workload has several Mainstem rows, ratios use the first.
+- Fsync latency is the median from ´mainstem bench disk´, just before the run.
+- CPU time is summed over all nodes. Bytes written come from the disk's counter after a final sync, so they
+  reflect compression and the full block that each fsync writes.
 
 | server | what it is | when it acknowledges an append |
 |---|---|---|

@@ -22,11 +22,11 @@ The application uses the chats of a package with their defaults, and with the hi
 the application has neither an AI framework nor an HTTP server. A real application therefore needs more CPU time.
 
 - Each line has a new cluster. The turns begin at a fixed rate, and the measurement takes %d seconds after the first answer has ended.
-- The delays are from the moment at which a token is due. The sender gets its tokens from the application, without the nodes.
-  A load is too high if the p99 of the second readers exceeds a second, or if a turn fails.
-- *Commit* is the mean time in which the leader stores an entry on a quorum. *Applying* is the share of the time in which the leader
-  applies entries, which it does one after the other. Both include the waits for a processor.
-- The fsyncs are those of the leader's log. The memory is that of the largest node, and the connections are the sum over all nodes.`
+- Latency is measured from when a token is due. The sender's tokens bypass the nodes. A load is too high if
+  the second readers' p99 exceeds a second, or a turn fails.
+- *Commit* is the mean time to replicate an entry to a quorum. *Applying* is the utilisation of the leader's
+  serial apply loop. Both include waiting for a CPU.
+- Fsyncs are for the leader's log, memory is for the largest node, and connections are summed over all nodes.`
 
 func searchSection() section {
 	return section{title: "Answers of one cluster", search: searchAnswers,

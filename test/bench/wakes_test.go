@@ -20,9 +20,9 @@ const (
 	manyLinks = "Mainstem with a million linked streams"
 )
 
-const wakesText = `A [subscription](guides/subscriptions.md) with a webhook covers all streams of one node, and has no backlog. One message goes to a random
-stream. The receiver acknowledges its wake, and the next message follows. The CPU time is that of the node for the append, the wake
-and the acknowledgement. With up to 1,000 linked streams, a wake lists all of them. With more, it lists only the pending ones.`
+const wakesText = `A webhook [subscription](guides/subscriptions.md) with no backlog covers all streams on one node. Each message
+goes to a random stream once the previous wake is acknowledged. Node CPU time covers the append, the wake and
+the acknowledgement. A wake lists all linked streams up to 1,000, and only the pending ones beyond that.`
 
 func wakesSection() section {
 	return section{title: "Wakes", text: wakesText, columns: true, variants: true, rows: []row{{

@@ -35,8 +35,8 @@ var ways = []way{
 	{name: "Mainstem with a key and batched appends", key: true, isBatched: true},
 }
 
-const waysText = `These are the [appends](#appends) of one node, as they arrive in production. The data directory is in memory, so that the disk
-hides no cost. The CPU time is for one append.
+const waysText = `These are single-node [appends](#appends) under production conditions. The data directory is in memory, so the
+disk hides no cost. CPU time is per append.
 
 - **Plain:** no credential and no TLS. Each writer has one stream.
 - **A key:** each request has an API key that is limited to one folder.

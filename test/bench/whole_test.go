@@ -18,13 +18,14 @@ import (
 const wholeText = `**Expect these figures from a busy node.** The load is that of [paced answers](#paced-answers) with one request for each token.
 Each answer has %d tokens. Two things differ, and both cost Mainstem more than Redis:
 
-- **Nothing is left out.** The answers begin within one second on a new server. The figures include the creation of the streams, the
-  connections of the readers, the first tokens and the closes. The node's first collections of garbage fall into this second.
-- **The requests have the headers that ´fetch´ of Node.js adds.** The node must parse eight more lines for each token, and Redis has no headers.
+- **Nothing is excluded.** All answers start within one second on a fresh server. The figures include stream
+  creation, reader connections, first tokens and closes. The node's first GC cycles fall in that second.
+- **Requests carry the headers that Node.js ´fetch´ adds.** The node parses eight more lines per token, while
+  Redis has no headers.
 
-The p50 of Mainstem comes from the wait for a [shared fsync](guides/capacity.md#lower-the-cost-of-a-token). Its p99 comes from the
-garbage collections of the node, and grows quickly when the processors have less time left.
-A single pause of 150 ms delays 1 %% of the tokens, so the p99 of a round can differ by a factor of two or more.`
+Mainstem's p50 latency comes from waiting for a [group commit](guides/capacity.md#lower-the-cost-of-a-token).
+Its p99 comes from GC, and climbs quickly as the CPUs saturate. A single 150 ms pause delays 1 %% of the
+tokens, so p99 can vary twofold or more between rounds.`
 
 // fetchHeaders are those that fetch of Node.js adds to a request of the package.
 const fetchHeaders = "accept-encoding: gzip, deflate\r\npragma: no-cache\r\ncache-control: no-cache\r\nconnection: keep-alive\r\n" +

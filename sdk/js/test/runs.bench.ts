@@ -28,7 +28,7 @@ stream. DBOS has its own package for the AI SDK, which was not measured. Mainste
 stores the history. It [stores the tokens every 200 ms](chat-behaviour.md#when-tokens-are-stored),
 and its sender gets them directly from the process.
 
-The CPU times are for one run, and the ratio compares their sums, as for [a turn](#a-turn-of-a-chat).
+CPU times are per run, and the ratio compares their totals, as for [a turn](#a-turn-of-a-chat).
 
 ${measured} Rounds: ${rounds}.
 

@@ -34,20 +34,20 @@ const { stopWhileWriting, stopWhileSilent } = (await run("mainstem", "stops")).d
 
 const section = `${title}
 
-One Node.js process serves 20 chats at the same time with the AI SDK. A turn loads the history and sends a user message. The model
-thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader joins the answer after a second.
-\`make bench-turns\` measures only this section.
+One Node.js process serves 20 concurrent chats with the AI SDK. A turn loads the history and sends a user
+message. The model thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader joins after a
+second. \`make bench-turns\` measures only this section.
 
-The rival is the usual recipe: Postgres for the messages, and Redis with the package \`resumable-stream\`. **The rival stores no tokens.**
-They stay in the memory of the application, and pass Redis only for a second reader. If the application dies, the whole answer is
-lost. The recipe also has no stop, no list of chats and no branches. Mainstem
-[syncs the tokens to disk](chat-behaviour.md#when-tokens-are-stored) during the answer.
+The baseline is the usual stack: Postgres for messages, and Redis with \`resumable-stream\`. **It stores no
+tokens.** They stay in application memory, and go through Redis only for a second reader, so a crash loses the
+whole answer. It also lacks stopping, chat lists and branches. Mainstem
+[syncs tokens to disk](chat-behaviour.md#when-tokens-are-stored) during the answer.
 
-- The CPU times are for one turn. That of the application includes the AI SDK and the simulated model.
-- The ratio compares the sums of both CPU times within a round. The table has its median, and its range in brackets. Each time is
-  a median of its own, so dividing the printed times gives a slightly different ratio.
-- The delays are medians. That of the first token omits the 200 ms of the model. That of the second reader is the time from the
-  model to this reader.
+- CPU times are per turn. Application CPU includes the AI SDK and the simulated model.
+- The ratio compares total CPU time within a round, shown as a median and range. Each time is a separate
+  median, so dividing the printed times gives a slightly different ratio.
+- Latencies are p50. Time to first token excludes the model's 200 ms. The second reader's latency is measured
+  from the model.
 
 ${measured} Rounds: ${rounds}.
 

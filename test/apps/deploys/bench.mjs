@@ -121,10 +121,10 @@ are writing. The delay begins with the kill, or with the end of their steps. It 
 |---|---|---|---|---|
 ${times.join("\n")}
 
-These are the requests of a server to the node, without a failure. The first figure is for a run that can continue, and the second
-for the same agent without this ability. Each tool takes 300 ms. The idle server already has its one waiting read.
-A run creates its lease stream, stores the data for later attempts, and deletes that stream. It also stores each call and each
-result at once. The other appends follow a timer, so the counts vary by a few.
+The table counts a server's requests to the node when nothing fails: first for a resumable run, and then for
+the same agent without resumption. Each tool takes 300 ms. The idle server already has its one waiting read. A
+run creates a lease stream, stores data for later attempts, and deletes that stream. It also stores each call
+and result immediately. Other appends are timer-driven, so counts vary slightly.
 
 | language | a turn with one step | a turn with ${steps + 1} steps and ${steps} tools | ${idleSeconds} idle seconds |
 |---|---|---|---|
@@ -135,7 +135,7 @@ console.log(section)
 if (!process.argv.includes("--print")) {
   const path = join(root, "docs/benchmarks.md")
   const others = readFileSync(path, "utf8").split(/^(?=## )/m).filter((part) => !part.startsWith(title))
-  // The section follows the introduction, the method and the turn of a chat.
-  writeFileSync(path, others.toSpliced(3, 0, section).join(""))
+  const turn = others.findIndex((part) => part.startsWith("## A turn of a chat"))
+  writeFileSync(path, others.toSpliced(turn + 1, 0, section).join(""))
 }
 process.exit()
