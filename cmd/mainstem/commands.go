@@ -39,7 +39,7 @@ func devCommand(in cli.Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     settings.Dev,
 		GroupID: cli.GroupNode,
-		Short:   "Start a node for development",
+		Short:   "Start a development node",
 		Long: "Start a node for development, which accepts connections from this machine only. " +
 			"Without --data-dir, it deletes its data at the end.",
 		Example: "  mainstem dev --data-dir ./data",
@@ -60,7 +60,7 @@ func serveCommand(in cli.Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     settings.Serve,
 		GroupID: cli.GroupNode,
-		Short:   "Start a node, alone or in a cluster",
+		Short:   "Start a standalone or clustered node",
 		Long: "Start a node. Without --join, it works alone. For a new cluster, start all nodes with the same --join and " +
 			"--bootstrap-expect; the nodes discover each other.",
 		Example: "  mainstem serve --data-dir /var/lib/mainstem\n" +

@@ -21,7 +21,7 @@ func docsCommand() *cobra.Command {
 	var site string
 	command := &cobra.Command{
 		Use:   "docs [PAGE | WORD...]",
-		Short: "Print a page of the manual, such as docs/guides/tls.md, or search the manual",
+		Short: "Search the manual, or print a page such as docs/guides/tls.md",
 		Long: "Print a page of the manual as Markdown, or list the pages. PAGE is a path from a message or a link, or only the name " +
 			"of the file. With #SECTION, the command prints one section. A node serves the same pages at /docs/.\n\n" +
 			"If no page has the name, the command searches the headings and the text, and lists the best sections.\n\n" +

@@ -88,7 +88,7 @@ func (b *backupCommands) createCommand() *cobra.Command {
 	c := &backupCreate{backupCommands: b}
 	cmd := &cobra.Command{
 		Use:   "create LOCATION",
-		Short: "Create a backup of a running cluster",
+		Short: "Back up a running cluster",
 		Long: "Create a backup of a running cluster. It contains everything that the cluster had acknowledged when " +
 			"the command began. One node sends the data; select a follower with --url to reduce the load of the " +
 			"leader.\n\n" +

@@ -48,7 +48,7 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	r.into.defaultURL = ""
 	cmd := &cobra.Command{
 		Use:   "restore LOCATION",
-		Short: "Restore a backup as a new cluster, or single streams of it",
+		Short: "Restore a cluster or individual streams from a backup",
 		Long: "Restore a backup.\n\n" +
 			"With --data-dir and --node-id, the command creates the data directory for the first node of a new " +
 			"cluster, which contains all data of the backup. Start this node, and then the other nodes with --join " +

@@ -28,7 +28,7 @@ const benchServerTimeout = 10 * time.Second // for the header of a request
 func newBenchCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure the performance of a server or a disk",
+		Short: "Benchmark the throughput and latency of a server or disk",
 		Long: "Measure the performance of a server that implements the Durable Streams protocol, or of a disk. " +
 			"The connections are distributed over all URLs.\n\n" +
 			"The command reads all data back. If the server has lost, duplicated, reordered or rejected messages, " +
@@ -229,7 +229,7 @@ func discardServerCommand() *cobra.Command {
 	addr := "127.0.0.1:4400"
 	cmd := &cobra.Command{
 		Use:   "discard-server",
-		Short: "Start a server that discards all data, to measure the limit of HTTP",
+		Short: "Start a server that discards all data, as an HTTP baseline",
 		Long: "Start a server that accepts all requests and discards their data. Its results with `mainstem bench " +
 			"append --blind` are the upper limit for an HTTP server on this machine.",
 		Args: noArgs,

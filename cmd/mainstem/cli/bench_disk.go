@@ -24,7 +24,7 @@ func benchDiskCommand() *cobra.Command {
 	duration := diskTestDuration
 	cmd := &cobra.Command{
 		Use:   "disk DIRECTORY",
-		Short: "Measure how fast a disk stores small writes",
+		Short: "Measure a disk's fsync latency",
 		Long: "Measure how fast a disk stores small writes. The command writes to a temporary file as the Raft log " +
 			"does, and waits until each write is on the disk (fdatasync). An append in a cluster waits for two such " +
 			"writes: that of the leader and that of a follower. Use the disk of the data directory while no node " +

@@ -20,7 +20,7 @@ func newClusterCommand(in Invocation) *cobra.Command {
 	n := newNodeClient(in)
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show and change the members of a cluster",
+		Short: "Inspect and manage cluster membership",
 		Long: "Show and change the members of a cluster. Every node accepts the commands; the leader executes them.\n\n" +
 			adminTokenHelp,
 	}
@@ -53,7 +53,7 @@ func (n *nodeClient) statusCommand() *cobra.Command {
 func (n *nodeClient) joinCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "join GOSSIP-ADDRESS",
-		Short: "Make a new node join a cluster",
+		Short: "Join a new node to a cluster",
 		Long: "Make a new node join a cluster. The node that receives the command joins: select it with --url. " +
 			"GOSSIP-ADDRESS is the address of any member for gossip. A node that was started with the correct " +
 			"--join does not need this.",
@@ -89,7 +89,7 @@ func memberPath(id string) string { return wire.MembersPath + "/" + url.PathEsca
 func (n *nodeClient) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE-ID]",
-		Short: "Transfer the leadership to another voter",
+		Short: "Transfer leadership to another voter",
 		Long:  "Transfer the leadership to a voter. Without NODE-ID, the leader selects the voter.",
 		Args:  argCount(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +103,7 @@ func (n *nodeClient) transferCommand() *cobra.Command {
 func (n *nodeClient) repairTimeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "repair-time",
-		Short: "Set the time of the log back after a clock was ahead",
+		Short: "Reset the log time after a clock ran ahead",
 		Long: "Set the time of the log back to the clocks of the members, if it is more than 10 seconds ahead of " +
 			"them. The leader does this by itself if most members confirm the difference. Use the command if they " +
 			"cannot, for example because one node is down and another has a wrong clock. Nothing expires early " +

@@ -15,7 +15,7 @@ import (
 
 func (n *nodeClient) overviewCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "overview", Short: "Show totals, the use of the limits, and the most refused clients of all nodes", Args: noArgs,
+		Use: "overview", Short: "Show cluster totals, limit usage and the most throttled clients", Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var o wire.Overview
 			return n.show(cmd.Context(), wire.OverviewPath, &o, func() error { return printOverview(n.out, o) })

@@ -41,7 +41,7 @@ func (n *nodeClient) scaleDownCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "scale-down --prefix PREFIX --to NUMBER",
-		Short: "Remove the members with the highest numbers",
+		Short: "Remove the highest-numbered members",
 		Long: "Remove members whose IDs end in a number, such as the pods of a StatefulSet, until the given number of " +
 			"members remains. The highest number is removed first. Run this command before you stop the nodes: a " +
 			"member that is only stopped still counts for the quorum. You can repeat the command; it does nothing " +

@@ -15,7 +15,7 @@ import (
 func newConfigCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Check and show the settings of a node",
+		Short: "Validate and print a node's configuration",
 		Long: "Check and show the settings of a node without starting it. The commands read the same flags, " +
 			"environment variables and files as `mainstem serve`.",
 	}
@@ -26,7 +26,7 @@ func newConfigCommand(in Invocation) *cobra.Command {
 func configCheckCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Check the settings",
+		Short: "Validate the configuration",
 		Long: "Check the settings, and print all their errors. If they are valid, load the keys, tokens and certificates " +
 			"that they name. Run the command as the user of the node. It opens no port and does not check the data, so " +
 			"any --data-dir completes the settings of `mainstem dev`. The exit code is 0 if there are no errors, and 1 otherwise.",
@@ -60,7 +60,7 @@ func configShowCommand(in Invocation) *cobra.Command {
 	var sources, asJSON bool
 	cmd := &cobra.Command{
 		Use:     "show",
-		Short:   "Print the settings as a TOML file",
+		Short:   "Print the configuration as TOML",
 		Long:    "Print the settings of a node as a TOML file. Secrets are hidden.",
 		Example: "  mainstem config show --sources",
 		Args:    noArgs,

@@ -42,7 +42,7 @@ func newContextCommand(in Invocation) *cobra.Command {
 	c := contextCommands{in}
 	cmd := &cobra.Command{
 		Use:   "context",
-		Short: "Save the URLs and the token of a cluster under a name",
+		Short: "Save a cluster's URLs and token as a named context",
 		Long:  contextHelp,
 		Example: "  mainstem context set prod --url https://a.example:4437,https://b.example:4437 \\\n" +
 			"    --token - < key\n" +
@@ -145,7 +145,7 @@ func (c contextCommands) use(name string) error {
 
 func (c contextCommands) deleteCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Delete a context with its token", Args: argCount(1, 1),
+		Use: "delete NAME", Short: "Delete a context and its token", Args: argCount(1, 1),
 		SuggestFor: []string{"rm", "remove"}, ValidArgsFunction: c.complete,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return c.change("deleted "+args[0], func(f *contextFile) error {

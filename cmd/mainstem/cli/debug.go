@@ -74,14 +74,14 @@ type bundleMissing struct {
 }
 
 func newDebugCommand(in Invocation) *cobra.Command {
-	cmd := &cobra.Command{Use: "debug", Short: "Collect data for the diagnosis of problems"}
+	cmd := &cobra.Command{Use: "debug", Short: "Collect diagnostics"}
 	b := &debugBundle{
 		memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)},
 		stdout:          in.Stdout, notes: notes{progress: in.Stderr}, version: in.Version,
 	}
 	bundle := &cobra.Command{
 		Use:   "bundle",
-		Short: "Write the state of all members to a file",
+		Short: "Save a diagnostic bundle from all members",
 		Long: "Write the state of all members to a .tar.gz file, which you can send to the people who help you. It " +
 			"contains the status, the health, the metrics, the settings without secrets, the last lines of the log, " +
 			"the findings of `mainstem doctor`, and profiles of the processes. It contains no data of streams. The " +

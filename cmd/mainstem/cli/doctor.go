@@ -36,7 +36,7 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 		lineStarts(green, "ok"), lineStarts(yellow, "warning|unknown"), lineStarts(red, "critical"))}
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find problems of a cluster, and their solutions",
+		Short: "Diagnose cluster problems and suggest fixes",
 		Long: "Check all members of a cluster, and print each problem with its solution. The command requests the " +
 			"nodes of --url, and then the members that these report. It sends the token only to the " +
 			"nodes of --url, which pass on the requests for other members that need it. If the nodes have a separate port for " +

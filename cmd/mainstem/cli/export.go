@@ -59,7 +59,7 @@ func newExportCommand(in Invocation) *cobra.Command {
 	e := &exporter{streamCommands: newStreamCommands(in), version: in.Version}
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Write streams to a file",
+		Short: "Export streams to a file",
 		Long: "Write all or some streams with their messages to a file, which `mainstem import` and " +
 			"durable-streams-server can read. The export needs the permission to read. It contains each stream as " +
 			"it is when the command reads it. `mainstem backup` keeps everything.\n\n" + migrate.NotCopied + "\n\n" +

@@ -18,7 +18,7 @@ func newHealthCommand(in Invocation) *cobra.Command {
 	var ready bool
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Check that a node is alive or ready",
+		Short: "Check a node's liveness or readiness",
 		Long: "Check that a node is alive, or, with --ready, that it can serve requests. The exit code is 0 if it is, " +
 			"and 1 if not. With several URLs, all nodes must pass. " +
 			"Container images can use this command as their health check.",

@@ -194,7 +194,7 @@ func (r *recoverCommands) apply(ctx context.Context) error {
 func (r *recoverCommands) resyncCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resync --data-dir DIRECTORY",
-		Short: "Prepare a node with damaged data to copy it from the other members",
+		Short: "Prepare a damaged node to resync from its peers",
 		Long: "Read the data directory of a stopped node, and, if something is damaged, move all data into a " +
 			"quarantine. Then start the node with --join: it copies the data from the other members, and votes " +
 			"again after that. The other members must have a quorum without this node.",

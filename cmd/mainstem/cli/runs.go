@@ -37,7 +37,7 @@ type runsCommand struct {
 func newRunsCommand(in Invocation) *cobra.Command {
 	r := &runsCommand{streamCommands: newStreamCommands(in)}
 	cmd := &cobra.Command{
-		Use: "runs [FOLDER]", Short: "List the runs of agents, or stop one",
+		Use: "runs [FOLDER]", Short: "List or stop agent runs",
 		Long: "List the runs of agents, the oldest first, or stop one. FOLDER is the option `folder` of the application. " +
 			"Without it, the command searches all streams for such folders, but misses those that only packages of " +
 			"version 0.3.0 use.\n\n" + runStatesHelp + "\n\n" +

@@ -113,7 +113,7 @@ func (s *streamCommands) forkCommand() *cobra.Command {
 	var options client.CreateOptions
 	cmd := &cobra.Command{
 		Use:   "fork SOURCE NAME",
-		Short: "Create a stream that begins with the data of another stream",
+		Short: "Fork a stream, sharing its existing data",
 		Long: "Create a stream that begins with the data of SOURCE. Appends to one of the two streams do not change " +
 			"the other. Without --offset, the new stream inherits all data.",
 		Example: "  mainstem stream fork chat/room-1 chat/room-1-draft",

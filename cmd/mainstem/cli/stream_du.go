@@ -15,7 +15,7 @@ import (
 func (s *streamCommands) duCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "du [PREFIX]",
-		Short: "Show the number, the size and the last write of the streams in folders (Mainstem only)",
+		Short: "Show stream count, size and last write per folder (Mainstem only)",
 		Long: "Show the number, the size and the last write of the streams that begin with PREFIX: a line for each folder " +
 			"directly below it, and then the total, which includes the streams outside these folders. Only streams that " +
 			"you may read count. Data that forks share counts for each of them, so the size is not the space on disk. " +

@@ -44,7 +44,7 @@ func (s *streamCommands) eraseStatusCommand() *cobra.Command {
 	var wait bool
 	var locations []string
 	cmd := &cobra.Command{
-		Use: "erase-status [ID]", Short: "Show whether the bytes of an erased folder are gone (Mainstem only)", Args: argCount(0, 1),
+		Use: "erase-status [ID]", Short: "Show whether an erase has completed (Mainstem only)", Args: argCount(0, 1),
 		Long: "Show whether the bytes of `mainstem stream delete --prefix FOLDER --erase` have left each member and the tier. " +
 			"Without ID, the command shows the last erase. The exit code is 1 until the erase is complete. Backups and " +
 			"quarantines do not affect the exit code.",

@@ -13,7 +13,7 @@ import (
 
 func (s *streamCommands) showCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show the properties of a stream", Args: argCount(1, 1), SuggestFor: []string{"head",
+		Use: "show NAME", Short: "Show a stream's metadata", Args: argCount(1, 1), SuggestFor: []string{"head",
 			"info", "get"},
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			info, err := c.Head(ctx, args[0])
@@ -94,7 +94,7 @@ func (s *streamCommands) closeCommand() *cobra.Command {
 
 func (s *streamCommands) trimCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "trim NAME OFFSET", Short: "Delete the data of a stream before an offset (Mainstem only)",
+		Use: "trim NAME OFFSET", Short: "Delete a stream's data before an offset (Mainstem only)",
 		Args: argCount(2, 2),
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			info, err := c.Trim(ctx, args[0], args[1])
@@ -129,7 +129,7 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 
 func (s *streamCommands) producersCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "producers NAME", Short: "List the producers of a stream (Mainstem only)", Args: argCount(1, 1),
+		Use: "producers NAME", Short: "List a stream's producers (Mainstem only)", Args: argCount(1, 1),
 		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.Producers(ctx, args[0])
 			if err != nil {

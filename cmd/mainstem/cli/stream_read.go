@@ -31,7 +31,7 @@ func (s *streamCommands) readCommand() *cobra.Command {
 	r := &streamRead{streamCommands: s}
 	cmd := &cobra.Command{
 		Use:   "read NAME",
-		Short: "Print the data of a stream",
+		Short: "Read a stream",
 		Long: "Print the data of a stream: the bytes, or an array of messages if it is a JSON stream. With --resume, " +
 			"the command continues at the offset that an earlier run has reached.",
 		Example: "  mainstem stream read chat --lines\n" +
@@ -55,7 +55,7 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 	r := &streamRead{streamCommands: s, follow: true}
 	cmd := &cobra.Command{
 		Use:   "tail NAME",
-		Short: "Print new data of a stream",
+		Short: "Follow a stream live",
 		Long: "Print the data that is appended to a stream from now on, until the stream is closed. " +
 			"With -n, --last-lines, --since or --checkpoint, the command begins earlier.",
 		Example: "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h\n" +

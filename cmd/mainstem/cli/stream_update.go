@@ -19,7 +19,7 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 	var o client.UpdateOptions
 	var labels client.Labels
 	cmd := &cobra.Command{
-		Use: "update NAME...", Short: "Change the labels, the TTL or the retention of streams (Mainstem only)",
+		Use: "update NAME...", Short: "Update stream labels, TTL or retention (Mainstem only)",
 		Long: "Change the labels, the TTL or the retention of streams. The value none removes a limit. --ttl and --expires-at " +
 			"replace the whole lifetime, including the TTL after the close. The other values remain.",
 		Example: "  mainstem stream update runs/42 --ttl none\n" +

@@ -19,7 +19,7 @@ func newTierCommand(in Invocation) *cobra.Command {
 	n := newNodeClient(in)
 	cmd := &cobra.Command{
 		Use:   "tier",
-		Short: "Manage old data in the object store",
+		Short: "Manage tiered storage",
 		Long:  "Manage old data in the object store (tier.url): docs/guides/tiered-storage.md.\n\n" + adminTokenHelp,
 	}
 	n.addFlags(cmd)
@@ -42,7 +42,7 @@ func (n *nodeClient) tierStatusCommand() *cobra.Command {
 
 func (n *nodeClient) tierVerifyCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "verify", Short: "Check the checksums of all archived data", Args: noArgs,
+		Use: "verify", Short: "Verify the checksums of all archived data", Args: noArgs,
 		Long: "Check the checksums of all archived data. The node downloads every object that streams use or " +
 			"backups hold. The command fails if an object is damaged or missing, or if the check is incomplete.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return n.verifyTier(cmd.Context()) },
@@ -52,7 +52,7 @@ func (n *nodeClient) tierVerifyCommand() *cobra.Command {
 func (n *nodeClient) tierGCCommand() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "gc --dry-run", Short: "List the objects that the leader deletes next", Args: noArgs,
+		Use: "gc --dry-run", Short: "List the objects awaiting garbage collection", Args: noArgs,
 		Long: "List the objects that the leader deletes next. No stream and no backup needs an expired object. An " +
 			"orphan remains from an interrupted upload. A rewrite first moves the used data to a new object.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -30,7 +30,7 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 		mode("off", stream.TierOff, "Bring all archived data back to the nodes",
 			"Each node needs disk space for all data. Keep tier.url until the state is off."),
 		{
-			Use: "release HOLD", Short: "Remove the hold of a backup that no longer exists", Args: argCount(1, 1),
+			Use: "release HOLD", Short: "Release a deleted backup's hold", Args: argCount(1, 1),
 			Long: "Remove the hold of a backup that no longer exists. The cluster can then delete archived data that " +
 				"this backup needs. `mainstem backup list --json` shows the holds of existing backups.",
 			RunE: func(cmd *cobra.Command, args []string) error {
