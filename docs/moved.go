@@ -18,12 +18,32 @@ var moved = map[string]string{
 // movedSections has, for each page, the anchors of a release that no longer exist, with their new places. A section
 // without a successor leads to the top of its page.
 var movedSections = map[string]map[string]string{
+	"README.md": {
+		"the-packages":       "README.md#client-libraries",
+		"requests-to-a-node": "README.md#http",
+		"grow":               "README.md#scale",
+	},
 	"benchmarks.md": {
 		"heavy-users": "benchmarks.md",
 		"long-run":    "benchmarks.md",
 	},
 	"chat-behaviour.md": {
+		"limit-the-runs-of-a-server":            "chat-behaviour.md#limit-runs-per-server",
 		"what-differs-from-the-framework-alone": "chat-behaviour.md#what-a-later-attempt-gets",
+	},
+	"chat-format.md": {
+		"entries-of-a-branch":   "chat-format.md#branch-entries",
+		"interrupts-of-ag-ui":   "chat-format.md#ag-ui-interrupts",
+		"the-limit-of-attempts": "chat-format.md#attempt-limit",
+		"the-order-of-storage":  "chat-format.md#write-order",
+		"the-list-of-chats":     "chat-format.md#chat-list",
+		"the-format-of-chats":   "chat-format.md",
+	},
+	"chat-routes.md": {
+		"the-parts-of-a-user-message":  "chat-routes.md#user-message-parts",
+		"changes-of-a-chat":            "chat-routes.md#chat-updates",
+		"files-that-a-model-generates": "chat-routes.md#model-generated-files",
+		"the-routes-of-chats":          "chat-routes.md",
 	},
 	"command-line.md": { // These were sections of operations.md.
 		"the-shell":                             "command-line.md#mainstem-stream",
@@ -39,35 +59,106 @@ var movedSections = map[string]map[string]string{
 		"traces":                                "configuration.md#observabilityotlp_endpoint",
 		"the-console":                           "limits.md#the-console",
 		"read-replicas":                         "guides/nodes.md#if-a-read-replica-fails",
-		"the-fast-path":                         "guides/capacity.md#lower-the-cost-of-a-token",
+		"the-fast-path":                         "guides/capacity.md#batching-and-tuning",
 		"loads-of-the-benchmarks":               "command-line.md#mainstem-bench",
 		"the-tier":                              "limits.md#the-tier",
 		"imports":                               "command-line.md#mainstem-import",
 		"replace-a-stream":                      "command-line.md#mainstem-import",
 		"the-format-of-export-files":            "command-line.md#mainstem-export",
 	},
+	"concepts.md": {
+		"clusters": "concepts.md#clusters-and-replication",
+	},
 	"guides/ai.md": {
 		"resume-and-stop-an-answer": "older-interfaces.md#resume-and-stop-an-answer",
 	},
+	"guides/attachments.md": {
+		"attach-files-to-a-chat": "guides/attachments.md",
+	},
+	"guides/authentication.md": {
+		"control-who-can-access-streams": "guides/authentication.md",
+		"connect-your-provider":          "guides/authentication.md#connect-an-oidc-provider",
+		"tokens-for-web-pages":           "guides/authentication.md#browser-tokens",
+	},
+	"guides/capacity.md": {
+		"size-a-machine":            "guides/capacity.md",
+		"choose-a-first-size":       "guides/capacity.md#hardware-sizing",
+		"what-a-cluster-carries":    "guides/capacity.md#cluster-throughput",
+		"which-limit-comes-first":   "guides/capacity.md#bottlenecks",
+		"lower-the-cost-of-a-token": "guides/capacity.md#batching-and-tuning",
+	},
 	"guides/chats.md": {
+		"chats-that-devices-share":       "guides/chats.md",
 		"attach-files":                   "guides/attachments.md",
 		"let-the-server-own-the-history": "chat-behaviour.md#what-a-browser-can-add",
 	},
 	"guides/database.md": {
-		"copy-each-finished-turn-to-your-database": "guides/database.md",
-		"1-create-the-table":                       "guides/database.md#1-create-the-tables",
-		"2-receive-the-wakes":                      "guides/database.md#2-run-the-consumers",
-		"3-subscribe":                              "guides/database.md#2-run-the-consumers",
+		"bill-answers-and-copy-turns-to-your-database": "guides/database.md",
+		"bill-each-call-of-the-model":                  "guides/database.md#bill-each-model-call",
+		"copy-each-finished-turn-to-your-database":     "guides/database.md",
+		"1-create-the-table":                           "guides/database.md#1-create-the-tables",
+		"2-receive-the-wakes":                          "guides/database.md#2-run-the-consumers",
+		"3-subscribe":                                  "guides/database.md#2-run-the-consumers",
 	},
 	"guides/deploys.md": {
 		"what-can-happen-twice":        "chat-behaviour.md#what-can-happen-twice",
 		"when-a-run-does-not-continue": "chat-behaviour.md#when-a-run-does-not-continue",
 	},
+	"guides/event-log.md": {
+		"an-event-log": "guides/event-log.md",
+	},
 	"guides/fastapi.md": {
 		"resume-and-stop-an-unchanged-route": "older-interfaces.md#resume-and-stop-an-unchanged-route",
 	},
+	"guides/job-logs.md": {
+		"the-log-of-a-job": "guides/job-logs.md",
+	},
 	"guides/jobs.md": {
-		"pass-the-user-to-the-model": "guides/jobs.md#write-the-model",
+		"keep-the-finished-steps-of-an-agent": "guides/jobs.md#keep-finished-agent-steps",
+		"pass-the-user-to-the-model":          "guides/jobs.md#write-the-model",
+	},
+	"guides/leases.md": {
+		"end-a-stream-when-its-writer-dies":      "guides/leases.md",
+		"bind-a-writer-to-its-stream":            "guides/leases.md#fence-stale-writers",
+		"find-out-whether-an-answer-is-complete": "guides/leases.md#detect-incomplete-streams",
+	},
+	"guides/migrate.md": {
+		"switch-over":                    "guides/migrate.md#cutover",
+		"how-clients-start-again":        "guides/migrate.md#reset-clients",
+		"a-stream-that-is-still-written": "guides/migrate.md#streams-with-active-writers",
+	},
+	"guides/monitoring.md": {
+		"monitor-a-cluster":  "guides/monitoring.md",
+		"is-everything-well": "guides/monitoring.md#cluster-status",
+	},
+	"guides/nodes.md": {
+		"when-the-leader-fails":        "guides/nodes.md#leader-election",
+		"change-the-address-of-a-node": "guides/nodes.md#change-a-nodes-address",
+		"after-a-long-absence":         "guides/nodes.md#catching-up",
+	},
+	"guides/practice.md": {
+		"practise-failures-on-one-machine": "guides/practice.md",
+	},
+	"guides/proxies.md": {
+		"run-mainstem-behind-a-proxy-or-a-load-balancer": "guides/proxies.md",
+		"pass-on-the-address-of-the-client":              "guides/proxies.md#forward-client-addresses",
+	},
+	"guides/recovery.md": {
+		"recover-from-a-disaster": "guides/recovery.md",
+	},
+	"guides/retention.md": {
+		"remove-old-data":          "guides/retention.md",
+		"if-an-erase-does-not-end": "guides/retention.md#if-an-erase-is-stuck",
+	},
+	"guides/rules.md": {
+		"let-streams-expire-by-rule": "guides/rules.md",
+		"wait-for-the-creation":      "guides/rules.md#wait-for-creation",
+	},
+	"guides/sessions.md": {
+		"keep-the-sessions-of-an-agent-sdk": "guides/sessions.md",
+	},
+	"guides/several-clusters.md": {
+		"spread-users-over-several-clusters": "guides/several-clusters.md",
 	},
 	"guides/subscriptions.md": {
 		"wake-workers-with-webhooks-and-pull-wake": "guides/subscriptions.md",
@@ -79,7 +170,21 @@ var movedSections = map[string]map[string]string{
 		"pull-wake":                                "http-api.md#pull-wake",
 	},
 	"guides/long-streams.md": {
-		"snapshots-of-state": "guides/event-log.md#begin-at-a-snapshot",
+		"keep-long-streams-fast":          "guides/long-streams.md",
+		"begin-at-a-position":             "guides/long-streams.md#seek-to-a-position",
+		"begin-at-the-start-of-an-answer": "guides/long-streams.md#checkpoints",
+		"if-a-reader-was-away-for-days":   "guides/long-streams.md#tombstone-retention",
+		"snapshots-of-state":              "guides/event-log.md#begin-at-a-snapshot",
+	},
+	"guides/systemd.md": {
+		"install-three-machines-with-systemd": "guides/systemd.md",
+	},
+	"guides/tiered-storage.md": {
+		"move-old-data-to-an-object-store": "guides/tiered-storage.md",
+		"copies-of-a-data-directory":       "guides/tiered-storage.md#cluster-clones",
+	},
+	"guides/tls.md": {
+		"set-up-tls-and-replace-secrets": "guides/tls.md",
 	},
 	"guides/troubleshooting.md": {
 		"a-single-node-has-lost-all-its-data": "guides/recovery.md#a-single-node-has-lost-all-its-data",
@@ -88,6 +193,18 @@ var movedSections = map[string]map[string]string{
 		"a-full-disk":                         "guides/practice.md#a-full-disk",
 		"a-lost-disk":                         "guides/practice.md#a-lost-disk",
 		"a-lost-majority":                     "guides/practice.md#a-lost-majority",
+	},
+	"guides/users.md": {
+		"an-application-with-many-users":   "guides/users.md",
+		"2-create-the-key-of-your-backend": "guides/users.md#2-create-a-backend-api-key",
+		"3-keep-the-users-apart":           "guides/users.md#3-isolate-tenants",
+	},
+	"http-api.md": {
+		"pages-backwards":     "http-api.md#pagination",
+		"follow-many-streams": "http-api.md#multiplexed-reads",
+		"details-of-a-stream": "http-api.md#stream-details",
+		"usage-of-a-folder":   "http-api.md#folder-usage",
+		"timing-of-an-append": "http-api.md#append-latency",
 	},
 	"javascript-chats.md": {
 		"what-a-model-gets":                "chat-behaviour.md#what-a-model-gets",
@@ -99,13 +216,42 @@ var movedSections = map[string]map[string]string{
 		"usechat-without-the-transport":    "older-interfaces.md#usechat-without-the-transport",
 	},
 	"limits.md": {
-		"large-requests-at-once": "limits.md#the-memory-of-your-server",
+		"limits-of-the-product":      "limits.md#product-limits",
+		"limits-of-a-node":           "limits.md#node-limits",
+		"see-the-limits-of-a-client": "limits.md#inspect-client-limits",
+		"rates":                      "limits.md#rate-limits",
+		"a-node-without-a-disk":      "limits.md#in-memory-mode",
+		"large-requests-at-once":     "limits.md#the-memory-of-your-server",
 	},
 	"python-chats.md": {
 		"jobs-from-version-020": "older-interfaces.md#jobs-from-version-020",
 	},
 	"releases.md": {
 		"other-changes": "releases.md#from-020",
+	},
+	"reliability.md": {
+		"old-data":                 "reliability.md#stale-reads",
+		"the-loss-of-the-leader":   "reliability.md#failover-time",
+		"lost-data":                "reliability.md#data-loss",
+		"limits-of-the-guarantees": "reliability.md#exceptions",
+	},
+	"resumable.md": {
+		"routes-that-send-plain-text": "resumable.md#plain-text-routes",
+	},
+	"security.md": {
+		"when-access-ends":       "security.md#revocation",
+		"ports-between-nodes":    "security.md#peer-ports",
+		"the-segment-of-a-claim": "security.md#claim-encoding",
+		"secrets-in-outputs":     "security.md#secret-redaction",
+	},
+	"session-format.md": {
+		"the-format-of-sessions": "session-format.md",
+	},
+	"tutorial.md": {
+		"2-write-an-answer":   "tutorial.md#5-use-a-client-library",
+		"curl":                "tutorial.md#2-append-a-message",
+		"5-start-three-nodes": "tutorial.md#7-start-three-nodes",
+		"6-kill-a-node":       "tutorial.md#8-kill-the-leader",
 	},
 }
 

@@ -72,10 +72,10 @@ const (
 var (
 	RequestRate = perClient.add(Kind{Status: 429, Reason: "REQUEST_RATE", Setting: "limits.max_client_requests",
 		What:   "this client exceeds the limit for requests per second",
-		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rates"})
+		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rate-limits"})
 	ByteRate = perClient.add(Kind{Status: 429, Reason: "BYTE_RATE", Setting: "limits.max_client_bytes",
 		What:   "this client exceeds the limit for bytes per second",
-		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rates"})
+		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rate-limits"})
 	LiveReaders = limits.add(Kind{Status: 429, Reason: "TOO_MANY_LIVE_READERS", Cause: "NODE",
 		Setting: "limits.max_live_readers", Metric: "mainstem_live_readers", Shared: vitals.LiveReaders,
 		What: "this node has reached its limit for live readers", Remedy: elsewhere})
@@ -284,7 +284,7 @@ var (
 	ForeignOffset = streams.add(Kind{Status: 410, Reason: "FOREIGN_OFFSET",
 		What: "the offset does not belong to this stream; it may come from another server, another stream, " +
 			"or an earlier stream with this name",
-		Remedy: "start again from -1", Guide: "guides/migrate.md#how-clients-start-again"})
+		Remedy: "start again from -1", Guide: "guides/migrate.md#reset-clients"})
 	_ = streams.add(Kind{Status: 410, Reason: "COMPACTED", rejection: stream.Compacted, Guide: "guides/long-streams.md#compaction",
 		What: "compaction has removed a delete message after this offset", Remedy: "discard your rows and read from -1"})
 	_ = streams.add(Kind{Status: 410, Reason: "TRIMMED", rejection: stream.Trimmed,

@@ -46,10 +46,10 @@ const (
 	diskSpace      = "disk space"
 )
 
-const pacedText = `An application stores the tokens of a model while a browser shows them. Here, %d answers run at the same time,
-unless the load says something else. Each has 20 tokens per second, its own stream, and one SSE reader.
-A token is a JSON object of about 48 bytes. The answers begin at random times, and a writer does not wait for other writers.
-These loads measure the middle of answers. [Whole answers](#whole-answers) cost more, and have a higher p99.
+const pacedText = `An application stores model tokens while a browser shows them. Here, %d answers run concurrently,
+unless stated otherwise. Each has 20 tokens per second, its own stream, and one SSE reader.
+A token is a JSON object of about 48 bytes. The answers begin at random times, and writers are independent.
+These workloads measure the steady state. [Whole answers](#whole-answers) cost more, and have a higher p99.
 
 - **One request for each token:** each writer sends one append or ´XADD´ per token on its own connection. Its
   stream has a TTL, plus a lease and a producer in Mainstem. In a cluster, writers use all nodes.

@@ -61,22 +61,24 @@ func sections() []section {
 		searchSection(),
 		pacedSection(),
 		wholeSection(),
-		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
-			"the response before its next append. The writers of a cluster\nuse all nodes. " +
-			"A slow fsync hides all other costs, so the ratios depend on the disk."},
+		{title: "Appends", costs: true, rows: appendRows(),
+			text: "This measures write throughput. Each writer has its own stream and one append in flight. In a\n" +
+				"cluster, writers use all nodes. A slow fsync hides all other costs, so the ratios depend on the\n" +
+				"disk."},
 		waysSection(),
-		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
-			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
-			"same time, and one reader reads every fourth stream once."},
-		{title: "Live delivery", rows: liveRows(), text: "The time is from sending an append to its arrival at a " +
-			"reader. All readers follow one stream, unless\nthe load says something else. " +
-			"The clients of a cluster use only its followers."},
-		{title: "Capacity", rows: capacityRows(), text: "Each stream of an answer has a producer, a TTL and a lease, and " +
-			"1,000 of the streams have a reader. The CPU\ntimes come from a profile with 100 samples per second: *applying* is the " +
-			"goroutine that applies the log,\nand *background* is the goroutine that writes large groups of appends. The figures " +
-			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages."},
-		{title: "Creates and memory", rows: append(streamRows(), restRow()), text: "The memory is the highest resident " +
-			"size of the server, except around the pause."},
+		{title: "Catch-up reads", rows: readRows(),
+			text: "Each reader reads one stream from its start. Disk reads follow a restart with a cold page cache. For\n" +
+				"first reads, all streams are written concurrently, and one reader reads every fourth stream once."},
+		{title: "Live delivery", rows: liveRows(),
+			text: "Latency is measured from sending an append until a reader receives it. Unless stated otherwise, one\n" +
+				"stream fans out to all readers. In a cluster, clients use only followers."},
+		{title: "Capacity", rows: capacityRows(),
+			text: "Each answer stream has a producer, a TTL and a lease, and 1,000 of them have a reader. CPU times\n" +
+				"come from a 100 Hz profile: *applying* is the goroutine that applies the log, and *background* the\n" +
+				"one that writes large append groups. Position figures divide the median seek time in the long stream\n" +
+				"by that in a 100-message stream."},
+		{title: "Creates and memory", rows: append(streamRows(), restRow()),
+			text: "Memory is the server's peak resident size, except around the pause."},
 		walkSection(),
 		wakesSection(),
 	}

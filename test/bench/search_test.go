@@ -15,13 +15,13 @@ import (
 )
 
 const searchText = `Three nodes and an application with %d processes serve more and more chats, until the second readers are more than a
-second behind. [Size a machine](guides/capacity.md#what-a-cluster-carries) interprets the result.
+second behind. [Capacity planning](guides/capacity.md#cluster-throughput) interprets the result.
 
-The application uses the chats of a package with their defaults, and with the history from the store. Each answer has %d tokens in
+The application uses a client library's chat defaults, and loads history from the store. Each answer has %d tokens in
 %d seconds. Its second reader joins after a second, through another client and another node. The model only yields the tokens, and
 the application has neither an AI framework nor an HTTP server. A real application therefore needs more CPU time.
 
-- Each line has a new cluster. The turns begin at a fixed rate, and the measurement takes %d seconds after the first answer has ended.
+- Each row uses a fresh cluster. Turns start at a fixed rate, and the measurement takes %d seconds after the first answer has ended.
 - Latency is measured from when a token is due. The sender's tokens bypass the nodes. A load is too high if
   the second readers' p99 exceeds a second, or a turn fails.
 - *Commit* is the mean time to replicate an entry to a quorum. *Applying* is the utilisation of the leader's

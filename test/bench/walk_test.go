@@ -22,9 +22,10 @@ const (
 )
 
 func walkSection() section {
-	return section{title: "Walks", text: "The streams have random names in 1,024 folders, and one message each. The node runs in a " +
-		"control group.\nThe CPU time and the read bytes are those of the node during `mainstem stream du`. " +
-		"The backup is an incremental\none without changes.",
+	return section{title: "Walks",
+		text: "Streams have random names in 1,024 folders, and one message each. The node runs in a cgroup. CPU\n" +
+			"time and bytes read are measured on the node during `mainstem stream du`. The backup is incremental,\n" +
+			"with no changes.",
 		rows: []row{{name: "du of a million streams", run: runWalks, once: true, ownBaseline: true, servers: []string{smallNode},
 			values: []value{figure("du", "ms"), figure("CPU time", "ms"), figure("read", "MiB"), figure("backup", "ms")},
 			config: bench.Config{Scenario: "create", Streams: 1_000_000, Connections: 250}}}}

@@ -82,7 +82,7 @@ export interface ConnectionOptions {
    * - **Batched appends.** While a client writes to eight or more streams, it sends their messages
    *   [in one request](http-api.md#append-to-many-streams). This saves CPU time, and delays a message by
    *   up to 12 ms.
-   * - **Multiplexed reads.** The live reads of a client [use one request](http-api.md#follow-many-streams).
+   * - **Multiplexed reads.** The live reads of a client [use one request](http-api.md#multiplexed-reads).
    *
    * Your own `fetch` might add the cookie of the user for whom it is called. A batch would then send the
    * messages of several users with the cookie of one. Set this option to `true` only if your `fetch` does not

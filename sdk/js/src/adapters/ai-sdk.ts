@@ -243,7 +243,7 @@ export interface Chats {
    * Starts an answer like `chats.answer`, but returns the name of its stream as soon as this stream exists.
    * Use it if no browser waits for a response, or if your clients read the stream themselves. It takes the
    * messages as your server's own, and
-   * [does not check their files](chat-routes.md#the-parts-of-a-user-message). Pass the body of a browser to
+   * [does not check their files](chat-routes.md#user-message-parts). Pass the body of a browser to
    * `chats.answer`.
    */
   start: <M extends UIMessage = UIMessage, D = unknown>(
@@ -347,7 +347,7 @@ export interface Chats {
   /**
    * Returns the same messages with data URLs in place of the references, within
    * [`maxContextFileBytes`](#maxcontextfilebytes). Use it before you pass a history to a model yourself. It
-   * also omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). The messages that
+   * also omits [what no model gets](chat-routes.md#user-message-parts). The messages that
    * `generate` gets already have their files.
    */
   inlineFiles: <M extends UIMessage>(chatId: string, messages: M[]) => Promise<M[]>

@@ -195,7 +195,7 @@ class Chats:
         `question` is usually the request of the hook, `useChat` or a client of AG-UI. The package then reads and
         checks its body, and the model gets it as `run.body`. If your route needs the body itself, pass it as a dict,
         a Pydantic model with `extra="allow"`, or bytes. `question` can also be a text, or one message of your
-        server, whose [files are not checked](chat-routes.md#the-parts-of-a-user-message). A browser can post a dict
+        server, whose [files are not checked](chat-routes.md#user-message-parts). A browser can post a dict
         that looks like such a message, so prefer the request or its bytes.
 
         The response has the ID of the answer in its header `Mainstem-Answer`. An invalid body, a conflict and a
@@ -375,7 +375,7 @@ class Chats:
         """Returns messages with their files as data URLs, as a model gets them.
 
         The messages of `history` contain only references to their files. The limit `max_context_file_bytes` applies,
-        and the result omits [what no model gets](chat-routes.md#the-parts-of-a-user-message). Call it before you
+        and the result omits [what no model gets](chat-routes.md#user-message-parts). Call it before you
         convert a history yourself.
         """
         return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))

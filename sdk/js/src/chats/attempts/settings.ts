@@ -51,7 +51,7 @@ export interface RunsOptions {
   modelRetrySeconds?: number | undefined
   /**
    * The most runs on which this server works at a time. It stores a further request, and
-   * [leaves it to a server with room](chat-behaviour.md#limit-the-runs-of-a-server). With 0, this server
+   * [leaves it to a server with room](chat-behaviour.md#limit-runs-per-server). With 0, this server
    * never calls your function. Paused runs and waiting messages do not count.
    *
    * @defaultValue no limit.

@@ -29,7 +29,7 @@ export interface ChatHandlerOptions<
    *
    * The options can have two further fields. [`idempotent`](#idempotent) names the tools that may run twice.
    * `call` takes the place of `streamText`, and gets its complete options. Use it to send sources or metadata,
-   * or to [bill the tokens](guides/database.md#bill-each-call-of-the-model):
+   * or to [bill the tokens](guides/database.md#bill-each-model-call):
    *
    * ```ts
    * createChatHandler(mainstem, {

@@ -138,7 +138,7 @@ class Runs:
         on_attempt: A function that is called when this server continues a run, for example to log it. It can be
             async.
         max_runs: The most attempts that this process makes at a time. Further runs
-            [wait for a server with room](chat-behaviour.md#limit-the-runs-of-a-server). `None` means no limit.
+            [wait for a server with room](chat-behaviour.md#limit-runs-per-server). `None` means no limit.
             Paused runs and waiting messages do not count.
         job: A function that sends a task to your queue, so that [a worker runs the model](guides/jobs.md). It gets a
             name, and the task passes this name to [`take`](#runstake). This object then makes attempts only in
