@@ -9,8 +9,8 @@ import { checkedHeaders, contentTypeOf } from "./headers.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { escapeId } from "./message-ids.ts"
 import { canonicalName, escapeName } from "./names.ts"
-import { jsonType } from "./payload.ts"
-import { encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
+import { bodyOf, isJson, isTextOrBytes, jsonType } from "./payload.ts"
+import { encode, encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import type { Reply } from "./replies.ts"
 import { Sharing } from "./sharing.ts"
@@ -180,7 +180,10 @@ export class Mainstem extends Reader {
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     const settings = options.create === true ? {} : options.create
     const contentType = contentTypeOf(options, settings ? contentTypeOf(settings) : jsonType)
-    const encoded = encodeAll(messages, contentType)
+    // With only a header, other values remain a JSON array, as programs for types such as application/ld+json expect.
+    const hasOption = options.contentType ?? (settings && settings.contentType)
+    const isArray = !hasOption && !isJson(contentType) && !messages.every(isTextOrBytes)
+    const encoded = encodeAll(isArray ? [bodyOf(messages.map(encode))] : messages, contentType)
     if (!encoded.length) return undefined
     const id = options.id === undefined ? undefined : escapeId(options.id)
     // A rule would create the stream without the settings of `create`.

@@ -10,6 +10,10 @@ export function isJson(contentType: string): boolean {
   return /^application\/json\s*(;|$)/i.test(contentType)
 }
 
+export function isTextOrBytes(message: unknown): boolean {
+  return typeof message === "string" || message instanceof ArrayBuffer || ArrayBuffer.isView(message)
+}
+
 /** Returns a copy of the bytes of a message, so that the caller can reuse its buffer. */
 export function bytesOf(message: unknown, contentType: string): Uint8Array {
   if (typeof message === "string") return new TextEncoder().encode(message)

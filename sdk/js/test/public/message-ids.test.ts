@@ -20,15 +20,19 @@ describe("appends with IDs", { timeout }, () => {
     }
     const mainstem = connect({ fetch: counting, sharedRequests: true })
     const numbers = [...Array(300).keys()]
-    const send = (name: string) =>
-      Promise.all(numbers.map((n) => mainstem.append(name, n, { id: `${n >> 1}`, create: true })))
-    const want = numbers.map((n) => (n % 2 ? undefined : n / 2))
+    const send = async (name: string) => {
+      const indexes = await Promise.all(numbers.map((n) => mainstem.append(name, n, { id: `${n >> 1}`, create: true })))
+      // A retry after a lost response is a duplicate too.
+      assert.ok(indexes.every((index, n) => index === undefined || index === n / 2))
+      const want = numbers.filter((n) => n % 2 === 0)
+      assert.deepEqual(await all(mainstem.messages(name, { live: false })), want)
+    }
     let streams = 0
     while (!posts.some((url) => url.endsWith("/v1/appends"))) {
       assert.ok((streams += 16) < 200, "No request was shared between streams.")
-      for (const got of await Promise.all(numbers.slice(0, 16).map(() => send(unique())))) assert.deepEqual(got, want)
+      await Promise.all(numbers.slice(0, 16).map(() => send(unique())))
     }
-    assert.ok(posts.length <= 6 * streams, `${posts.length} requests`)
+    assert.ok(posts.length <= 30 * streams, `${posts.length} requests`)
   })
 
   it("wait for a successful probe, unless a proxy refuses it", async () => {

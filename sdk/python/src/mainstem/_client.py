@@ -17,7 +17,7 @@ from ._consumer.handler import Consumer, Handler, OnError
 from ._consumer.stopping import until
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
-from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, listed
+from ._messages import JSON_TYPE, array_of, checkpoint_headers, encode, encode_as, escape_id, is_json, listed
 from ._names import escape_name, key_of
 from ._producer import Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
@@ -325,7 +325,12 @@ class Mainstem:
             raise InvalidRequestError("To create a missing stream, pass create=True, and optionally ttl_seconds.")
         settings = _settings(ttl_seconds, None)
         kind, escaped_id = _type_of(content_type, headers), "" if id is None else escape_id(id)
-        texts = [text for message in listed(messages) if (text := encode_as(message, kind))]
+        values = listed(messages)
+        # With only a header, other values remain a JSON array, as programs for application/ld+json expect.
+        is_raw = all(isinstance(value, str | bytes | bytearray | memoryview) for value in values)
+        if not (is_raw or content_type or is_json(kind)):
+            values = [array_of([encode(value) for value in values])]
+        texts = [text for message in values if (text := encode_as(message, kind))]
         if not texts:
             return None
         # A rule would create the stream without the settings.

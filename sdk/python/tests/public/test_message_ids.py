@@ -20,7 +20,8 @@ async def test_concurrent_calls_share_requests(name: str, proxy: Proxy, connect:
     proxy.handle, client = handle, connect(proxy.url, retry_seconds=120)
     await client.create(name)
     indexes = await asyncio.gather(*(client.append(name, n, id=str(n // 2)) for n in range(300)))
-    assert indexes == [None if n % 2 else n // 2 for n in range(300)]
+    assert all(index in (None, n / 2) for n, index in enumerate(indexes))  # A retry is a duplicate too.
+    assert await collect(client.messages(name, live=False)) == list(range(0, 300, 2))
     assert methods.count("POST") < 10
 
 
