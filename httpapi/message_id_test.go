@@ -48,7 +48,11 @@ func TestADuplicateSucceedsInAFullFolder(t *testing.T) {
 func TestAClusterBelowTheirLevelRefusesMessageIDs(t *testing.T) {
 	n := newNode(t)
 	n.log.level = stream.MessageIDsFeatureLevel - 1
-	write := textWriter(n.serve(httpapi.Config{}))
+	s, err := httpapi.New(withRules(), nodeBelow{n, stream.MessageIDsFeatureLevel}, n, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := textWriter(s)
 	write("PUT", "a", 0).want(t, 201)
 	if names := write("OPTIONS", "a", 0).header.Get("Stream-Extensions"); strings.Contains(names, "message-ids") {
 		t.Errorf("got the extensions %s", names)

@@ -560,3 +560,15 @@ func TestWithoutDataKeepsOtherCommandsInOrder(t *testing.T) {
 		t.Fatalf("got %x, want %x", rest, want)
 	}
 }
+
+func TestMessageIDBytesAreGolden(t *testing.T) {
+	ids, err := ParseMessageIDs("a=1,b=300")
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "message-ids.golden", []string{"append", "state", "result"}, map[string][]byte{
+		"append": AppendCommand(nil, Append{Name: "a", IDs: ids}),
+		"state":  AppendState(nil, &State{IDs: &IDTables{IDRecord{300, 4}, IDRecord{299, 3}, 2}}),
+		"result": AppendResult(nil, Result{Outcome: Outcome{DuplicateIDs: []byte{0, 255}}}),
+	})
+}
