@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -35,7 +36,7 @@ func (b *batch) run(ctx context.Context) {
 	}
 	end, isFinishing := min(b.Index+uint64(len(messages)), b.NextIndex), false
 	for index := b.Index; b.advance(index, end); {
-		if w.isStopping() && !isFinishing {
+		if !isFinishing && (w.isStopping() || b.isTurnOver()) {
 			if w.options.Shared || index == b.Index {
 				return
 			}
@@ -66,14 +67,21 @@ func (b *batch) advance(index, end uint64) bool {
 		w.changed.Request()
 	}
 	b.next = index
-	isTurnOver := index > b.Index && now-b.since > consumerBeat && (w.hasMore || len(w.queue) > 0)
-	if index == end || isTurnOver && !w.isStopping() {
+	if index == end {
 		return false
 	}
 	for ; !b.isCancelled && now >= min(w.leaseEnd, min(w.unconfirmedAt, w.progressAt)+consumerBeat); now = w.now() {
 		w.answered.Wait()
 	}
 	return !b.isCancelled
+}
+
+// isTurnOver reports whether the batch must make room for a waiting stream.
+func (b *batch) isTurnOver() bool {
+	w := b.worker
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return b.next > b.Index && (w.hasMore || len(w.queue) > 0) && w.now()-b.since > consumerBeat
 }
 
 func (b *batch) call(ctx context.Context, message []byte, info MessageInfo) error {
@@ -160,19 +168,21 @@ func (b *batch) readFailed(ctx context.Context, err error) {
 
 // endOfAppend returns the first boundary between appends at or after index, but at most end.
 func (b *batch) endOfAppend(ctx context.Context, index, end uint64) uint64 {
-	for from := index; from < end; from += describedMax {
+	for from := index; from < end; {
 		limit := min(end-from, describedMax)
 		appends, err := b.worker.client.PageAppends(ctx, b.Stream, AtIndex(from+limit), int(limit))
 		if err != nil {
 			return index // The next worker continues here.
 		}
-		for _, a := range appends {
-			if a.Index == index {
-				return index
-			}
-			if a.Index+a.Messages >= index {
-				return min(a.Index+a.Messages, end)
-			}
+		switch i := slices.IndexFunc(appends, func(a AppendInfo) bool { return a.Index+a.Messages >= index }); {
+		case i < 0: // A long append appears in a later page.
+			from += describedMax
+		case appends[i].Index > index: // The size limit has cut off the start of the page.
+			from, end = index, appends[i].Index
+		case appends[i].Index == index:
+			return index
+		default:
+			return min(appends[i].Index+appends[i].Messages, end)
 		}
 	}
 	return end

@@ -37,11 +37,11 @@ func (w *worker) enqueue(ctx context.Context, g grant) {
 	b.start = func() { go b.run(ctx) }
 	w.held[g.Lease] = b
 	if g.Trimmed {
-		w.reportTrimmed(g.Stream)
+		w.reports.Go(func() { w.reportTrimmed(g.Stream) })
 	}
 	if g.Error != "" {
 		b.failure = g.Error
-		w.report(fmt.Errorf("read %s: %s", g.Stream, g.Error), nil)
+		w.reports.Go(func() { w.report(fmt.Errorf("read %s: %s", g.Stream, g.Error), nil) })
 	}
 	if g.Index < g.NextIndex {
 		w.queue = append(w.queue, b)
@@ -75,7 +75,7 @@ func (b *batch) lose(why string) {
 	err := connectionError{fmt.Errorf("the consumer has lost its lease on %s, so messages may be redelivered: %s", b.Stream, why)}
 	b.cancel(err)
 	if !b.hasEnded { // A batch that had not started repeats nothing.
-		b.worker.report(err, nil)
+		b.worker.reports.Go(func() { b.worker.report(err, nil) })
 	}
 }
 

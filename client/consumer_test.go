@@ -36,7 +36,19 @@ func TestDecodeFetchAcceptsAnyValidMessage(t *testing.T) {
 // workForAMinute runs a worker against a function that returns the members of each response, or "" for an outage.
 func workForAMinute(t *testing.T, serve func(fetchRequest) string, handle func()) {
 	t.Helper()
+	workWithOptions(t, ConsumeOptions{OnError: func(error, *MessageInfo) {}}, serve, handle)
+}
+
+// workWithOptions is workForAMinute with options. Each append has three messages, and a page has room for one append.
+func workWithOptions(t *testing.T, options ConsumeOptions, serve func(fetchRequest) string, handle func()) {
+	t.Helper()
 	c, err := New(Config{URL: "http://node.test", HTTPClient: &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		var before int
+		if _, err := fmt.Sscanf(r.URL.Query().Get("before"), "index:%d", &before); err == nil {
+			res := respond(http.StatusOK, strings.NewReader(fmt.Sprintf(`[{"index":%d,"messages":3}]`, before/3*3-3)))
+			res.Header.Del("Stream-Next-Offset")
+			return res, nil
+		}
 		var q fetchRequest
 		json.NewDecoder(r.Body).Decode(&q)
 		if members := serve(q); members != "" {
@@ -51,7 +63,7 @@ func workForAMinute(t *testing.T, serve func(fetchRequest) string, handle func()
 	k, _ := newConsumer(c, "c", func(context.Context, int, MessageInfo) error {
 		handle()
 		return nil
-	}, ConsumeOptions{OnError: func(error, *MessageInfo) {}})
+	}, options)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	if err := runWorker(ctx, k, ""); err != nil && !isOutage(err) {
@@ -105,6 +117,92 @@ func TestAWorkerPrefetchesOnlyForFastHandlers(t *testing.T) {
 			}, func() { time.Sleep(callTime) })
 			if largest != want {
 				t.Errorf("calls of %v: got requests for up to %d streams, want %d", callTime, largest, want)
+			}
+		})
+	}
+}
+
+func TestAWorkerFinishesItsAppendUnlessShared(t *testing.T) {
+	for name, c := range map[string]struct {
+		more, shared bool
+		calls        int64
+	}{
+		"a turn":        {true, false, 3},
+		"a shared turn": {true, true, 1},
+		"a stop":        {false, false, 3},
+		"a shared stop": {false, true, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			workWithOptions(t, ConsumeOptions{Shared: c.shared}, func(q fetchRequest) string {
+				if q.Seq == 1 {
+					return `"streams":[{"stream":"s","lease":1,"next_index":9,"messages":[0,1,2,3,4,5,6,7,8]}]`
+				}
+				return fmt.Sprintf(`"more":%t`, c.more)
+			}, func() {
+				calls.Add(1)
+				time.Sleep(31 * time.Second)
+			})
+			if got := calls.Load(); got != c.calls {
+				t.Errorf("%s: got %d calls, want %d", name, got, c.calls)
+			}
+		})
+	}
+}
+
+func TestAWorkerWaitsASixthOfTheLeaseWhileBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		workForAMinute(t, func(q fetchRequest) string {
+			if q.Seq == 1 {
+				return `"streams":[{"stream":"s","lease":1,"next_index":1,"messages":[0]}]`
+			}
+			if want := int64(10_000 / 6); q.Seq == 2 && q.Wait != want {
+				t.Errorf("got wait_ms %d, want %d", q.Wait, want)
+			}
+			return `"streams":[]`
+		}, func() { time.Sleep(time.Second) })
+	})
+}
+
+func TestAWorkerStopsWhileIdleAndNoNodeResponds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		outage, end := context.WithTimeout(t.Context(), time.Minute+graceTime+time.Millisecond)
+		defer end()
+		workForAMinute(t, func(fetchRequest) string {
+			<-outage.Done()
+			return ""
+		}, nil)
+		if outage.Err() != nil {
+			t.Error("the stop waited for the end of the outage")
+		}
+	})
+}
+
+func TestAWorkerFetchesDuringASlowOnError(t *testing.T) {
+	for name, members := range map[string]string{
+		"a trim":       `"streams":[{"stream":"t","lease":2,"trimmed":true}]`,
+		"a bad stream": `"streams":[{"stream":"t","lease":2,"error":"compacted"}]`,
+		"a lost lease": `"revoked":[1]`,
+		"an outage":    "",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var requests, overlaps atomic.Int64
+			workWithOptions(t, ConsumeOptions{OnError: func(error, *MessageInfo) {
+				before := requests.Load()
+				time.Sleep(time.Hour) // The worker must wait for this before it returns.
+				overlaps.Add(requests.Load() - before)
+			}}, func(q fetchRequest) string {
+				requests.Add(1)
+				switch {
+				case q.Seq == 1 && name == "a lost lease":
+					return `"streams":[{"stream":"s","lease":1,"next_index":1,"messages":[0]}]`
+				case q.Seq == 2, members == "":
+					return members
+				}
+				return `"streams":[]`
+			}, func() { time.Sleep(time.Second) })
+			if overlaps.Load() == 0 {
+				t.Errorf("%s: got no request during OnError", name)
 			}
 		})
 	}

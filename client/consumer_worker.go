@@ -39,6 +39,8 @@ type worker struct {
 	stop      func()          // begins a clean stop
 	stopping  <-chan struct{} // is closed by stop
 	changed   tasks.Trigger   // wakes the loop
+	// reports runs the callbacks for the loop's errors, so that a slow one delays no renewal or cancellation.
+	reports sync.WaitGroup
 
 	// mu guards the remaining fields and the batches. The loop holds it except while it waits.
 	mu       sync.Mutex
@@ -76,6 +78,7 @@ func runWorker(ctx context.Context, k *consumer, token string) error {
 	}
 	w.answered.L = &w.mu
 	context.AfterFunc(ctx, w.changed.Request)
+	defer w.reports.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.loop(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, 1))
@@ -154,14 +157,15 @@ func (w *worker) nextRequest(mayWait bool) fetchRequest {
 	case !mayWait:
 	// Running batches need their results confirmed, and could replace one waiting request after another.
 	case w.active() > 0 && !hasResults:
-		q.Wait = min(w.leaseTTL/4, fetchWaitMax).Milliseconds()
+		// The lease must outlast the previous wait, this one at a silent node, and its retry.
+		q.Wait = min(w.leaseTTL/6, fetchWaitMax).Milliseconds()
 	case w.active() == 0 && w.token == "" && !w.hasSentStop:
 		q.Wait = fetchWaitMax.Milliseconds()
 	}
 	return q
 }
 
-// send returns neither a response nor an error if the request is waiting and the next one is due.
+// send returns neither a response nor an error if the next request is due, or if a stop can do without the response.
 func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetchResponse, error) {
 	// Leave a silent node while there is still time to renew the leases at another.
 	silence := time.Duration(q.Wait)*time.Millisecond + max(w.leaseTTL/4, graceTime<<min(failures, 3))
@@ -176,10 +180,15 @@ func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetch
 		w.changed.Request()
 	}()
 	w.waitUntil(func() time.Duration {
-		if len(done) == 0 && q.Wait > 0 {
+		switch {
+		case len(done) > 0, w.isStopping() && !w.hasSentStop && w.active() == 0:
+			return 0
+		case w.hasSentStop && len(w.held) == 0: // There is nothing to acknowledge.
+			return w.sentAt + graceTime
+		case q.Wait > 0:
 			return w.dueAt()
 		}
-		return nowIf(len(done) > 0)
+		return never
 	})
 	if len(done) == 0 {
 		return nil, nil
@@ -203,10 +212,10 @@ func (w *worker) backOff(err error, p *patience, mayGiveUp bool) bool {
 	case !isBrief && mayGiveUp:
 		return false
 	case !isBrief, isUnrouted(err) && p.failures == 1:
-		w.report(err, nil)
+		w.reports.Go(func() { w.report(err, nil) })
 		p.spent, p.pauses = 0, p.pauses+1
 	case w.client.retrying != nil && isNodeFailure(err) && p.spent > retryNoticeAfter:
-		w.client.retrying(err)
+		w.reports.Go(func() { w.client.retrying(err) })
 	}
 	retryAt := w.now() + min(pause, time.Minute)
 	w.waitUntil(func() time.Duration { return min(retryAt, nowIf(w.isStopping() && !w.hasSentStop)) })

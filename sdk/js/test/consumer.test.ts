@@ -73,3 +73,37 @@ it("an idle consumer stops while no node responds", { timeout: 30_000 }, async (
   const { requests, errors } = await run(({ seq }) => (seq === 1 ? {} : new Promise(() => {})), assert.ifError)
   assert.deepEqual([requests.map(({ stop }) => stop), errors], [[false, false, true], []])
 })
+
+/** Consumes streams of two appends with three messages each. Each call blocks for longer than a turn. */
+async function callsOf(names: string[], more: boolean, shared: boolean): Promise<string[]> {
+  const [stop, calls] = [new AbortController(), [] as string[]]
+  const messages = [0, 1, 2, 3, 4, 5]
+  const streams = names.map((stream, lease) => ({ ...grant, stream, lease, next_index: 6, messages }))
+  const fetch = async (url: unknown, init?: RequestInit) => {
+    await sleep(1)
+    if (String(url).includes("view=appends")) return Response.json([0, 3].map((index) => ({ index, messages: 3 })))
+    if (!String(url).endsWith("/fetch")) return Response.json({}, { headers: { "Stream-Next-Offset": "0" } })
+    const { seq, acks } = JSON.parse(init!.body as string) as Fetch
+    if (acks.some(({ keep }) => !keep)) stop.abort()
+    return Response.json({ streams: seq === 1 ? streams : [], revoked: [], more, lease_ttl_ms: 600_000, waited_ms: 0 })
+  }
+  const handler = (_: unknown, { stream }: MessageInfo) => {
+    calls.push(stream)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+  }
+  await new Mainstem({ url: "http://127.0.0.1:1", fetch }).consume("c", "*", handler, { shared, signal: stop.signal })
+  return calls
+}
+
+it("batches take turns if the handler never yields", { timeout: 30_000 }, async () => {
+  setTimes({ beatMs: 1, momentMs: 1 })
+  const calls = await callsOf(["a", "b", "c"], false, true)
+  assert.deepEqual(new Set(calls.slice(0, 6)), new Set("abc"))
+})
+
+for (const shared of [false, true]) {
+  it(`a turn ends after ${shared ? "a message with" : "an append without"} shared`, { timeout: 30_000 }, async () => {
+    setTimes({ beatMs: 1, momentMs: 1 })
+    assert.equal((await callsOf(["a"], true, shared)).length, shared ? 1 : 3)
+  })
+}

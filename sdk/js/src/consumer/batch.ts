@@ -127,21 +127,25 @@ export class LeasedBatch {
     const { stream, index: first } = grant
     const { handler, timeoutMs } = this.#consumer
     const owner = this.#owner
-    const messages = grant.messages ?? (await this.#read())
+    // Awaiting inline messages too lets the batches that were already waiting go first.
+    const messages = await (grant.messages ?? this.#read())
     let end = Math.min(first + messages.length, grant.next_index)
     let isFinishing = false
+    let pausedAt = first
     for (let now = performance.now(); this.next < end && !this.isCancelled;) {
       const index = this.next
-      if (owner.isStopping && !isFinishing) {
+      const isTurnOver = index > first && now - this.startedAt > times.beatMs && owner.hasBacklog
+      if ((owner.isStopping || isTurnOver) && !isFinishing) {
         if (owner.isShared || index === first) return
         isFinishing = true
         end = await this.#endOfAppend(end).catch(() => index)
         now = performance.now()
         continue
       }
-      if (!isFinishing && index > first && now - this.startedAt > times.beatMs && owner.hasBacklog) return
       if (now >= owner.callDeadline) {
-        await owner.nextResponse()
+        // A batch that has just run lets the others queue first, or a handler that never yields would starve them.
+        await (index > pausedAt ? Promise.resolve() : owner.nextResponse())
+        pausedAt = index
         now = performance.now()
         continue
       }

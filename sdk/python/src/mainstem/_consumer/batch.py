@@ -119,18 +119,22 @@ class LeasedBatch:
         owner, consumer, grant, first = self._owner, self._owner.consumer, self.grant, self.next
         end = min(first + len(messages), grant["next_index"])
         prefix, last = grant["key_prefix"], grant["next_index"] - 1 if grant.get("up_to_date") else None
-        is_finishing, yield_at = False, self.started_at + _times.CONSUMER_SECONDS
+        is_finishing, paused_at, yield_at = False, first, self.started_at + _times.CONSUMER_SECONDS
         while (index := self.next) < end and not self.is_cancelled:
             now = time.monotonic()
-            if owner.is_stopping and not is_finishing:
+            is_turn_over = now > yield_at and index > first and owner.has_backlog()
+            if (owner.is_stopping or is_turn_over) and not is_finishing:
                 if consumer.is_shared or index == first:
                     return
                 is_finishing, end = True, await self._end_of_append(end)
                 continue
-            if now > yield_at and index > first and not is_finishing and owner.has_backlog():
-                return
             if now >= owner.call_deadline:
-                await owner.responded.wait()
+                # A batch that has just run lets the others queue first, or a handler that never yields starves them.
+                if index > paused_at:
+                    paused_at = index
+                    await asyncio.sleep(0)
+                else:
+                    await owner.responded.wait()
                 continue
 
             info = self._call = MessageInfo(self.stream, index, f"{prefix}{index}", index == last)
