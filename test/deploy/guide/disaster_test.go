@@ -1,7 +1,5 @@
 package guide
 
-import "strings"
-
 const bucket = "backups"
 
 // startS3 serves a directory that outlives the step, with a certificate from the private CA.
@@ -25,8 +23,10 @@ func restore(o operator) {
 	o.startS3()
 	o.recreateNamespace()
 	o.follow("Restore a backup")
-	again := o.section("Restore a backup")[1]
+	again := o.section("Restore a backup")[2]
 	o.wantRefusal(again, "restore into an empty directory")
+	o.follow("Wipe all volumes")
+	o.run(again)
 	o.follow("Start the nodes again")
 	o.awaitMembers(3, 0)
 	o.underLoad(func() { o.run(o.section("With Kubernetes")[1]) }) // The new cluster backs up to the same location.
@@ -41,18 +41,18 @@ func recoverQuorum(o operator) {
 	o.run(kubectl + "delete pvc data-mainstem-{0,2} --wait=false; " + kubectl + "delete pod mainstem-{0,2} --now")
 	o.await(status, "A majority is lost")
 	o.await(kubectl+"exec mainstem-1 -- /mainstem cluster status", "A majority is lost")
-	out := o.follow(section)
-	o.want(out, "node mainstem-1: it keeps its data")
-	o.want(o.run(o.section(section)[2]), "already belongs to the new cluster")
+	o.follow("Stop the nodes")
+	o.want(o.follow(section), "node mainstem-1: it keeps its data")
+	plan, apply := o.section(section)[0], o.section(section)[1]
+	o.want(o.run(apply), "already belongs to the new cluster")
 	o.follow("Start the nodes again")
 	o.awaitMembers(3, 2)
 	o.underLoad(func() { o.run(replicas[2] + upgrade + "--set readReplicas.count=0 --wait") })
 	o.compareData()
 
 	// Repeating the procedure on the healthy cluster changes nothing.
-	if out := o.follow(section); strings.Count(out, "nothing was changed") != 3 {
-		o.Fatalf("got\n%s\nwant three refusals", out)
-	}
+	o.follow("Stop the nodes")
+	o.wantRefusal(plan+apply, "the data of 3 of 3 voters is usable")
 	o.follow("Start the nodes again")
 }
 

@@ -61,11 +61,15 @@ func install(o operator) {
 func addKeys(o operator) {
 	commands := o.section("Control access")
 	o.write("key", o.run(commands[0]))
+	testKey := o.run(kubectl + "exec mainstem-0 -- /mainstem auth new-key --name test --scopes read,append,create,delete >> keys.toml")
 	o.underLoad(func() { o.run(commands[1]) })
 	anonymous := o.connect()
 	anonymous.key = ""
 	_, err := anonymous.send(http.MethodPut, "anonymous", "")
 	o.want(fmt.Sprint(err), "401 Unauthorized")
+	o.run(helmTest)
+	o.run(kubectl + "create secret generic test-key --from-literal 'authorization=Bearer " + testKey + "'")
+	o.run(upgrade + "--set tests.authSecret=test-key")
 	o.run(helmTest)
 }
 
@@ -117,6 +121,8 @@ func upgradeAndRollBack(o operator) {
 	o.recreateNamespace()
 	o.run("helm install mainstem previous.tgz -n streams --values previous.json --wait")
 	o.startLedger()
+	const levels = status + "--json | jq -c '[.members[].level] | unique'"
+	previous := o.run(levels)
 	for _, step := range []struct {
 		section       string
 		old, withHold int // numbers of pods
@@ -129,8 +135,8 @@ func upgradeAndRollBack(o operator) {
 		if old != step.old || withHold != step.withHold {
 			o.Fatalf("got %d old pods and %d that hold the level, want %+v", old, withHold, step)
 		}
-		if out := o.run(status); strings.Contains(out, "already final") {
-			o.Fatalf("after %q, the status is:\n%s", step.section, out)
+		if withHold > 0 {
+			o.await(levels, previous)
 		}
 	}
 	o.await(status+"--json | jq .upgrade_not_final", "null")
