@@ -35,6 +35,7 @@ export async function book(account, amount, id) {
   for (;;) {
     const { balance, events, offset } = await load(name)
     const isCovered = balance + amount >= 0
+    if (!isCovered && offset === "-1") return false
     const messages = [{ type: "booked", id, amount }]
     const headers = { "If-Match": isCovered ? `"${offset}"` : '"never"' }
     const options = { id, create: true, headers }

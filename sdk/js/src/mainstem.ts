@@ -182,7 +182,8 @@ export class Mainstem extends Reader {
     const contentType = contentTypeOf(options, settings ? contentTypeOf(settings) : jsonType)
     // With only a header, other values remain a JSON array, as programs for types such as application/ld+json expect.
     const hasOption = options.contentType ?? (settings && settings.contentType)
-    const isArray = !hasOption && !isJson(contentType) && !messages.every(isTextOrBytes)
+    const isRaw = messages.every(isTextOrBytes) && !/\+json\b/i.test(contentType)
+    const isArray = !hasOption && !isJson(contentType) && !isRaw
     const encoded = encodeAll(isArray ? [bodyOf(messages.map(encode))] : messages, contentType)
     if (!encoded.length) return undefined
     const id = options.id === undefined ? undefined : escapeId(options.id)
