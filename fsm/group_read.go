@@ -3,7 +3,6 @@ package fsm
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -65,7 +64,7 @@ func (m *Machine) FindMessage(name stream.Name, index uint64) (o stream.Offset, 
 type groupWatches struct {
 	mu       sync.Mutex // guards the following fields
 	byNumber map[uint64]map[*groupWatch]struct{}
-	endedAt  time.Time // of the last watch
+	hasEnded bool // a watch has ended since the last call of isUsed
 }
 
 type groupWatch struct {
@@ -91,7 +90,7 @@ func (m *Machine) WatchGroup(number uint64, worker string) (changed <-chan struc
 		if delete(g.byNumber[number], w); len(g.byNumber[number]) == 0 {
 			delete(g.byNumber, number)
 		}
-		g.endedAt = time.Now()
+		g.hasEnded = true
 	}
 }
 
@@ -99,7 +98,9 @@ func (m *Machine) WatchGroup(number uint64, worker string) (changed <-chan struc
 func (g *groupWatches) isUsed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.byNumber) > 0 || time.Since(g.endedAt) < time.Second
+	isUsed := len(g.byNumber) > 0 || g.hasEnded
+	g.hasEnded = false
+	return isUsed
 }
 
 // notify reports the changes of a commit.

@@ -3,7 +3,6 @@ package stream
 import (
 	"encoding/binary"
 	"fmt"
-	"net/url"
 	"strings"
 )
 
@@ -29,9 +28,9 @@ type MessageID struct {
 
 // ParseMessageID parses Stream-Message-Id.
 func ParseMessageID(escaped string) (MessageID, error) {
-	text, err := url.PathUnescape(escaped)
+	text, ok := unescapeQuery(strings.ReplaceAll(escaped, "+", "%2B")) // A plus sign is no space here.
 	switch {
-	case err != nil:
+	case !ok:
 		return MessageID{}, malformed("a message ID", "has an invalid escape sequence", "write a percent sign as %25")
 	case text == "":
 		return MessageID{}, malformed("a message ID", "is empty", "send 1 to 1024 bytes")

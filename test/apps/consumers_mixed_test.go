@@ -50,7 +50,7 @@ func TestConsumersOfAllLanguagesShareASubscription(t *testing.T) {
 		processes = append(processes, startConsumerProcess(t, language))
 	}
 	newMixedGroup(t, cluster, urls, "calm").runWithoutFaults(processes)
-	newMixedGroup(t, cluster, urls, "bad").runWithFaults(processes, audit)
+	newMixedGroup(t, cluster, urls, "bad").runWithFaults(processes, audit, harness.WithReleaseTier())
 	audit.check(t)
 }
 
@@ -131,7 +131,7 @@ func (g *mixedGroup) runWithoutFaults(processes []*consumerProcess) {
 }
 
 // runWithFaults causes each fault in a random order, while messages arrive and some calls fail.
-func (g *mixedGroup) runWithFaults(processes []*consumerProcess, audit *leaseAudit) {
+func (g *mixedGroup) runWithFaults(processes []*consumerProcess, audit *leaseAudit, isLong bool) {
 	g.leaseSeconds = 4
 	g.handle = func(e consumerEvent) bool { return workBriefly(e) || e.Attempt == 1 && diceOf(e)%59 == 0 }
 	g.book.write(40)
@@ -144,7 +144,7 @@ func (g *mixedGroup) runWithFaults(processes []*consumerProcess, audit *leaseAud
 		"skip": g.skipMessage, "trim": g.trimStream, "erase": g.eraseStream, "rewind": g.rewindStream,
 	}
 	plan := slices.Sorted(maps.Keys(faults))
-	if harness.WithReleaseTier() {
+	if isLong {
 		plan = slices.Repeat(plan, 4)
 	}
 	g.book.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
