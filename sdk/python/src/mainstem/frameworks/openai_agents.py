@@ -31,9 +31,9 @@ from .._chats.format.fields import Json
 from .._chats.format.prompts import prompt_of
 from ..errors import InvalidRequestError
 from ._attempts import is_of_answer, repeated_ids, stored
-from ._loop import Loop, join_steps
+from ._loop import Loop, Step, join_steps
 from ._openai_agents.answer import Answer, Parts
-from ._openai_agents.history import FRAMEWORK, History, Response, Step, agent_of, has_secret, is_as_shown
+from ._openai_agents.history import FRAMEWORK, History, Response, agent_of, has_secret, is_as_shown
 from .openai import result_item_of
 
 __all__ = ["messages_of", "stream"]
