@@ -10,13 +10,24 @@ import (
 	"time"
 
 	"mainstem/client"
+	"mainstem/httpapi"
+	"mainstem/stream/subs"
 )
 
 // This test of package client is here because the embedded node of test/public has no subscriptions.
 func TestConsumeKeepsOrderRetriesAndResumes(t *testing.T) {
-	node, s, _ := newSubscriptionNode(t)
-	server := httptest.NewServer(s)
+	node := newNode(t)
+	server := httptest.NewServer(node.serve(httpapi.Config{Subscriptions: node, Webhooks: &fakeWebhooks{}, InlineMessages: true}))
 	defer server.Close()
+	var leader sync.WaitGroup
+	t.Cleanup(leader.Wait)
+	leader.Go(func() { // It ends the backoff after a failure.
+		for ; t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+			if s, ok := node.Subscription("mailer"); ok {
+				node.apply(true, subs.Wrap(subs.RunTimers{Number: s.Number}))
+			}
+		}
+	})
 	c, err := client.New(client.Config{URL: server.URL + "/v1/stream"})
 	if err != nil {
 		t.Fatal(err)

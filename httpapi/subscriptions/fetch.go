@@ -214,8 +214,10 @@ func (f *fetch) fairShare(kept int) int {
 	}
 	g, held := &sub.Group, len(f.cmd.Acks)
 	idle := g.Workers - g.Busy - g.FailingWorkers
-	if held == 0 && f.worker != nil && len(f.worker.Leases) == 0 {
-		idle-- // this worker
+	if idle > 0 {
+		if _, err := f.refresh(); err == nil && f.worker != nil && len(f.worker.Leases) == 0 {
+			idle-- // this worker
+		}
 	}
 	if idle <= 0 {
 		return subs.StreamsMax
