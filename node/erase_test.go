@@ -46,6 +46,7 @@ var unmarked = regexp.MustCompile(strings.Join([]string{
 	`\.Lifetime\.text$`,                  // a time
 	`^Create\.Body\.Packed$`,             // Only an append is packed.
 	`^ChecksumRange\.`, `^TierCommand\.`, // The leader fills them.
+	`^Append\.IDs\.Digest$`,                           // The text of an ID reaches no disk.
 	`^(Block|Unblock)Folder\.(Folder|Client|Sealed)$`, // digests and an encrypted name; see TestABlockLeavesNoName
 	`^SubscriptionCommand\.`,                          // A subscription stays after an erase; see TestEraseRemovesTheErrorsOfHandlers.
 }, "|"))

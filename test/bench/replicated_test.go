@@ -23,7 +23,7 @@ other servers are equally durable.
 - p50 and p99 are the append latency. With *live readers*, they are the time from the start of an append to its delivery through SSE,
   an ordered consumer or a watch. Nine streams cover all pairs of a writer's and a reader's node. Their ratio compares p50.
 - Busy processors lengthen the delays, so the table shows their measured means. Beforehand, the benchmark raises each delay to 50 ms,
-  and checks that no durable append is faster than that. NATS writes some metadata with ´O_SYNC´, which is not delayed.`
+  and checks that no durable append is faster than that. NATS writes some metadata synchronously without an fsync call, which is not delayed.`
 
 // The figures that runLoad adds to those of the load generator.
 const (

@@ -46,7 +46,7 @@ func goTests(t *testing.T, p pair) attempt {
 			t.Fatal(err)
 		}
 		program := compileTests(t, p.current.source, "-overlay", overlay, "./"+released)
-		return func() *exec.Cmd { return command(dir, program) }
+		return func() *exec.Cmd { return command(filepath.Join(p.previous.source, publicFolder), program) } // with its data files
 	})
 }
 

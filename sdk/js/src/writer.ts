@@ -22,7 +22,7 @@ import { times } from "./times.ts"
 export interface CreateOptions {
   /**
    * The content type of the stream, such as `"text/plain"`. Unless it is JSON, a writer takes strings and
-   * `Uint8Array`s and stores them unchanged, and its `will` must be one line of printable ASCII.
+   * `Uint8Array` values and stores them unchanged, and its `will` must be one line of printable ASCII.
    *
    * @defaultValue `"application/json"`.
    */
