@@ -45,6 +45,7 @@ var guidesThatCannotRun = []string{
 	"kubernetes.md",       // needs a cluster; see test/deploy
 	"nextjs.md",           // needs Next.js; see test/apps
 	"object-stores.md",    // needs a bucket; see test/s3
+	"outbox.md",           // needs PostgreSQL; see test/apps
 	"recovery.md",         // needs a destroyed cluster; practice.md runs its steps
 	"sessions.md",         // needs both packages; see their tests
 	"several-clusters.md", // needs HAProxy and both packages; see test/apps

@@ -166,7 +166,11 @@ export class Producer {
     if (!collect || "Stream-Labels" in headers) this.#endCollecting(append)
     const position = append.messages.length
     const isBytes = typeof messages[0] === "object"
-    const call = id ? (append.ids ??= new IdList()).add(id, isBytes ? length : messages.length) : 0
+    let call = 0
+    if (id) {
+      append.ids ??= new IdList()
+      call = append.ids.add(id, isBytes ? length : messages.length)
+    }
     for (const message of messages) append.messages.push(message)
     append.length += length
     append.create ??= create
