@@ -44,15 +44,15 @@ func TestAnOperatorFindsAndSkipsAFailingMessage(t *testing.T) {
 		t.Fatalf("the public overview has the handler's error: %s", overview)
 	}
 
-	expect("subscription skip mailer orders/1", "^skipped 1 message ")
+	expect("subscription skip mailer orders/1", `^moved the cursor of orders/1 to \S+ skipped 1 message$`)
 	expect("subscription list", " active 1 ")
 	expect("subscription skip mailer orders/1 --offset=index:5 --json", `"done":true,.*"skipped":2`)
-	expect("subscription skip mailer orders/1 --offset=index:5", "^skipped 0 messages ")
+	expect("subscription skip mailer orders/1 --offset=index:5", `^moved the cursor of \S+ to \S+ skipped 0 messages$`)
 	for _, target := range []string{"orders/1", "--all"} {
 		expect("subscription rewind mailer --offset=time:2200-01-01 "+target, "^(moved|rewound) ")
 		expectMetrics(0, 0, 1)
 		expect("subscription rewind mailer --offset=time:2020-01-01 "+target, "^(moved|rewound) ")
-		expect("subscription skip mailer orders/1 --offset=now", "^skipped 5 messages ")
+		expect("subscription skip mailer orders/1 --offset=now", `^moved the cursor of \S+ to \S+ skipped 5 messages$`)
 		expect("subscription rewind mailer --offset=time:soon "+target, "a time such as")
 	}
 }

@@ -29,10 +29,10 @@ func TestAnOperatorRepairsASubscription(t *testing.T) {
 		_, page := get(t, root+"/metrics")
 		return strings.Contains(page, `mainstem_subscription_lag_seconds{subscription="mailer"}`)
 	})
-	skipped, ok := strings.CutPrefix(strings.TrimSpace(command("skip", "mailer", "orders/1")),
-		"skipped 1 message and moved the cursor of orders/1 to ")
-	if !ok || !strings.HasSuffix(skipped, "0003") {
-		t.Fatalf("got %s", skipped)
+	out, notes, _ := runWith(t, nil, "subscription", "--url", root, "skip", "mailer", "orders/1")
+	skipped, ok := strings.CutPrefix(strings.TrimSpace(out), "moved the cursor of orders/1 to ")
+	if !ok || !strings.HasSuffix(skipped, "0003") || notes != "skipped 1 message\n" {
+		t.Fatalf("got %q and %q", out, notes)
 	}
 	await("changed the webhook of mailer", "set-webhook", "mailer", receiver.URL+"/new")
 	awaitWakeFrom(skipped)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"time"
@@ -18,10 +19,11 @@ import (
 type subscriptionCommands struct {
 	*nodeClient
 	basePath string // of the streams
+	notes    io.Writer
 }
 
 func newSubscriptionCommand(in Invocation) *cobra.Command {
-	s := &subscriptionCommands{nodeClient: newNodeClient(in)}
+	s := &subscriptionCommands{nodeClient: newNodeClient(in), notes: in.Stderr}
 	cmd := &cobra.Command{
 		Use:   "subscription",
 		Short: "Create, inspect and delete subscriptions",
@@ -106,7 +108,7 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 			sub.Holder = new(fmt.Sprintf("workers:%d", sub.Workers)) // Scripts split the row at spaces.
 		}
 		if sub.LastError == "" && sub.FailingStreams > 0 {
-			sub.LastError = quantity(sub.FailingStreams, "failing stream") + "; see `mainstem subscription show`"
+			sub.LastError = withUnit(sub.FailingStreams, "failing stream") + "; see `mainstem subscription show`"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\n",
 			cellText(sub.ID), sub.Type, orDash(sub.Pattern), subscriptionStatus(sub.Status, sub.FailingStreams), sub.PendingStreams, sub.Generation,
@@ -154,14 +156,6 @@ func subscriptionStatus(status string, failingStreams uint64) string {
 		return "failing"
 	}
 	return status
-}
-
-// quantity returns a number with a noun that has a regular plural.
-func quantity(n uint64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 func orDash(s *string) string {

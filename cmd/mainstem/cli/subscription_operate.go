@@ -68,8 +68,8 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 				return fmt.Errorf("decode the response: %w", err)
 			}
 			text := fmt.Sprintf("moved the cursor of %s to %s", args[1], moved.Offset)
-			if moved.Skipped != nil { // Scripts take the offset from the end of the line.
-				text = "skipped " + quantity(*moved.Skipped, "message") + " and " + text
+			if moved.Skipped != nil && !s.json { // Scripts parse the standard output.
+				fmt.Fprintln(s.notes, "skipped", withUnit(*moved.Skipped, "message"))
 			}
 			moved.Done = true
 			return printLine(s.out, s.json, moved, text)

@@ -51,7 +51,7 @@ func (s *subscriptionCommands) printDetails(d subscriptionDetails) error {
 	w := newTable(s.out)
 	fmt.Fprintf(w, "id\t%s\ntype\t%s\nstatus\t%s\n", cellText(d.ID), d.Type, subscriptionStatus(d.Status, d.Failing))
 	if d.Pending > 0 {
-		fmt.Fprintf(w, "backlog\t%s, %d failing\n", quantity(d.Pending, "stream"), d.Failing)
+		fmt.Fprintf(w, "backlog\t%s, %d failing\n", withUnit(d.Pending, "stream"), d.Failing)
 	}
 	if d.LastError != "" {
 		fmt.Fprintf(w, "last error\t%s\n", cellText(d.LastError))
@@ -113,7 +113,7 @@ func (s *subscriptionCommands) printStuck(w io.Writer, streams []stuckStream, fa
 		}
 	}
 	if failing > 0 {
-		fmt.Fprintln(w, "and", quantity(failing, "more failing stream"))
+		fmt.Fprintln(w, "and", withUnit(failing, "more failing stream"))
 	}
 }
 
