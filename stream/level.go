@@ -13,7 +13,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 12
+	FeatureLevel = 13
 	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
 	// with that level must be able to use everything that this version stores.
 	OldestHeldFeatureLevel = 9
