@@ -30,6 +30,7 @@ tags:
   - {name: streams, description: The protocol and its extensions.}
   - {name: folders, description: 'Many streams, selected by the start of their names.'}
   - {name: subscriptions, description: Consumers and webhooks. See docs/guides/subscriptions.md.}
+  - {name: webhooks, description: The request that Mainstem sends to your application.}
   - {name: server, description: What a client can find out about the server and its own rights.}
   - {name: monitoring, description: 'With `server.admin_address`, only that port serves the metrics.'}
   - name: cluster
@@ -148,8 +149,8 @@ paths:
       tags: [streams]
       summary: Append to a stream, or close it
       description: 'Content-Type must be the type of the stream. The body can be empty with Stream-Closed or Stream-Lease.
-        After 503 OUTCOME_UNKNOWN or a lost response, the append may be stored: repeat it only with the three producer
-        headers or a condition. Needs the scope `append`.'
+        After 503 OUTCOME_UNKNOWN or a lost response, the append may be stored: retry it only with a message ID, the
+        three producer headers or a condition. Needs the scope `append`.'
       parameters:
         - name: Producer-Id
           in: header
@@ -325,12 +326,9 @@ paths:
             Retry-After: {$ref: '#/components/headers/Retry-After'}
           content:
             application/json:
-              schema:
-                anyOf:
-                  - {description: The messages., type: array, items: {}}
-                  - description: With `view=appends`.
-                    type: array
-                    items: {$ref: '#/components/schemas/Append'}
+              # Not a union of two arrays, for which OpenAPI Generator writes Java that does not compile.
+              schema: {description: 'The messages, or Append objects with `view=appends`.', type: array, items: {}}
+              x-view-appends: {type: array, items: {$ref: '#/components/schemas/Append'}}
             text/plain: {schema: {type: string}}
             application/octet-stream: {schema: {type: string, format: binary}}
             text/event-stream:
@@ -1887,7 +1885,8 @@ webhooks:
   wake:
     post:
       operationId: receiveWake
-      tags: [subscriptions]
+      # OpenAPI Generator writes one class per tag, and a webhook's class replaces that of the paths.
+      tags: [webhooks]
       summary: Receive the wake of a webhook subscription
       security: []
       parameters:

@@ -19,6 +19,7 @@ func TestDescriptionMatchesTheNode(t *testing.T) {
 	n.compareTypes()
 	n.compareHeaders()
 	n.compareRoutes()
+	n.checkForGenerators()
 	n.callWrites()
 	n.callReads()
 	n.callErrors()
@@ -102,8 +103,8 @@ func (n *node) callReads() {
 	n.call("readStream", 400, chat, "offset=wrong")
 	n.call("readStream", 200, chat, "before=now", "limit=1")
 	appends := n.call("readStream", 200, chat, "before=now", "view=appends")
-	check(n.t, n.validateJSON(n.operations["readStream"].at("responses", "200", "content", "application/json", "schema",
-		"anyOf").elements()[1], appends.body))
+	check(n.t, n.validateJSON(n.operations["readStream"].at("responses", "200", "content", "application/json",
+		"x-view-appends"), appends.body))
 	n.call("readStream", 200, chat, "offset=-1", "live=long-poll", "cursor=1")
 	n.call("readStream", 204, chat, "offset=now", "live=long-poll")
 	n.call("readStream", 200, chat, "offset=-1", "live=sse")
