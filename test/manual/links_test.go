@@ -88,7 +88,7 @@ func TestLinksThatReleasesPrintStillWork(t *testing.T) {
 // TestSectionsOfAReleaseAreStillFound needs the history of the repository, so `make test` skips it.
 func TestSectionsOfAReleaseAreStillFound(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	for _, commit := range []string{"82e47314", "224a57c2", "f8ea14a8"} { // 0.3.0 to 0.5.0
+	for _, commit := range []string{"82e47314", "224a57c2", "f8ea14a8", "f94f4d4c"} { // 0.3.0 to 0.6.0
 		checkSectionsOf(t, commit+":docs/")
 	}
 }
