@@ -18,6 +18,13 @@ export interface WriteOptions extends LabelOptions {
    */
   checkpoint?: string
   /**
+   * Deduplicates the message, like the [`id` of an append](#id-of-an-append). A writer's own retries need no ID. Use
+   * one if another writer may send the same message, for example after a restart.
+   *
+   * @defaultValue none.
+   */
+  id?: string | undefined
+  /**
    * @internal No user waits for the message, so it is sent at the next tick. A later message without this option, a
    * close and `flush` take it along at once.
    */
@@ -281,6 +288,7 @@ export class Producer {
     const headers = {
       "Content-Type": jsonType,
       ...append.headers,
+      ...this.#options.headers,
       ...(append.ids ? { "Stream-Message-Ids": append.ids.header } : !hasOwnProducer(append) && this.headers),
     }
     const body = bodyOf(append.messages)

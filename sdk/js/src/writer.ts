@@ -10,6 +10,7 @@ import {
 } from "./errors.ts"
 import { contentTypeOf } from "./headers.ts"
 import { labelHeaders, type LabelOptions, type Labels } from "./labels.ts"
+import { escapeId } from "./message-ids.ts"
 import { bodyOf, type Encoded, isJson, jsonType } from "./payload.ts"
 import { encode, encodeAll, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
@@ -178,7 +179,7 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Appends one message, and returns its index when it is stored. It has the options
+   * Appends one message, and returns its index when it is stored. Its options are `id`,
    * [`checkpoint`](#checkpoint) and [`labels`](#labels-of-a-write).
    *
    * You need not wait for the result. The messages keep the order of the calls, and `close` throws if one of
@@ -192,7 +193,8 @@ export class Writer<T = unknown> {
    */
   write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
     const encoded = encodeAll([message], this.#contentType)
-    return encoded.length ? this.#add(encoded, headersOf(options), options.collect) : Promise.resolve(undefined)
+    const id = options.id === undefined ? undefined : escapeId(options.id)
+    return encoded.length ? this.#add(encoded, headersOf(options), options.collect, id) : Promise.resolve(undefined)
   }
 
   /** @internal Appends all messages or none, with further headers. */
@@ -327,10 +329,15 @@ export class Writer<T = unknown> {
     }
   }
 
-  #add(messages: Encoded[], headers: Record<string, string>, collect?: boolean): Promise<number | undefined> {
+  #add(
+    messages: Encoded[],
+    headers: Record<string, string>,
+    collect?: boolean,
+    id?: string,
+  ): Promise<number | undefined> {
     const stored = this.#closing
       ? Promise.reject(new ClosedError(`The writer of ${this.name} has ended. Write before close.`))
-      : this.#producer.add(messages, { headers, collect })
+      : this.#producer.add(messages, { headers, collect, id })
     stored.catch(noop)
     return stored
   }
