@@ -5,6 +5,12 @@ const stop = new AbortController()
 process.once("SIGTERM", () => stop.abort())
 
 async function project({ account, version, amount }) {
+  if (typeof amount === "number" && !Number.isSafeInteger(amount)) {
+    throw new Error("The amount is not a safe integer. Send large amounts as strings.")
+  }
+  const sql = "SELECT version FROM totals WHERE projection = $1 AND account = $2"
+  const last = (await db.query(sql, [name, account])).rows[0]?.version ?? 0
+  if (version > last + 1) throw new Error(`Version ${last + 1} of ${account} is missing.`)
   await db.query(
     `INSERT INTO totals AS t VALUES ($1, $2, $3, 1, $4)
      ON CONFLICT (projection, account) DO UPDATE

@@ -1,19 +1,37 @@
 import { setTimeout as sleep } from "node:timers/promises"
+import { rawJson } from "@mainstem/sdk"
 import { db, mainstem } from "./clients.mjs"
 
-async function relay() {
-  const { rows } = await db.query("SELECT * FROM outbox ORDER BY position LIMIT 500")
+const blocked = new Set() // The streams whose last append failed.
+const oldestRows = "WHERE stream <> ALL($1) ORDER BY position"
+const firstBlockedRows = `WHERE position IN (
+  SELECT min(position) FROM outbox WHERE stream = ANY($1) GROUP BY stream
+) ORDER BY random()`
+
+async function relay(selection) {
+  const sql = `SELECT position, id, stream, event::text FROM outbox ${selection}`
+  const { rows } = await db.query(`${sql} LIMIT 500`, [[...blocked]])
   const sent = []
   async function send({ position, id, stream, event }) {
-    await mainstem.append(stream, event, { id, create: true })
-    sent.push(position)
+    try {
+      await mainstem.append(stream, rawJson(event), { id, create: true })
+      sent.push(position)
+      blocked.delete(stream)
+    } catch (error) {
+      if (!blocked.has(stream)) console.error(`${stream} is blocked: ${error.message}`)
+      blocked.add(stream)
+    }
   }
-  await Promise.all(rows.map((row) => send(row).catch(console.error)))
+  await Promise.all(rows.map(send))
   await db.query("DELETE FROM outbox WHERE position = ANY($1)", [sent])
   return sent.length
 }
 
-for (;;) {
-  const count = await relay().catch(console.error)
-  if (!count) await sleep(200)
+async function poll(selection, pauseMs) {
+  for (;;) {
+    const count = await relay(selection).catch((error) => console.error(`${error}`))
+    if (!count) await sleep(pauseMs)
+  }
 }
+
+await Promise.all([poll(oldestRows, 200), poll(firstBlockedRows, 2000)])

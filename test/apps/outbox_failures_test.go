@@ -1,0 +1,136 @@
+package apps
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// outboxApp is examples/outbox with its database and one node.
+type outboxApp struct {
+	*postgres
+	node *harness.Node
+}
+
+func startOutboxApp(t *testing.T) outboxApp {
+	harness.Parallel(t, harness.Waiting)
+	app := outboxApp{startPostgres(t), harness.StartCluster(t, 1).Leader()}
+	app.install("schema.sql")
+	return app
+}
+
+func (a outboxApp) install(file string) {
+	a.query(fileText(a.t, filepath.Join(harness.Root(a.t), "examples", "outbox", file)))
+}
+
+func (a outboxApp) start(script string) program {
+	return startScript(a.t, a.node.URL(), "examples/outbox/"+script, "DATABASE_URL="+a.url())
+}
+
+// add inserts events. Each row of the query has an account, a version and an amount.
+func (a outboxApp) add(rows string) {
+	a.query("INSERT INTO outbox (stream, event) SELECT 'deposits/' || account, to_jsonb(e) FROM (" + rows +
+		") e (account, version, amount)")
+}
+
+// checkVersions waits for an empty outbox, and checks that an account has the versions 1 to last, in order.
+func (a outboxApp) checkVersions(account string, last int) {
+	a.t.Helper()
+	a.await("SELECT count(*) = 0 FROM outbox")
+	var events []struct{ Version int }
+	text := commandAt(a.t, a.node, "stream read -q deposits/"+account)
+	if err := json.Unmarshal([]byte(text), &events); err != nil || len(events) != last {
+		a.t.Fatalf("got %v, %v, want %d events", events, err, last)
+	}
+	for i, event := range events {
+		if event.Version != i+1 {
+			a.t.Fatalf("got %v, want rising versions", events)
+		}
+	}
+}
+
+// commandAt runs a CLI command against a node.
+func commandAt(t *testing.T, n *harness.Node, command string, args ...string) string {
+	t.Helper()
+	return harness.Output(t, t.TempDir(), harness.Binary(t), append(strings.Fields(command+" --url "+n.URL()), args...)...)
+}
+
+// restoreInPlace replaces a single node with its backup, at the same address.
+func restoreInPlace(t *testing.T, n *harness.Node, backups string) {
+	t.Helper()
+	n.Kill()
+	if err := os.RemoveAll(n.Dir); err != nil {
+		t.Fatal(err)
+	}
+	harness.Output(t, t.TempDir(), harness.Binary(t), "backup", "restore", backups,
+		"--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
+	n.Start()
+	n.WaitReady()
+}
+
+func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
+	app := startOutboxApp(t)
+	relay, worker := app.start("relay.mjs"), app.start("projection.mjs")
+	app.add("VALUES ('big', 1, 1234567890123456789), ('gap', 1, 10), ('gap', 3, 20), ('gap', 2, 50)")
+	app.checkVersions("big", 1)
+	if got := commandAt(t, app.node, "stream read -q deposits/big"); !strings.Contains(got, "1234567890123456789") {
+		t.Errorf("got %s, want every digit", got)
+	}
+	worker.waitOutput(t, "not a safe integer")
+	worker.waitOutput(t, "Version 2 of gap is missing")
+	if got := app.query("SELECT account, total FROM totals"); got != "gap|10" {
+		t.Errorf("got the totals %q, want only the event before the gap", got)
+	}
+	worker.Kill()
+
+	commandAt(t, app.node, "stream create deposits/text --content-type text/plain")
+	app.add("SELECT 'text', generate_series(1, 600), 1")
+	app.add("VALUES ('ada', 1, 5)")
+	app.await("SELECT count(*) = 600 FROM outbox")
+	commandAt(t, app.node, "stream delete deposits/text")
+	app.checkVersions("text", 600)
+	if log := fileText(t, relay.logPath); strings.Count(log, "deposits/text is blocked") != 1 {
+		t.Errorf("got the log %q, want one line for the refusing stream", log)
+	}
+}
+
+// The test takes the steps, their order and their SQL from the page.
+func TestOutboxRestoreStepsKeepTheOrder(t *testing.T) {
+	app, backups := startOutboxApp(t), t.TempDir()
+	app.install("history.sql")
+	relay := app.start("relay.mjs")
+	app.add("VALUES ('ada', 1, 10)")
+	app.checkVersions("ada", 1)
+	commandAt(t, app.node, "backup create", backups)
+	app.add("VALUES ('ada', 2, 50)")
+	app.checkVersions("ada", 2)
+
+	_, advice, _ := strings.Cut(fileText(t, filepath.Join(harness.Root(t), "docs/guides/outbox.md")), "## Restore from a backup")
+	for _, step := range regexp.MustCompile(`(?m)^\d\. \*\*(\w+)`).FindAllStringSubmatch(advice, -1) {
+		switch step[1] {
+		case "Stop":
+			relay.Kill()
+		case "Restore":
+			restoreInPlace(t, app.node, backups)
+			app.add("VALUES ('ada', 3, 20)")
+			if relay.Running() {
+				app.await("SELECT count(*) = 0 FROM outbox")
+			}
+		case "Requeue":
+			sql := regexp.MustCompile(`INSERT INTO outbox [^;]+`).FindString(advice)
+			app.query(strings.ReplaceAll(sql, ":'since'", "'yesterday'"))
+		case "Start":
+			relay = app.start("relay.mjs")
+		default:
+			t.Fatalf("unknown step %q", step[0])
+		}
+	}
+	app.checkVersions("ada", 3)
+	app.start("projection.mjs")
+	app.await("SELECT total = 80 FROM totals")
+}
