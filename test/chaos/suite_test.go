@@ -69,6 +69,7 @@ func (s *suite) round(n int, inject func(*clients)) {
 	s.t.Helper()
 	c := startClients(s.t, s.plan, n, s.cluster.Nodes)
 	s.open = c
+	group := c.startGroup(n)
 	c.waitAcks(acksBetween)
 	if s.checksArchive() {
 		s.waitArchivedReads(c)
@@ -81,9 +82,12 @@ func (s *suite) round(n int, inject func(*clients)) {
 	}
 	c.finish()
 	s.longest = max(s.longest, c.gap.Longest())
+	consumed := finishGroup(group)
 	sum := s.cluster.WaitEqual()
 	c.collect(s.t)
 	v := validate(c.history.all())
+	v.add(consumed)
+	v.findings = append(v.findings, consumed.findings...)
 	s.validation.add(v)
 	s.open = nil
 	if err := v.err(); err != nil {

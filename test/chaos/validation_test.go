@@ -21,6 +21,7 @@ const (
 	faultReplicas   = "replicas"   // The nodes have different content.
 	faultLinear     = "linear"     // The history of a register is not linearizable.
 	faultRejected   = "rejected"   // An append has failed on a healthy node.
+	faultGroup      = "group"      // A consumer group or a message ID has broken a guarantee.
 	faultIncomplete = "incomplete" // The history is not sufficient for a validation.
 )
 
@@ -38,6 +39,9 @@ type validation struct {
 	liveReads  int // events and long-poll responses with data
 	registers  int // histories for Porcupine
 	undecided  int // of these, without a result in time
+
+	leases      int // of the consumer group
+	repeatedIDs int // messages that were dropped as duplicates
 
 	wrong    map[string]int
 	findings []string // the first few
@@ -72,6 +76,8 @@ func (v *validation) add(w *validation) {
 	v.liveReads += w.liveReads
 	v.registers += w.registers
 	v.undecided += w.undecided
+	v.leases += w.leases
+	v.repeatedIDs += w.repeatedIDs
 	if v.wrong == nil {
 		v.wrong = map[string]int{}
 	}
@@ -82,9 +88,10 @@ func (v *validation) add(w *validation) {
 
 func (v validation) String() string {
 	return fmt.Sprintf("%d operations; writes: %d acknowledged, %d rejected, %d unknown (%d of them stored); "+
-		"%d reads (%d up to date), %d live reads, %d registers (%d undecided); "+
+		"%d reads (%d up to date), %d live reads, %d registers (%d undecided); %d consumer leases, %d repeated message IDs; "+
 		"lost %d, duplicated %d, reordered %d, live readers with a gap %d, other violations %d",
 		v.operations, v.acked, v.rejected, v.unknown, v.stored, v.reads, v.upToDate, v.liveReads, v.registers, v.undecided,
+		v.leases, v.repeatedIDs,
 		v.wrong[faultLost], v.wrong[faultDuplicated], v.wrong[faultReordered], v.wrong[faultGap], v.others())
 }
 

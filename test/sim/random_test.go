@@ -24,13 +24,13 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 	t.Helper()
 	inBubble(t, func(t *testing.T, dir string) {
 		opts := Options{
-			Dir: dir, Seed: seed, Delay: 3 * time.Millisecond,
+			Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true,
 			Cluster: func(cfg *cluster.Config) {
 				cfg.SubmitTimeout = 5 * time.Second
 				cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 100, 3*time.Second, 50
 			},
 			HTTP: func(cfg *httpapi.Config) {
-				cfg.ChunkBytes = trialChunk
+				cfg.ChunkBytes, cfg.InlineMessages = trialChunk, seed%2 == 0
 				cfg.LongPollTimeout, cfg.SSEReconnectInterval, cfg.SSEKeepAlive = 3*time.Second, 10*time.Second, 2*time.Second
 			},
 		}
@@ -43,6 +43,8 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 		c := New(t, opts)
 		h = NewHistory()
 		l := &Load{Cluster: c, History: h, Seed: seed}
+		group := startGroup(c, seed)
+		defer group.Close()
 		l.Run(func() {
 			store.faulty.Store(true)
 			faults = NewFaults(c, seed).Run(duration)
@@ -53,6 +55,7 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 			c.WaitReady()
 			time.Sleep(3 * time.Second)
 		})
+		maps.Copy(faults, finishGroup(group, h))
 		RunTrials(c, h, seed)
 		faults["snapshots restored"] = int(c.restored.Load())
 		if opts.Tier != nil {
