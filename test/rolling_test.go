@@ -19,7 +19,6 @@ const (
 // load balancer: they use another node if a node closes or refuses the connection. They do not
 // repeat appends, so any other error fails the test.
 func TestRollingRestart(t *testing.T) {
-	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	l := writers.StartPlain(t, c.URLs())
