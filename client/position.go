@@ -27,6 +27,10 @@ func Since(t time.Time) string { return "time:" + t.UTC().Format(time.RFC3339Nan
 // the stream if there was none.
 func AtCheckpoint(name string) string { return "checkpoint:" + name }
 
+// Through returns the argument with which Trim removes the message with this MessageInfo.Key, and all earlier ones.
+// Unlike an index, a key removes nothing from a stream that was deleted and recreated meanwhile.
+func Through(key string) string { return "through:" + key }
+
 // Page is a chunk that ends at a given offset.
 type Page struct {
 	Chunk

@@ -274,8 +274,11 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// Trim removes the data of a stream before an offset, and returns the properties of the stream. Other
-// servers than Mainstem do not support it.
+// Trim removes the data of a stream before an offset, and returns the properties of the stream. Only
+// Mainstem servers support it.
+//
+// From 0.7.0 on, servers also accept AtIndex and Through in place of the offset. Both round down to the start
+// of an append, so they never remove a later message.
 func (c *Client) Trim(ctx context.Context, name, offset string) (Info, error) {
 	return c.patch(ctx, name, http.Header{"Stream-Earliest-Offset": {offset}})
 }

@@ -90,29 +90,6 @@ func (s *Server) erase(c *request.Context, cmd stream.Erase) error {
 	return nil
 }
 
-func (s *Server) trim(c *request.Context, name stream.Name, condition *stream.Condition) error {
-	r := c.Request()
-	text, ok, err := header.Single(r.Header, header.EarliestOffset)
-	if err != nil {
-		return err
-	}
-	const remedy = "send the Stream-Next-Offset before which all data is removed"
-	if !ok {
-		return problem.Invalid(header.EarliestOffset, "is missing", remedy)
-	}
-	to, err := stream.ParseOffset(text)
-	if err != nil {
-		return problem.Invalid(header.EarliestOffset, "is not an offset", remedy)
-	}
-	out, err := s.replica.Write(c.Ctx(), writerOf(c), name, stream.Trim{Name: name, To: &to, If: condition})
-	if err != nil {
-		return err
-	}
-	header.SetEarliestOffset(c.Response().Header(), out.Earliest)
-	writeTail(c, &out)
-	return nil
-}
-
 // auditDelete omits the deletion of a lease stream, with which each run ends.
 func (s *Server) auditDelete(c *request.Context) (action string, attrs []any) {
 	// The admin token can delete only without access control. The node then does not examine the header.

@@ -94,8 +94,11 @@ func (s *streamCommands) closeCommand() *cobra.Command {
 
 func (s *streamCommands) trimCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "trim NAME OFFSET", Short: "Delete a stream's data before an offset (Mainstem only)",
+		Use: "trim NAME OFFSET", Short: "Delete a stream's data before an offset or index (Mainstem only)",
 		Args: argCount(2, 2),
+		Long: "Delete a stream's data before OFFSET. Pass index:N to keep message N and everything after it. A trim " +
+			"removes only whole appends, so earlier messages from the same append remain too. This cannot be undone.",
+		Example: "  mainstem stream trim orders/42 index:4200",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			info, err := c.Trim(ctx, args[0], args[1])
 			if err != nil {

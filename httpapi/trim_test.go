@@ -1,0 +1,70 @@
+package httpapi_test
+
+import (
+	"testing"
+
+	"mainstem/httpapi"
+)
+
+// createNumbers creates stream s with the messages 0 to 4, of which 1 to 3 share an append.
+func createNumbers(t *testing.T, s *httpapi.Server) {
+	t.Helper()
+	do(s, "PUT", base+"s", "[0]", "Content-Type", "application/json").want(t, 201)
+	do(s, "POST", base+"s", "[1,2,3]", "Content-Type", "application/json").want(t, 204)
+	do(s, "POST", base+"s", "[4]", "Content-Type", "application/json").want(t, 204)
+}
+
+func wantTrim(t *testing.T, s *httpapi.Server, name, to string, status int, remaining string, headers ...string) {
+	t.Helper()
+	do(s, "PATCH", base+name, "", append(headers, "Stream-Earliest-Offset", to)...).want(t, status)
+	if got := do(s, "GET", base+name, "").text(); got != remaining {
+		t.Fatalf("after a trim to %s, got %s, want %s", to, got, remaining)
+	}
+}
+
+func TestTrimByIndexOrKeyKeepsLaterMessages(t *testing.T) {
+	for to, remaining := range map[string]string{
+		"index:0": "[0,1,2,3,4]", "index:1": "[1,2,3,4]", "index:3": "[1,2,3,4]", "index:4": "[4]", "index:5": "[]",
+		"through:s:1:0": "[1,2,3,4]", "through:s:1:2": "[1,2,3,4]", "through:s:1:3": "[4]", "through:s:1:4": "[]",
+	} {
+		s := newNode(t).serve(httpapi.Config{})
+		createNumbers(t, s)
+		for _, to := range []string{to, to, "index:0"} { // A retry and a late request succeed.
+			wantTrim(t, s, "s", to, 204, remaining)
+		}
+	}
+}
+
+func TestTrimRejectsInvalidPositions(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	createNumbers(t, s)
+	for _, to := range []string{
+		"index:6", "index:-1", "index:", "index", "index:1.5", "tail:1", "now",
+		"through:", "through:1:4", "through:other:1:4", "through:s:4", "through:s:1:1:4", "through:s:1:18446744073709551615",
+	} {
+		wantTrim(t, s, "s", to, 400, "[0,1,2,3,4]")
+	}
+	do(s, "PATCH", base+"missing", "", "Stream-Earliest-Offset", "index:0").want(t, 404)
+}
+
+func TestLateTrimSparesARecreatedStream(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	createNumbers(t, s)
+	do(s, "DELETE", base+"s", "").want(t, 204)
+	createNumbers(t, s)
+	for _, index := range []string{"3", "9"} {
+		wantTrim(t, s, "s", "through:s:1:"+index, 204, "[0,1,2,3,4]")
+		wantTrim(t, s, "s", "index:"+index, 412, "[0,1,2,3,4]", "Stream-Incarnation", "1")
+	}
+	wantTrim(t, s, "s", "through:s:2:3", 204, "[4]")
+}
+
+func TestTrimOfAForkAcceptsInheritedKeys(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	createNumbers(t, s)
+	do(s, "PUT", base+"f", "", "Stream-Forked-From", base+"s").want(t, 201)
+	do(s, "POST", base+"f", "[5]", "Content-Type", "application/json").want(t, 204)
+	wantTrim(t, s, "f", "through:f:1:4", 204, "[5]")
+	wantTrim(t, s, "f", "through:f:2:5", 204, "[]")
+	wantTrim(t, s, "s", "index:0", 204, "[0,1,2,3,4]")
+}
