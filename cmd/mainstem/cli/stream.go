@@ -92,14 +92,14 @@ func newStreamCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stream",
 		Short: "Create, append to, read and delete streams",
-		Long: "Create, append to, read and delete streams. The commands work with every server that implements the " +
-			"Durable Streams protocol, except list and those with the note \"Mainstem only\". If the server becomes " +
-			"unavailable while a command runs, the command repeats its request for up to 30 s if that is safe.\n\n" +
-			"If no selected node has contact with a quorum, read, list and `mainstem export` write the data of a " +
-			"replica. All of this data was committed, but recent changes may be missing, so the exit code is 7.\n\n" +
-			"Flags accept durations such as 7d, and sizes such as 1G for 1 GiB. On a terminal, names are shown decoded " +
-			"and control characters as text. Files, pipes and --json get the escaped names and the exact data. --quiet " +
-			"does not omit the data of a stream or the names of a list.\n\n" +
+		Long: "Create, append to, read and delete streams. Except for list and those marked \"Mainstem only\", these " +
+			"commands work with any Durable Streams server. If the server becomes unavailable, they retry for up to " +
+			"30 s where that is safe.\n\n" +
+			"If none of the selected nodes can reach a quorum, read, list and `mainstem export` fall back to a " +
+			"replica's local data. That data is committed but may be stale, so they exit with code 7.\n\n" +
+			"Flags accept durations such as 7d and sizes such as 1G (1 GiB). On a terminal, names are decoded and " +
+			"control characters are escaped. Files, pipes and --json get URL-escaped names and unmodified data. " +
+			"--quiet never suppresses stream data or listings.\n\n" +
 			exitCodeHelp,
 		Example: "  mainstem stream create chat --content-type json\n" +
 			"  mainstem stream append chat '{\"text\":\"hello\"}'\n" +

@@ -43,22 +43,22 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "append NAME [DATA...]",
 		Short: "Append data to a stream",
-		Long: "Append data from the command line, a file or the standard input to a stream.\n\n" +
-			"Data that is longer than --batch-size is sent in several appends. With --lines, each append ends with " +
-			"a complete line, each line of a JSON stream is a message, and available lines are sent without delay. " +
-			"The command appends all lines before the first invalid one. Without --lines, JSON is one append, except for " +
-			"an array that exceeds the limit of the server. Each element of an array is a message.\n\n" +
-			"The command stores lines and bytes from a pipe or a file exactly once, also if it has to repeat a request. " +
-			"In a pipe, it outlasts an outage as long as the input is open and less than 16 MiB waits. After a signal, " +
-			"it appends what it has read, and exits with 1; --lines drops an unfinished last line. The exception is " +
-			"text with --lease, which is meant for a stream with one writer: the command stores that line too, and sends " +
-			"a progress bar (a line with a carriage return) as it is drawn.\n\n" +
-			"Data on the command line, and JSON without --lines, are repeated only with --id or --producer. Otherwise, the " +
-			"exit code is 6 if the node may have received the append.\n\n" +
-			"With --producer, you can repeat the whole command with the same file. It skips as many appends as an earlier " +
-			"run has stored, and prints a warning. With --resume, it does not send them again. Omit --producer for a " +
-			"live log: with it, lines from a pipe wait until a read ends with a line or a batch is full, and a signal " +
-			"drops the lines that wait. A repeated run is exact only if the pipe delivers the same blocks.",
+		Long: "Append data to a stream from an argument, a file or standard input.\n\n" +
+			"Input larger than --batch-size is split into several appends. With --lines, it is split at line " +
+			"boundaries and sent as soon as it arrives. In a JSON stream, each line becomes a message, and the " +
+			"command stops at the first invalid line. Without --lines, JSON is sent as one append, unless it is an " +
+			"array that exceeds the server's size limit. Each array element becomes a message.\n\n" +
+			"Lines and bytes from a pipe or file are stored exactly once, even when the command retries. When reading " +
+			"from a pipe, it keeps retrying through an outage while the input stays open, and buffers up to 16 MiB. " +
+			"On a signal, it flushes what it has read and exits with code 1; --lines drops an incomplete last line. " +
+			"Text sent with --lease, which assumes a single writer, keeps that line, and progress bars (lines with " +
+			"carriage returns) are sent as they are drawn.\n\n" +
+			"An argument, or JSON without --lines, is retried only with --id or --producer. Without them, exit code 6 " +
+			"means that the append may or may not have been stored.\n\n" +
+			"--producer makes it safe to rerun the command with the same file: appends that are already stored are " +
+			"deduplicated, with a warning. Add --resume to avoid resending them. Do not use --producer for a live " +
+			"log. It buffers piped lines until a read ends at a line boundary or the batch is full, and a signal " +
+			"discards that buffer. A rerun is also exact only if the pipe delivers the same blocks.",
 		Example: "  mainstem stream append chat '{\"text\":\"hello\"}'\n" +
 			"  tail -f app.log | mainstem stream append logs/app --lines\n" +
 			"  make 2>&1 | mainstem stream append logs/build --lines --lease 30s\n" +

@@ -25,9 +25,8 @@ func (s *streamCommands) createCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME [DATA...]",
 		Short: "Create a stream",
-		Long: "Create one stream, empty or with DATA as its first data. If a stream with the same name and properties " +
-			"exists, the command " +
-			"succeeds and changes nothing.",
+		Long: "Create a stream, optionally with DATA as its initial content. If the stream already exists with the same " +
+			"settings, the command succeeds without changing it.",
 		Example: "  mainstem stream create chat/room-1 --content-type json\n" +
 			"  mainstem stream create logs/app --content-type text/plain --retain-age 7d",
 		Args: nameAndData,
@@ -114,8 +113,8 @@ func (s *streamCommands) forkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fork SOURCE NAME",
 		Short: "Fork a stream, sharing its existing data",
-		Long: "Create a stream that begins with the data of SOURCE. Appends to one of the two streams do not change " +
-			"the other. Without --offset, the new stream inherits all data.",
+		Long: "Create a stream that starts with the data of SOURCE, either all of it or up to --offset. Later appends " +
+			"to one stream do not affect the other.",
 		Example: "  mainstem stream fork chat/room-1 chat/room-1-draft",
 		Args:    argCount(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -30,8 +30,8 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 	d := &folderDeleter{streamCommands: s}
 	cmd := &cobra.Command{
 		Use: "delete {NAME... | --prefix FOLDER}", Short: "Delete streams, or a folder", SuggestFor: []string{"rm", "remove"},
-		Long: "Delete streams, or with --prefix all streams of a folder (Mainstem only). Forks keep the data that they " +
-			"inherit, unless you add --erase. After an interruption, run the command again.",
+		Long: "Delete the named streams, or a whole folder with --prefix (Mainstem only). Forks keep their inherited " +
+			"data unless you add --erase. If the command is interrupted, run it again.",
 		Example: "  mainstem stream delete chat/1\n" +
 			"  mainstem stream delete --prefix users/42/ --dry-run\n" +
 			"  mainstem stream delete --prefix users/42/ --erase --block 1h --yes",
@@ -60,8 +60,8 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 func (s *streamCommands) unblockCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "unblock FOLDER", Short: "Let a blocked folder accept new streams again (Mainstem only)", Args: argCount(1, 1),
-		Long: "Lift the block that `mainstem stream delete --prefix FOLDER --block DURATION` has left. This deletes nothing. " +
-			"The blocks of other folders remain, also those above and below this one.",
+		Long: "Lift a block set by `mainstem stream delete --prefix FOLDER --block DURATION`. This deletes nothing. " +
+			"Blocks on other folders stay in place, including parent folders and subfolders.",
 		Example: "  mainstem stream unblock users/42/",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			wasBlocked, err := c.UnblockFolder(ctx, args[0])
@@ -82,8 +82,9 @@ func (s *streamCommands) unblockCommand() *cobra.Command {
 func (s *streamCommands) blocksCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "blocks", Short: "List the blocked folders (Mainstem only)", Args: argCount(0, 0),
-		Long: "Print the end and the folder of each block, in no particular order. If the cluster cannot name a folder, " +
-			"the line has its SHA-256. You need the permission admin, or an API key that may delete all streams.",
+		Long: "List the blocked folders and when each block expires, in no particular order. If a folder's name is not " +
+			"available, its SHA-256 hash is shown instead. Requires the admin permission, or an API key that can " +
+			"delete all streams.",
 		Example: "  mainstem stream blocks",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			for block, err := range c.Blocks(ctx) {

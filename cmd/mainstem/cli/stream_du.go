@@ -16,10 +16,10 @@ func (s *streamCommands) duCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "du [PREFIX]",
 		Short: "Show stream count, size and last write per folder (Mainstem only)",
-		Long: "Show the number, the size and the last write of the streams that begin with PREFIX: a line for each folder " +
-			"directly below it, and then the total, which includes the streams outside these folders. Only streams that " +
-			"you may read count. Data that forks share counts for each of them, so the size is not the space on disk. " +
-			"A folder with a quota also shows how much of it is used. This figure includes the state of the streams.",
+		Long: "Show the stream count, size and last write for each folder directly under PREFIX, followed by the total " +
+			"of all streams with that prefix. Only streams that you can read are counted. Shared data counts once per " +
+			"fork, so sizes differ from disk usage. Folders with a quota also show their quota usage, which includes " +
+			"stream metadata.",
 		Example:    "  mainstem stream du users/",
 		SuggestFor: []string{"usage", "size"},
 		Args:       argCount(0, 1),

@@ -45,9 +45,9 @@ func (s *streamCommands) eraseStatusCommand() *cobra.Command {
 	var locations []string
 	cmd := &cobra.Command{
 		Use: "erase-status [ID]", Short: "Show whether an erase has completed (Mainstem only)", Args: argCount(0, 1),
-		Long: "Show whether the bytes of `mainstem stream delete --prefix FOLDER --erase` have left each member and the tier. " +
-			"Without ID, the command shows the last erase. The exit code is 1 until the erase is complete. Backups and " +
-			"quarantines do not affect the exit code.",
+		Long: "Show whether `mainstem stream delete --prefix FOLDER --erase` has purged the data from every member and " +
+			"from tiered storage. ID defaults to the latest erase. The command exits with code 1 until the erase is " +
+			"complete; copies in backups and quarantined files do not affect the exit code.",
 		Example: "  mainstem stream erase-status --wait --backups s3://backups/mainstem",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			id, ok := stream.ParseInteger(strings.Join(args, ""))

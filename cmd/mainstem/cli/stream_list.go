@@ -24,8 +24,8 @@ func (s *streamCommands) listCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PREFIX]",
 		Short: "List streams",
-		Long: "List the names of all streams, or of those that begin with PREFIX. The list contains only streams that " +
-			"you may read. This command needs a Mainstem server. ls is short for list.",
+		Long: "List the streams that you can read, optionally only those whose names start with PREFIX. Requires a " +
+			"Mainstem server. ls is short for list.",
 		Example: "  mainstem stream list chat/\n  mainstem stream list chat/ --label state=running --long",
 		Aliases: []string{"ls"},
 		Args:    argCount(0, 1),

@@ -75,7 +75,7 @@ func (s *streamCommands) closeCommand() *cobra.Command {
 	options := client.AppendOptions{Close: true}
 	cmd := &cobra.Command{
 		Use: "close NAME", Short: "Close a stream", Args: argCount(1, 1),
-		Long: "Close a stream, so that it accepts no more appends. Its data can still be read.",
+		Long: "Close a stream to further appends. Its data stays readable.",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			next, err := c.Append(ctx, args[0], nil, options)
 			if err != nil {
@@ -113,10 +113,10 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "erase NAME", Short: "Remove a deleted stream's data from its forks (Mainstem only)",
 		Args: argCount(1, 1),
-		Long: "Remove a deleted stream's data from its forks. The forks keep the data that was appended " +
-			"to them. Reads of the removed data return the status 410. This cannot be undone.\n\n" +
-			"The command works only for one deleted stream that has forks. To erase a folder, with a status to wait for, " +
-			"use `mainstem stream delete --prefix FOLDER --erase`.",
+		Long: "Remove a deleted stream's data from its forks. Each fork keeps its own appends, and reads of the removed " +
+			"data return 410. This cannot be undone.\n\n" +
+			"This command applies to a single deleted stream that has forks. To erase a folder and track the " +
+			"progress, use `mainstem stream delete --prefix FOLDER --erase`.",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			err := c.Erase(ctx, args[0])
 			if rejectionOf(err).Status == http.StatusNotFound {

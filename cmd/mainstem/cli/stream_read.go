@@ -32,8 +32,8 @@ func (s *streamCommands) readCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "read NAME",
 		Short: "Read a stream",
-		Long: "Print the data of a stream: the bytes, or an array of messages if it is a JSON stream. With --resume, " +
-			"the command continues at the offset that an earlier run has reached.",
+		Long: "Print a stream's data: an array of messages for a JSON stream, and raw bytes otherwise. With --resume, " +
+			"continue where the previous run left off.",
 		Example: "  mainstem stream read chat --lines\n" +
 			"  mainstem stream read big --output data.bin --resume data.offset",
 		SuggestFor: []string{"cat"},
@@ -56,8 +56,8 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tail NAME",
 		Short: "Follow a stream live",
-		Long: "Print the data that is appended to a stream from now on, until the stream is closed. " +
-			"With -n, --last-lines, --since or --checkpoint, the command begins earlier.",
+		Long: "Follow a stream, printing new data until the stream is closed. To start with earlier data, use -n, " +
+			"--last-lines, --since or --checkpoint.",
 		Example: "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h\n" +
 			"  mainstem stream tail logs/build --last-lines 10",
 		SuggestFor: []string{"follow"},

@@ -20,8 +20,8 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 	var labels client.Labels
 	cmd := &cobra.Command{
 		Use: "update NAME...", Short: "Update stream labels, TTL or retention (Mainstem only)",
-		Long: "Change the labels, the TTL or the retention of streams. The value none removes a limit. --ttl and --expires-at " +
-			"replace the whole lifetime, including the TTL after the close. The other values remain.",
+		Long: "Change the labels, TTL or retention of streams. Pass none to remove a limit. --ttl and --expires-at " +
+			"replace all expiry settings, including the TTL after close. Other settings keep their values.",
 		Example: "  mainstem stream update runs/42 --ttl none\n" +
 			"  mainstem stream update chat/1 --label title=Trip --label draft=\n" +
 			"  mainstem stream update logs/app --retain-age 7d",

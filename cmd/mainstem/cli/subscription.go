@@ -53,13 +53,13 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 		&cobra.Command{
 			Use: "delete ID", Short: "Delete a subscription", Args: argCount(1, 1), SuggestFor: []string{"rm",
 				"remove"},
-			Long: "Delete a subscription. Acknowledgements of its workers are rejected from then on.",
+			Long: "Delete a subscription and its cursors. Any further acknowledgements from its workers are rejected.",
 			RunE: func(cmd *cobra.Command, args []string) error { return s.delete(cmd.Context(), args[0]) },
 		},
 		&cobra.Command{
 			Use: "rotate-key", Short: "Replace the key that signs webhooks", Args: noArgs,
-			Long: "Replace the key that signs webhooks. The server publishes the old public key for another 24 hours, " +
-				"so that receivers can still verify earlier webhooks.",
+			Long: "Rotate the webhook signing key. The old public key stays published for 24 hours, so that receivers can " +
+				"still verify earlier webhooks.",
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				return s.change(cmd.Context(), http.MethodPost, wire.RotateKeyPath, nil, "key replaced")
 			},

@@ -21,10 +21,10 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 	var c subscriptionCreation
 	cmd := &cobra.Command{
 		Use: "create ID", Short: "Create a subscription", Args: argCount(1, 1), SuggestFor: []string{"add", "new"},
-		Long: "Create a subscription from which workers fetch messages. With --webhook it calls a URL, and with --wake-stream it " +
-			"appends wake events to a stream. " +
-			"It reports later changes of its streams, and with --from start also their existing data. The command also succeeds " +
-			"if the subscription exists with the same configuration.",
+		Long: "Create a subscription. By default, workers fetch its messages. With --webhook, the server calls a URL " +
+			"when there is new data, and with --wake-stream it appends a wake event to a stream.\n\n" +
+			"A subscription delivers only new data unless you pass --from start. If it already exists with the same " +
+			"settings, the command succeeds without changing it.",
 		Example: "  mainstem subscription create mailer --pattern 'orders/*' --from start\n" +
 			"  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
 			"    --webhook https://example.com/hook\n" +

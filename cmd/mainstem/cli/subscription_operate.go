@@ -16,9 +16,9 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rewind ID [STREAM]", Short: "Move a cursor back, to deliver data again", Args: argCount(1, 2),
 		SuggestFor: []string{"replay", "reset", "seek"},
-		Long: "Move the cursor of a stream back, or all cursors. Workers get the data after the offset again, and also the close. " +
-			"A rewind to a time leaves a cursor that is already earlier. Workers lose their leases on the rewound streams, and a " +
-			"claimed wake ends.",
+		Long: "Rewind one stream's cursor, or every cursor with --all. Everything after the offset is redelivered, " +
+			"including the close of a closed stream. Rewinding to a time never moves a cursor forward. Leases on the " +
+			"rewound streams are revoked, as is any claimed wake.",
 		Example: "  mainstem subscription rewind answers runs/42\n  mainstem subscription rewind answers --all\n" +
 			"  mainstem subscription rewind answers --all --offset time:2026-12-26T10:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,9 +49,10 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 	var offset string
 	cmd := &cobra.Command{
 		Use: "skip ID STREAM", Short: "Move a cursor forward, past data that a worker cannot process", Args: argCount(2, 2),
-		Long: "Skip the next message of a stream, and revoke the lease on this stream. The stream keeps the data. If the workers use " +
-			"raw wakes, the command skips the next append with all its messages, and ends the wake. It prints how many messages it " +
-			"has skipped.\n\nWith --offset index:N, the workers continue at message N. A second run then skips nothing more.",
+		Long: "Skip a stream's next message and revoke the lease on that stream. The message stays in the stream. For " +
+			"workers that use raw wakes, this skips the whole next append and ends the wake. The command prints how " +
+			"many messages it skipped.\n\n" +
+			"With --offset index:N, workers continue at message N, which makes the command safe to run twice.",
 		Example: "  mainstem subscription skip mailer orders/42\n  mainstem subscription skip mailer orders/42 --offset index:8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body := map[string]string{"stream": args[1], "offset": offset}
@@ -82,7 +83,8 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 func (s *subscriptionCommands) setWebhookCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "set-webhook ID URL", Short: "Change the URL of a webhook", Args: argCount(2, 2), SuggestFor: []string{"update", "edit"},
-		Long:    "Change the URL of a webhook. The cursors stay. A wake that waits for a retry goes to the new URL at once.",
+		Long: "Change a subscription's webhook URL, keeping its cursors. A pending retry is sent to the new URL " +
+			"immediately.",
 		Example: "  mainstem subscription set-webhook answers https://example.com/hook",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/webhook", map[string]string{"url": args[1]}); err != nil {
