@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"mainstem/node/settings"
+	"mainstem/stream/subs"
 )
 
 func (s *subscriptionCommands) rewindCommand() *cobra.Command {
@@ -33,10 +37,7 @@ func (s *subscriptionCommands) rewindCommand() *cobra.Command {
 			case offset != "-1":
 				return errors.New("an offset belongs to one stream; with --all, omit --offset or use a time such as time:2026-12-26T10:00:00Z")
 			}
-			if _, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/rewind", body); err != nil {
-				return err
-			}
-			return s.printDone(done)
+			return s.operate(cmd.Context(), args[0], "rewind", body, done)
 		},
 	}
 	cmd.Flags().StringVar(&offset, "offset", "-1",
@@ -87,10 +88,54 @@ func (s *subscriptionCommands) setWebhookCommand() *cobra.Command {
 			"immediately.",
 		Example: "  mainstem subscription set-webhook answers https://example.com/hook",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/webhook", map[string]string{"url": args[1]}); err != nil {
-				return err
-			}
-			return s.printDone("changed the webhook of " + args[0])
+			return s.operate(cmd.Context(), args[0], "webhook", map[string]string{"url": args[1]}, "changed the webhook of "+args[0])
 		},
 	}
+}
+
+func (s *subscriptionCommands) pauseCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "pause ID", Short: "Stop delivering messages until you resume", Args: argCount(1, 1), SuggestFor: []string{"stop", "suspend"},
+		Long: "Pause a subscription, keeping its cursors. Running calls finish, and the workers then wait, even across " +
+			"restarts. The command does not wait for those calls; `mainstem subscription show` lists the workers that " +
+			"are still busy. TTLs and retention keep removing data during a pause.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.operate(cmd.Context(), args[0], "pause", nil, "paused "+args[0])
+		},
+	}
+}
+
+func (s *subscriptionCommands) resumeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "resume ID", Short: "Resume a paused subscription", Args: argCount(1, 1), SuggestFor: []string{"start", "unpause"},
+		Long: "Resume a paused subscription. Its workers continue where they left off.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.operate(cmd.Context(), args[0], "resume", nil, "resumed "+args[0])
+		},
+	}
+}
+
+func (s *subscriptionCommands) setLeaseCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "set-lease ID DURATION", Short: "Change a subscription's lease period", Args: argCount(2, 2), SuggestFor: []string{"lease"},
+		Long: "Set a subscription's lease period, from 1s to 10m. A shorter lease hands over a dead worker's streams " +
+			"sooner, and a longer one tolerates longer stalls. Cursors are kept, and workers need no restart.",
+		Example: "  mainstem subscription set-lease mailer 2m",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			lease, err := settings.ParseDuration(args[1])
+			if err != nil || lease < subs.LeaseTTLMin || lease > subs.LeaseTTLMax {
+				return fmt.Errorf("%q is not a lease period; use a duration from 1s to 10m", args[1])
+			}
+			return s.operate(cmd.Context(), args[0], "lease", map[string]int64{"lease_ttl_ms": lease.Milliseconds()},
+				fmt.Sprintf("changed the lease of %s to %s", args[0], lease))
+		},
+	}
+}
+
+// operate posts an action whose response has no result to print.
+func (s *subscriptionCommands) operate(ctx context.Context, id, action string, body any, done string) error {
+	if _, err := s.request(ctx, http.MethodPost, s.path(id)+"/"+action, body); err != nil {
+		return err
+	}
+	return s.printDone(done)
 }

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+// subscriptionSummary is an element of the list of subscriptions.
+type subscriptionSummary struct {
+	subscriptionHealth
+	ID, Type        string
+	Pattern, Holder *string
+	Generation      uint64
+	Retries         uint32
+	NextAttemptAt   *int64 `json:"next_attempt_at"` // in milliseconds since 1970
+	Workers         int    `json:"worker_count"`
+}
+
+func (s *subscriptionCommands) list(ctx context.Context) error {
+	all, err := s.allPages(ctx)
+	if err != nil {
+		return err
+	}
+	if s.json {
+		return json.NewEncoder(s.out).Encode(map[string]any{"subscriptions": all})
+	}
+	list := make([]subscriptionSummary, len(all))
+	for i, raw := range all {
+		if err := json.Unmarshal(raw, &list[i]); err != nil {
+			return fmt.Errorf("decode the response: %w", err)
+		}
+	}
+	printTable := printListForScripts
+	if isTerminal(s.out) {
+		printTable = printListForTerminal
+	}
+	if err := printTable(s.out, list); err != nil {
+		return err
+	}
+	for _, sub := range list {
+		for _, problem := range sub.problems() {
+			fmt.Fprintf(s.notes, "%s: %s\n", cellText(sub.ID), problem)
+		}
+	}
+	return nil
+}
+
+func printListForTerminal(out io.Writer, list []subscriptionSummary) error {
+	w := newTable(out)
+	fmt.Fprintln(w, "ID\tPATTERN\tSTATUS\tBACKLOG\tWORKERS")
+	for _, sub := range list {
+		workers := orDash(sub.Holder) // Workers that use raw wakes are known only while they hold one.
+		if sub.Type == "webhook" {
+			workers = "webhook"
+		} else if sub.Workers > 0 && sub.Holder == nil {
+			workers = fmt.Sprint(sub.Workers - sub.AbsentWorkers)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cellText(sub.ID), orDash(sub.Pattern), sub.state(), withUnit(sub.Pending, "stream"), workers)
+	}
+	return w.Flush()
+}
+
+func printListForScripts(out io.Writer, list []subscriptionSummary) error {
+	w := newTable(out)
+	fmt.Fprintln(w, "ID\tTYPE\tPATTERN\tSTATUS\tPENDING\tGENERATION\tHOLDER\tRETRIES\tNEXT ATTEMPT\tLAST ERROR")
+	for _, sub := range list {
+		next := "-"
+		if sub.NextAttemptAt != nil {
+			next = time.UnixMilli(*sub.NextAttemptAt).UTC().Format(time.RFC3339)
+		}
+		if sub.Holder == nil && sub.Workers > 0 {
+			sub.Holder = new(fmt.Sprintf("workers:%d", sub.Workers)) // Scripts split the row at spaces.
+		}
+		if sub.LastError == "" && sub.Failing > 0 {
+			sub.LastError = withUnit(sub.Failing, "failing stream") + "; see `mainstem subscription show`"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\n",
+			cellText(sub.ID), sub.Type, orDash(sub.Pattern), sub.scriptStatus(), sub.Pending, sub.Generation,
+			orDash(sub.Holder), sub.Retries, next, cellText(cmp.Or(sub.LastError, "-")))
+	}
+	return w.Flush()
+}
+
+func (s *subscriptionCommands) allPages(ctx context.Context) ([]json.RawMessage, error) {
+	all := []json.RawMessage{}
+	for after := ""; ; {
+		body, err := s.request(ctx, http.MethodGet, s.basePath+"/__ds/subscriptions?after="+after, nil)
+		if err != nil {
+			return nil, err
+		}
+		var page struct {
+			Subscriptions []json.RawMessage
+			Next          string
+		}
+		if err := json.Unmarshal(body, &page); err != nil {
+			return nil, fmt.Errorf("decode the response: %w", err)
+		}
+		all = append(all, page.Subscriptions...)
+		if after = page.Next; after == "" {
+			return all, nil
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// troubledSubscription has 5,000 streams, whose lag is their number, and 100 dead workers.
+func troubledSubscription() (d subscriptionDetails) {
+	at := time.Now().Add(-9 * time.Second).UnixMilli()
+	d.subscriptionHealth = subscriptionHealth{Status: "active", Pending: 4999, UnattendedSince: at, LostAt: at, LostBytes: 20}
+	for i := range uint64(5000) {
+		d.Streams = append(d.Streams, linkedStream{fmt.Sprint("orders/", i), "glob", "OFFSET", new(uint64(7)), &i, i > 0})
+	}
+	for i := range 100 {
+		d.Workers = append(d.Workers, subscriptionWorker{Worker: fmt.Sprint("pod/", i), Absent: true, ActiveAt: at})
+	}
+	return d
+}
+
+func wantText(t *testing.T, got, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile(pattern).MatchString(strings.Join(strings.Fields(got), " ")) {
+		t.Fatalf("got\n%.3000s\nwant %s", got, pattern)
+	}
+}
+
+func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := troubledSubscription()
+		wantText(t, newSubscriptionReport(d, io.Discard).screen(), `^No worker has taken work for 9s.* removed 20 B .* status no workers `+
+			`.* STATE orders/4999 7 4999 pending orders/4998 .* more streams.* pod/0 absent `)
+		for i, s := range d.Streams[:100] {
+			d.Failing++
+			d.Stuck = append(d.Stuck, stuckStream{Stream: s.Path, Index: s.Index, Lag: s.Lag, Attempts: 5, Crashes: 2,
+				Error: fmt.Sprint("\x1b\n", i, strings.Repeat("x", 250))})
+		}
+		got := newSubscriptionReport(d, io.Discard).screen()
+		wantText(t, got, `on 100 streams. orders/0: \\u001b\\u000a0x+ .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
+		if lines := regexp.MustCompile(`.{1,80}\n?|\n`).FindAllString(got, -1); len(lines) > 22 {
+			t.Fatalf("got %d lines, want at most 22:\n%s", len(lines), got)
+		}
+	})
+}
+
+func TestShowKeepsItsOutputInAPipe(t *testing.T) {
+	var out, notes strings.Builder
+	s := subscriptionCommands{nodeClient: &nodeClient{out: &out}, notes: &notes}
+	if err := s.printSubscription(troubledSubscription(), false); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, out.String(), `^id type status active .* STREAM LINK ACKNOWLEDGED( orders/\d+ glob OFFSET)+ orders/4999 glob OFFSET$`)
+	wantText(t, notes.String(), `^No worker .* orders/4999 7 4999 pending .* and 4987 more streams`)
+}
+
+func TestListNamesEachStateOnATerminal(t *testing.T) {
+	for want, health := range map[string]subscriptionHealth{
+		"active 0 streams 2":    {RunningSince: time.Now().UnixMilli()},
+		"slow 0 streams 2":      {RunningSince: 1},
+		"failing 0 streams 2":   {Failing: 1},
+		"paused 0 streams 2":    {Failing: 1, PausedAt: 1},
+		"no workers 1 stream 0": {Pending: 1, Failing: 1, UnattendedSince: 1, AbsentWorkers: 2},
+	} {
+		health.Status = "active"
+		var out strings.Builder
+		if err := printListForTerminal(&out, []subscriptionSummary{{subscriptionHealth: health, ID: "mailer", Workers: 2}}); err != nil {
+			t.Fatal(err)
+		}
+		wantText(t, out.String(), "mailer - "+want+"$")
+	}
+}
