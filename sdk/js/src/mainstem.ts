@@ -227,6 +227,23 @@ export class Mainstem extends Reader {
     })
   }
 
+  /**
+   * [Removes a stream's oldest messages](guides/retention.md#trim), either those `before` an index or offset, or
+   * everything `through` the message with a consumer's `key`. Later messages are never removed.
+   *
+   * In a handler, pass `{ through: key }`, which is safe even if the stream was deleted and recreated. The call
+   * also succeeds if the stream does not exist. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
+   */
+  async trim(name: string, end: { before: number | string } | { through: string }): Promise<void> {
+    const { before, through }: { before?: number | string; through?: string } = { ...end }
+    if ((before === undefined) === (through === undefined)) {
+      throw new InvalidRequestError("Pass either { before } or { through } to trim.")
+    }
+    const position = typeof before === "number" ? `index:${before}` : (before ?? `through:${through}`)
+    const headers = checkedHeaders({ "Stream-Earliest-Offset": position })
+    await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
+  }
+
   /** Deletes one stream. The call also succeeds if the stream does not exist. */
   async delete(name: string): Promise<void> {
     const path = this.connection.basePath + escapeName(name)

@@ -631,6 +631,27 @@ class Mainstem:
                 streams = (entry for entry in folder.streams if entry.labels or not labels)
                 yield replace(folder, streams=[entry for entry in streams if without_label not in entry.labels])
 
+    async def trim(self, name: str, *, before: int | str | None = None, through: str | None = None) -> None:
+        """[Removes a stream's oldest messages](guides/retention.md#trim). Later messages are never removed.
+
+        The call also succeeds if the stream does not exist. It needs the `delete` scope, and indexes and keys need
+        Mainstem 0.7.0.
+
+        Args:
+            before: The first index or offset to keep.
+            through: The key of the last message to remove. In a handler, pass `info.key`, which is safe even if the
+                stream was deleted and recreated.
+        """
+        if (before is None) == (through is None):
+            raise InvalidRequestError("Pass either before or through to trim.")
+        if before is None:
+            position = f"through:{through}"
+        else:
+            position = before if isinstance(before, str) else f"index:{before}"
+        headers = checked_headers({"Stream-Earliest-Offset": position})
+        with suppress(NotFoundError):
+            await self._connection.stream(Request("PATCH", self._connection.path_of(name), headers))
+
     async def delete(self, name: str) -> None:
         """Deletes a stream. It also succeeds if the stream does not exist."""
         with suppress(NotFoundError):

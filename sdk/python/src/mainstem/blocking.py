@@ -252,6 +252,7 @@ class Mainstem:
     info = _call(_client.Mainstem.info)
     list = _iterate(_client.Mainstem.list)
     follow = _iterate(_client.Mainstem.follow)
+    trim = _call(_client.Mainstem.trim)
     delete = _call(_client.Mainstem.delete)
     delete_prefix = _call(_client.Mainstem.delete_prefix)
     unblock_prefix = _call(_client.Mainstem.unblock_prefix)
