@@ -19,52 +19,49 @@ import { times } from "./times.ts"
 /** The options of a client. */
 export interface ConnectionOptions {
   /**
-   * The address of a node or of a load balancer, or a list with the addresses of several nodes. For writers
-   * and adapters, use an address that has no cache in front of it.
+   * A node or load balancer URL, or a list of node URLs. For writers and adapters, use an address that has no cache
+   * in front of it.
    *
-   * The client sends all requests to one node. It changes to the next node if a request fails, or if the
-   * node sends nothing for 15 seconds (45 seconds during a live read). A large request gets more time.
+   * The client sends all requests to one node. It fails over to the next if a request fails, or if the node is silent
+   * for 15 seconds (45 seconds during a live read). A large request gets more time.
    */
   url: string | URL | readonly (string | URL)[]
   /**
-   * An API key or a token, without the word `Bearer`. If your tokens expire, pass a function that returns
-   * the current one. [Renew a token](#renew-a-token) explains when the client calls it.
+   * An API key or a token, without the `Bearer` prefix. If your tokens expire, pass a function that returns the
+   * current one. [Renew a token](#renew-a-token) explains when the client calls it.
    *
    * @defaultValue no token.
    */
   token?: TokenSource | undefined
   /**
-   * How long the client uses a result of the `token` function before it calls the function again. Raise it
-   * if a call is slow or costs money. If the nodes reject the token earlier, the client calls the function
-   * at once.
+   * How long the client caches the `token` function's result. Raise it if the function is slow or expensive. A
+   * rejected token is refreshed immediately.
    *
    * @defaultValue `1`.
    */
   tokenSeconds?: number
   /**
-   * Headers that the client adds to all its requests, for example for an authorisation service.
+   * Extra headers for every request, for example for an authorisation service.
    *
    * @defaultValue none.
    */
   headers?: Record<string, string>
   /**
-   * The path below which the nodes serve streams. Set it only if you have changed the setting
-   * `http.stream_base_path` of the nodes.
+   * The URL path prefix for streams. Set it only if you have changed the server's `http.stream_base_path`.
    *
    * @defaultValue `"/v1/stream"`.
    */
   basePath?: string
   /**
-   * How long the client repeats a request after a network error, or after the status 408, 429 or 5xx. It
-   * does not repeat a request after 501, or after 507 for a full disk. The default is short at first so that
-   * you notice a wrong `url` quickly. Use `Infinity` in a browser that can be offline.
+   * How long the client retries after a network error or a 408, 429 or 5xx response. It never retries 501, or 507
+   * (disk full). The initial default is short, so that a wrong `url` fails fast. Use `Infinity` in a browser that can
+   * be offline.
    *
    * @defaultValue `60`, but `2` until a node has responded for the first time.
    */
   retrySeconds?: number
   /**
-   * The function that sends the requests. Use it to send cookies, for example. In React Native, pass the
-   * function of `expo/fetch`.
+   * A custom `fetch`, for example to send cookies. In React Native, pass the one from `expo/fetch`.
    *
    * ```ts
    * new Reader({
@@ -82,11 +79,10 @@ export interface ConnectionOptions {
    * - **Batched appends.** While a client writes to eight or more streams, it sends their messages
    *   [in one request](http-api.md#append-to-many-streams). This saves CPU time, and delays a message by
    *   up to 12 ms.
-   * - **Multiplexed reads.** The live reads of a client [use one request](http-api.md#multiplexed-reads).
+   * - **Multiplexed reads.** A client's live reads [share one request](http-api.md#multiplexed-reads).
    *
-   * Your own `fetch` might add the cookie of the user for whom it is called. A batch would then send the
-   * messages of several users with the cookie of one. Set this option to `true` only if your `fetch` does not
-   * do so.
+   * If your custom `fetch` adds per-user credentials, such as a cookie, do not enable this option: a batch would send
+   * several users' messages with one user's cookie.
    *
    * @defaultValue `true`. For appends, the default is `false` if you have set `fetch`.
    */

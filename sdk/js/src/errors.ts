@@ -8,7 +8,7 @@ interface Details {
 }
 
 /**
- * The base class of all errors of the package.
+ * The base class for this package's errors.
  *
  * ```ts
  * try {
@@ -42,9 +42,8 @@ export class WrongUrlError extends MainstemError {
 }
 
 /**
- * No node has responded in time, or a disk is full. **A write may have been stored.** The client has
- * already repeated the request for `retrySeconds`. If you append the message again yourself, the stream
- * can have it twice.
+ * No node has responded in time, or a disk is full. **A write may have been stored.** The client has already retried
+ * for `retrySeconds`. Appending the message again can duplicate it, unless both calls have the same `id`.
  */
 export class UnavailableError extends MainstemError {
   override name = "UnavailableError"
@@ -60,7 +59,7 @@ export class TokenExpiredError extends AuthenticationError {
   override name = "TokenExpiredError"
 }
 
-/** The token is valid, but lacks the right for the request. */
+/** The token is valid, but does not permit this request. */
 export class PermissionError extends MainstemError {
   override name = "PermissionError"
 }
@@ -86,8 +85,7 @@ export class LeaseExpiredError extends ClosedError {
 }
 
 /**
- * The stream has another configuration or another writer, its folder is blocked, or it was created again
- * during a write.
+ * The stream has a different configuration or writer, its folder is blocked, or it was recreated during a write.
  */
 export class ConflictError extends MainstemError {
   override name = "ConflictError"

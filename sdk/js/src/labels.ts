@@ -1,14 +1,14 @@
 // The labels of a stream, and their header.
 import { InvalidRequestError } from "./errors.ts"
 
-/** Texts that a stream has beside its messages. In a write, an empty value removes its key, and other keys stay. */
+/** A stream's key-value metadata. In a write, an empty value removes its key, and other keys stay. */
 export type Labels = Record<string, string>
 
 /** The option `labels` of a write. */
 export interface LabelOptions {
   /**
-   * Changes labels in the same step as the write. An empty value removes its key, and the labels that you do
-   * not name stay. Nodes before feature level 8 ignore this option.
+   * Updates labels atomically with the write. An empty value removes its key, and other labels are unchanged. Nodes
+   * before feature level 8 ignore this option.
    *
    * ```ts
    * await mainstem.append(streamName, "Done", { labels: { state: "idle", draft: "" } })

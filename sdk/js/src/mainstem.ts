@@ -30,9 +30,9 @@ export interface AppendOptions extends WriteOptions {
    */
   create?: boolean | CreateOptions
   /**
-   * A [message ID](http-api.md#message-ids) of up to 1,024 bytes. If the stream remembers it, the call is a
-   * duplicate: it stores nothing, and returns `undefined` in place of an index. So any process can safely
-   * retry the call. In `appendAll`, the ID covers all messages.
+   * A [message ID](http-api.md#message-ids) of up to 1,024 bytes. Streams remember IDs for up to seven days. A
+   * duplicate stores nothing and returns `undefined` instead of an index, so any process can safely retry the call.
+   * In `appendAll`, the ID covers all messages.
    *
    * ```ts
    * const index = await mainstem.append(streamName, "Shipped", { id: "order-17-shipped" })
@@ -45,8 +45,8 @@ export interface AppendOptions extends WriteOptions {
    */
   id?: string | undefined
   /**
-   * The content type of a stream that is not JSON. The message is then a string or a `Uint8Array`, and is
-   * stored unchanged. `create` uses this type too.
+   * The content type, for a non-JSON stream. The message is then a string or a `Uint8Array`, and is stored unchanged.
+   * `create` uses this type too.
    *
    * ```ts
    * await mainstem.append("logs/7", "done\n", { contentType: "text/plain", create: true })
@@ -56,15 +56,14 @@ export interface AppendOptions extends WriteOptions {
    */
   contentType?: string | undefined
   /**
-   * Further headers for the `POST` of this call, such as a [condition](http-api.md#conditions) or
-   * `Stream-Seq`. If the server refuses the condition, this call throws a `ConflictError`, and the calls
-   * behind it continue.
+   * Extra headers for this call's `POST`, such as a [condition](http-api.md#conditions) or `Stream-Seq`. If the
+   * condition fails, this call throws a `ConflictError`, and the calls behind it continue.
    *
    * ```ts
    * await mainstem.append(streamName, "Hello", { headers: { "Stream-Seq": "0007" } })
    * ```
    *
-   * Your own [producer headers](concepts.md#safe-retries) replace those of the client. Pass all three.
+   * Your own [producer headers](concepts.md#safe-retries) override the client's. Pass all three.
    *
    * @defaultValue none.
    */
@@ -74,9 +73,9 @@ export interface AppendOptions extends WriteOptions {
 /** The options of `mainstem.deletePrefix`. */
 export interface DeleteOptions extends Abortable {
   /**
-   * A delete hides the streams at once, but their bytes can stay on the disks and in forks. With `erase`,
-   * the nodes also remove the bytes from forks, from all disks and from the tier. They do so in the
-   * background, and [`isErased`](#mainstemiserased) tells you when they have finished.
+   * A delete hides the streams at once, but their bytes can stay on the disks and in forks. `erase` also purges them
+   * from forks, disks and tiered storage. This runs in the background, so poll [`isErased`](#mainstemiserased) for
+   * completion.
    *
    * @defaultValue `false`.
    */
@@ -88,9 +87,9 @@ export interface DeleteOptions extends Abortable {
    */
   dryRun?: boolean
   /**
-   * Without a block, a request that is on its way can create a stream after the deletion. With `blockSeconds`,
-   * the nodes [refuse new streams](http-api.md#block-a-folder) in the folder for this time, which is at most
-   * seven days. Such a request gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
+   * Without a block, an in-flight request can create a stream after the deletion. With `blockSeconds`, the nodes
+   * [refuse new streams](http-api.md#block-a-folder) in the folder for this long, up to seven days. Such a request
+   * gets a `ConflictError` with the reason `FOLDER_BLOCKED`.
    *
    * @defaultValue no block.
    */
@@ -103,9 +102,9 @@ export interface Deletion {
   deleted: number
   /** The total size of these streams. */
   sizeBytes: number
-  /** The number of streams whose data forks use. Only `erase` removes this data. */
+  /** The number of streams whose data is shared with forks. Only `erase` removes this data. */
   withForks: number
-  /** The argument of `isErased`, after an erase. */
+  /** After an erase, the ID to pass to `isErased`. */
   eraseId: number | undefined
 }
 
@@ -118,7 +117,7 @@ interface DeletionPage {
   next?: string
 }
 
-/** The client for servers. It has all methods of `Reader`, and also writes and deletes. */
+/** The client for servers. It extends `Reader` with writes and deletes. */
 export class Mainstem extends Reader {
   // Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each ID,
   // and each has a higher epoch than the previous one, so it can begin at sequence number 0.
@@ -139,9 +138,8 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Creates a stream, and returns its `offset`, `nextIndex` and `closed`. The call also succeeds if an
-   * open stream with the same configuration exists. If the existing stream is closed or has another
-   * configuration, the call throws a `ConflictError`.
+   * Creates a stream, and returns its `offset`, `nextIndex` and `closed`. It is idempotent for an open stream with
+   * the same configuration, and throws a `ConflictError` if the existing stream is closed or configured differently.
    */
   async create(name: string, options: CreateOptions = {}): Promise<StreamInfo> {
     return infoOf(await this.#put(name, options))
@@ -149,7 +147,7 @@ export class Mainstem extends Reader {
 
   /**
    * Creates a stream with a lease, and returns its writer. If an open stream with this name exists, the
-   * writer continues it. It has the options of `mainstem.create`, and also `leaseSeconds` and `will`.
+   * writer continues it. It takes the same options as `mainstem.create`, plus `leaseSeconds` and `will`.
    */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, options, leaseHeaders(options, contentTypeOf(options)))
@@ -162,20 +160,20 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Appends one message, and returns its index when it is stored. If a response was lost and the client had
-   * to repeat the request, the message is still stored once, but the result is `undefined`.
+   * Appends one message, and returns its index when it is stored. If the client retries after a lost response, the
+   * message is still stored once, but the result is `undefined`.
    *
-   * You need not wait for one call before you make the next. The messages for one stream are stored in the
-   * order of the calls. If one call fails, the calls that are waiting behind it fail too, unless the
-   * server has only refused its condition. A call with an invalid argument is never queued, so it affects no other.
+   * You can make calls concurrently: each stream's messages are stored in call order. If a call fails, those queued
+   * behind it fail too, unless only its condition was rejected. A call with an invalid argument is never queued, so
+   * it fails alone.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
   }
 
   /**
-   * Appends several messages atomically: the stream gets all of them or none. It has the options of
-   * `append`, and returns the index of the first message.
+   * Appends several messages atomically: the stream gets all of them or none. It takes the same options as `append`,
+   * and returns the first message's index.
    */
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     const settings = options.create === true ? {} : options.create
@@ -209,8 +207,8 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Changes the [labels](http-api.md#labels) of a stream, also of a closed one. An empty value removes its
-   * key. The token needs the scope `append`.
+   * Updates a stream's [labels](http-api.md#labels), even if it is closed. An empty value removes its key. Requires
+   * the `append` scope.
    *
    * ```ts
    * await mainstem.setLabels(streamName, { title: "Trip to Bergen", draft: "" })
@@ -231,8 +229,8 @@ export class Mainstem extends Reader {
    * [Removes a stream's oldest messages](guides/retention.md#trim), either those `before` an index or offset, or
    * everything `through` the message with a consumer's `key`. Later messages are never removed.
    *
-   * In a handler, pass `{ through: key }`, which is safe even if the stream was deleted and recreated. The call
-   * also succeeds if the stream does not exist. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
+   * In a handler, pass `{ through: key }`, which is safe even if the stream was deleted and recreated. A missing
+   * stream is not an error. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
    */
   async trim(name: string, end: { before: number | string } | { through: string }): Promise<void> {
     const { before, through }: { before?: number | string; through?: string } = { ...end }
@@ -244,21 +242,21 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
   }
 
-  /** Deletes one stream. The call also succeeds if the stream does not exist. */
+  /** Deletes one stream. A missing stream is not an error. */
   async delete(name: string): Promise<void> {
     const path = this.connection.basePath + escapeName(name)
     await this.connection.request(path, { method: "DELETE" }).catch(ignore(NotFoundError))
   }
 
   /**
-   * [Deletes all streams of a folder](http-api.md#delete-a-folder). The prefix must end with a slash. If the
-   * call fails, call it again.
+   * [Deletes every stream in a folder](http-api.md#delete-a-folder). The prefix must end with a slash. A failed call
+   * is safe to retry.
    *
    * ```ts
    * const { deleted, sizeBytes } = await mainstem.deletePrefix(path`users/${user}/`)
    * ```
    *
-   * If a response was lost, the numbers of the result omit the streams that this request has deleted.
+   * The counts omit streams that were deleted by a request whose response was lost.
    */
   async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
     if (!options.erase || options.dryRun || options.blockSeconds !== undefined)
@@ -301,9 +299,8 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Ends the block of a folder early, for example after a mistake. Pass exactly the prefix that was blocked.
-   * The result says whether the folder had a block. The call deletes nothing, and the token of a user cannot
-   * make it.
+   * Unblocks a folder early, and returns whether it was blocked. Pass the exact prefix that you blocked. The call
+   * deletes nothing, and is not allowed with a user token.
    */
   async unblockPrefix(prefix: string): Promise<boolean> {
     const path = `/v1/streams?unblock=${encodeURIComponent(escapeName(prefix))}`
@@ -312,7 +309,8 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Returns whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them.
+   * Returns whether the erased bytes are gone from all nodes and tiered storage. Older backups can still contain
+   * them.
    *
    * ```ts
    * const { eraseId } = await mainstem.deletePrefix(path`users/${user}/`, { erase: true })
@@ -374,11 +372,11 @@ export class Mainstem extends Reader {
    * if (wake.subscription_id === "billing") console.log(wake.generation, wake.streams)
    * ```
    *
-   * If your framework has no `Request`, pass `{ signature, body }` with the header `Webhook-Signature` and
-   * the unparsed body.
+   * If your framework has no `Request`, pass `{ signature, body }` with the `Webhook-Signature` header and the raw
+   * body.
    *
-   * The cluster signs the webhooks of all subscriptions, so check `subscription_id`. A wake can arrive more
-   * than once, so ignore a `generation` that you have already processed.
+   * All subscriptions share the signing key, so check `subscription_id`. A wake can arrive more than once, so ignore
+   * a `generation` that you have already processed.
    */
   verifyWebhook(request: WebhookRequest): Promise<Wake> {
     return this.#webhooks.verify(request)

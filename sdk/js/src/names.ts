@@ -4,9 +4,8 @@ import { InvalidRequestError } from "./errors.ts"
 const nameBytesMax = 1024
 
 /**
- * Builds the name of a stream or of a [folder](concepts.md#streams), such as
- * `users/42/`. `path` escapes each value, so that an ID from a request cannot select another folder, or
- * act as a pattern in a token.
+ * Builds a stream or [folder](concepts.md#streams) name, such as `users/42/`. `path` escapes each value, so that an
+ * ID from a request cannot select another folder, or act as a pattern in a token.
  *
  * ```ts
  * path`users/${"a/b"}/notes/${7}` // "users/a%2Fb/notes/7"

@@ -11,8 +11,8 @@ import { times } from "./times.ts"
 /** The options of `writer.write`. */
 export interface WriteOptions extends LabelOptions {
   /**
-   * Gives a name to the position of this message. A reader can later begin there, with
-   * `from: { checkpoint: "snapshot" }`. If you use the name again, the checkpoint moves.
+   * Names this message's position, so that a reader can start there with `from: { checkpoint: "snapshot" }`. Reusing
+   * a name moves the checkpoint.
    *
    * @defaultValue none.
    */

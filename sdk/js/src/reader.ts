@@ -16,8 +16,8 @@ export type Position =
 
 export interface Abortable {
   /**
-   * Cancels the read. The loops of `messages`, `read`, `text` and `follow` then end without an error.
-   * `page`, `info`, `list` and `deletePrefix` have this option too, and throw when it is aborted.
+   * Cancels the read. `messages`, `read`, `text` and `follow` then end without an error, whereas `page`, `info`,
+   * `list` and `deletePrefix` throw.
    *
    * @defaultValue none.
    */
@@ -39,8 +39,8 @@ export interface ReadOptions extends Abortable {
    * | `{ time: Date }` | at this time |
    * | `{ checkpoint: string }` | at this [checkpoint](#checkpoint) |
    *
-   * With `tail`, `time` and `checkpoint`, the read begins at the start of an append. For example, if the
-   * last append had 30 messages, `{ tail: 20 }` yields all 30.
+   * With `tail`, `time` and `checkpoint`, the read starts on an append boundary. For example, if the last append had
+   * 30 messages, `{ tail: 20 }` yields all 30.
    *
    * @defaultValue `"start"`.
    */
@@ -53,18 +53,18 @@ export interface ReadOptions extends Abortable {
    */
   live?: boolean
   /**
-   * Keeps the read going until the stream is closed. Use it for a feed that is open all day, such as the
-   * [notifications of a user](guides/notifications.md).
+   * Keeps the read going until the stream is closed. Use it for a feed that is open all day, such as a
+   * [user's notifications](guides/notifications.md).
    *
    * - The read also delivers to a hidden tab.
    * - It waits for a missing stream, and then reads it from its start. It does the same if the stream
    *   expires or is deleted later.
-   * - It outlasts an outage of any length, also if the `token` function fails or returns an expired token
-   *   meanwhile. So it does not report a `url` at which nothing responds.
-   * - If retention has removed unread messages, it continues with the oldest one that is left.
+   * - It survives outages of any length, even if the `token` function fails or returns an expired token in the
+   *   meantime. As a result, it never reports an unreachable `url`.
+   * - If retention has removed unread messages, it skips to the oldest remaining one.
    * - After a cluster restore, it continues with the first message that was appended since.
    *
-   * The read still throws if the token is invalid or lacks the right, or if the `token` function throws an
+   * The read still throws if the token is invalid or lacks permission, or if the `token` function throws an
    * `AuthenticationError`.
    *
    * @defaultValue `false`.
@@ -88,7 +88,7 @@ export interface Batch<T> {
 
 /** The result of `reader.page`. */
 export interface Page<T> extends Pick<Batch<T>, "messages" | "index" | "offset"> {
-  /** The option `before` for the older page, or `undefined` if there is none. */
+  /** The cursor for the next older page, or `undefined` on the oldest page. */
   before: string | undefined
 }
 
@@ -114,7 +114,7 @@ export interface StreamMetadata extends StreamInfo {
    * open, or was closed before feature level 8.
    */
   closeReason: CloseReason | undefined
-  /** Only with `lease_expired`: a request has reported a `failure`, or the lease has reached its `expiry`. */
+  /** Set with `lease_expired`: `failure` if a client reported one, or `expiry` if the lease timed out. */
   closeCause?: "failure" | "expiry" | "unknown"
 }
 
@@ -128,9 +128,9 @@ export interface StreamEntry {
   next_offset: string
   /** Whether the stream is closed. */
   closed: boolean
-  /** The same as `closeReason` of `reader.info`. */
+  /** See `closeReason` in `reader.info`. */
   close_reason?: CloseReason
-  /** The same as `closeCause` of `reader.info`. */
+  /** See `closeCause` in `reader.info`. */
   close_cause?: "failure" | "expiry" | "unknown"
   /** The labels. They are missing only on nodes before feature level 8. */
   labels?: Labels
@@ -149,11 +149,10 @@ export interface StreamEntry {
 /** The list that `reader.follow` yields. */
 export interface Folder {
   /**
-   * The streams, sorted by name. An entry that has not changed remains the same object, so React can skip
-   * its row.
+   * The streams, sorted by name. Unchanged entries keep their identity, so React can skip their rows.
    */
   streams: StreamEntry[]
-  /** The names of the folders directly below the prefix, with the option `shallow`. */
+  /** The immediate subfolders, if `shallow` is set. */
   folders: string[]
 }
 
@@ -225,9 +224,8 @@ export class Reader {
   }
 
   /**
-   * Yields each message of a stream once, in order. After a network error or the loss of a node, it
-   * continues where it was. The loop ends when the stream is closed. You can leave it earlier with `break`,
-   * or with `signal`.
+   * Yields each message of a stream once, in order. It resumes where it left off after a network error or a node
+   * failure. The loop ends when the stream is closed. Use `break` or `signal` to exit early.
    *
    * ```ts
    * for await (const message of reader.messages<{ text: string }>(streamName)) {
@@ -245,8 +243,8 @@ export class Reader {
   }
 
   /**
-   * Reads like `messages` and has the same options, but yields batches of messages together with their
-   * position. Store the `offset` of a batch if you want to continue there later. A batch can be empty.
+   * Like `messages`, with the same options, but yields batches with their position. Save a batch's `offset` to resume
+   * from it later. A batch can be empty.
    *
    * ```ts
    * for await (const { messages, offset } of reader.read(streamName)) {
@@ -259,15 +257,14 @@ export class Reader {
   }
 
   /**
-   * Reads a stream that is not JSON, such as a log, and yields its text in pieces. It has the options of
-   * `messages`, in which `index` and `tail` count appends.
+   * Reads a non-JSON stream, such as a log, and yields chunks of text. It takes the same options as `messages`, but
+   * `index` and `tail` count appends.
    *
    * ```ts
    * for await (const text of reader.text(streamName)) process.stdout.write(text)
    * ```
    *
-   * A piece can have several lines, or a part of one, but it has only whole characters. `\r` and `\r\n`
-   * arrive unchanged. Bytes that are not UTF-8 become the character U+FFFD.
+   * Chunks can split a line, but never a character. `\r` and `\r\n` are preserved, and invalid UTF-8 becomes U+FFFD.
    */
   async *text(name: string, options: ReadOptions = {}): AsyncGenerator<string, void> {
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
@@ -278,7 +275,7 @@ export class Reader {
   }
 
   /**
-   * Reads like `text`, but yields the bytes unchanged. A piece can contain several appends.
+   * Like `text`, but yields raw bytes. A chunk can span several appends.
    *
    * ```ts
    * for await (const bytes of reader.readBytes(streamName)) process.stdout.write(bytes)
@@ -310,7 +307,7 @@ export class Reader {
        */
       before?: string | undefined
       /**
-       * The number of messages. A page consists of whole appends, so it can have more messages than this.
+       * The page size in messages. Pages never split an append, so they can be larger.
        *
        * @defaultValue `50`.
        */
@@ -328,8 +325,8 @@ export class Reader {
   }
 
   /**
-   * Returns the current state of a stream, or `undefined` if the stream does not exist. Like each read, the
-   * call restarts the TTL of the stream.
+   * Returns the current state of a stream, or `undefined` if the stream does not exist. Like any read, it resets the
+   * stream's TTL.
    *
    * ```ts
    * const info = await reader.info(streamName)
@@ -363,8 +360,8 @@ export class Reader {
   }
 
   /**
-   * Yields the whole list of a folder at once, and again after each change. It has the options of `list`,
-   * and runs until you leave the loop or abort `signal`.
+   * Yields a folder's full listing immediately, and again after each change. It takes the same options as `list`, and
+   * runs until you leave the loop or abort `signal`.
    *
    * ```ts
    * for await (const { streams } of reader.follow("notes/", { signal })) show(streams)
@@ -421,9 +418,9 @@ export class Reader {
   }
 
   /**
-   * Closes a stream, and aborts the [signal of its writer](#writersignal). Use it for a stop button. The
-   * optional second argument becomes the last message. The result is `false` if the stream was already
-   * closed. The token needs the scope `append`.
+   * Closes a stream, and aborts its [writer's signal](#writersignal). Use it for a stop button. The optional second
+   * argument becomes the last message. The result is `false` if the stream was already closed. Requires the `append`
+   * scope.
    *
    * ```ts
    * await reader.stop(streamName, { stopped: true })
@@ -449,9 +446,8 @@ export class Reader {
   }
 
   /**
-   * A `fetch` for the official client. It adds the token, changes the node after a failure, and repairs
-   * broken responses. It repeats an append only if the append has producer headers, because the nodes could
-   * otherwise store it twice.
+   * A `fetch` for the official client. It adds the token, fails over between nodes, and repairs broken responses. To
+   * avoid duplicates, it retries an append only if it has producer headers.
    */
   readonly fetch: typeof fetch = async (input, init) => {
     const request = new Request(input, init)

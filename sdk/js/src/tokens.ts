@@ -3,14 +3,14 @@ import { fromBase64, toBase64Url } from "./base64.ts"
 import { InvalidRequestError } from "./errors.ts"
 import { noop } from "./streams.ts"
 
-/** A right that a token gives. */
+/** A permission that a token grants. */
 export type Scope = "read" | "append" | "create" | "delete" | "subscribe"
 
 /** The options of `createToken`. */
 export interface TokenOptions {
   /**
-   * The text of a P-256, Ed25519 or RSA key in PEM (PKCS #8), which begins with
-   * `-----BEGIN PRIVATE KEY-----`. The nodes need its public key in the setting `auth.jwt.key_path`.
+   * A PEM-encoded P-256, Ed25519 or RSA key (PKCS #8), which begins with `-----BEGIN PRIVATE KEY-----`. The nodes
+   * need its public key in the setting `auth.jwt.key_path`.
    */
   privateKey: string
   /**
@@ -36,26 +36,26 @@ export interface TokenOptions {
    */
   expiresInSeconds?: number
   /**
-   * The ID of the user. It appears in the log of the nodes, and all tokens with the same subject count as
-   * [one client](limits.md#clients) for the limits of a node.
+   * The user ID. It appears in server logs, and tokens with the same subject share
+   * [per-client limits](limits.md#clients).
    *
    * @defaultValue none.
    */
   subject?: string
   /**
-   * The claim `iss`. If the nodes have the setting `auth.jwt.issuer`, pass its value.
+   * The `iss` claim. It must match the server's `auth.jwt.issuer`, if that is set.
    *
    * @defaultValue none.
    */
   issuer?: string
   /**
-   * The claim `aud`. If the nodes have the setting `auth.jwt.audience`, pass its value.
+   * The `aud` claim. It must match the server's `auth.jwt.audience`, if that is set.
    *
    * @defaultValue none.
    */
   audience?: string
   /**
-   * The `kid` of the key. Set it if the nodes have a set of several keys.
+   * The `kid` header. Set it if the server has several keys.
    *
    * @defaultValue none.
    */
@@ -68,7 +68,7 @@ const algorithms = {
   RS256: { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" },
 }
 
-/** Returns a signed JWT. The function sends no request to the nodes. */
+/** Signs a JWT locally, without contacting the cluster. */
 export async function createToken(options: TokenOptions): Promise<string> {
   const { scopes = ["read"], expiresInSeconds = 900, subject: sub, issuer: iss, audience: aud, keyId: kid } = options
   const streams = [options.streams].flat()

@@ -5,13 +5,13 @@ import { InvalidRequestError, MainstemError, shareWithCopies } from "./errors.ts
 import { sleep } from "./streams.ts"
 import { backoffMs, times } from "./times.ts"
 
-/** The request is not a current webhook of this cluster. Respond with status 401. */
+/** The webhook signature is missing, invalid or expired. Respond with status 401. */
 export class WebhookError extends MainstemError {
   override name = "WebhookError"
 }
 shareWithCopies({ WebhookError })
 
-/** A request, or its header `Webhook-Signature` and its unparsed body. */
+/** A request, or its `Webhook-Signature` header and raw body. */
 export type WebhookRequest = Request | { signature: string | null | undefined; body: string | Uint8Array }
 
 /** The body of a [webhook](guides/subscriptions.md#webhook). */

@@ -29,21 +29,21 @@ export interface CreateOptions {
    */
   contentType?: string | undefined
   /**
-   * The nodes delete the stream when nobody has read or written it for this time.
+   * The stream expires after this long without a read or write.
    *
-   * @defaultValue what the [rules](guides/rules.md) of the nodes say, or else no TTL.
+   * @defaultValue set by the [stream rules](guides/rules.md), otherwise no TTL.
    */
   ttlSeconds?: number | undefined
   /**
-   * The first [labels](http-api.md#labels) of the stream. If the stream exists, it keeps its own labels.
-   * Nodes before feature level 8 ignore this option.
+   * The stream's initial [labels](http-api.md#labels). An existing stream keeps its own. Nodes before feature level 8
+   * ignore this option.
    *
    * @defaultValue none.
    */
   labels?: Labels | undefined
   /**
-   * Further headers for the `PUT` that creates the stream. Use them for features of the
-   * [HTTP API](http-api.md) that have no option.
+   * Extra headers for the `PUT` that creates the stream, for [HTTP API](http-api.md) features without a dedicated
+   * option.
    *
    * ```ts
    * await mainstem.create(streamName, { headers: { "Stream-Retention-Age": "3600" } })
@@ -57,8 +57,8 @@ export interface CreateOptions {
 /** The options that `mainstem.writer` adds to `CreateOptions`. */
 export interface LeaseOptions {
   /**
-   * The nodes close the stream when they have not heard from the writer for this time. Raise it if your
-   * process can pause for longer.
+   * The server closes the stream after this long without a heartbeat or an append. Raise it if your process can pause
+   * for longer.
    *
    * With `0`, the stream has no lease, and stays open if the writer dies. The writer then notices a stop
    * only when it writes the next message.
@@ -85,8 +85,8 @@ export interface LeaseOptions {
 export interface CloseOptions extends LabelOptions {
   /**
    * Marks the stream as incomplete: its [close reason](http-api.md#why-a-stream-was-closed) becomes
-   * `lease_expired`, as if the writer had died. Use it in place of `fail` if you have a more exact last
-   * message than the will.
+   * `lease_expired`, as if the writer had died. Use it instead of `fail` to end with a more specific message than the
+   * will.
    *
    * ```ts
    * await writer.close({ error: "The model is overloaded." }, { failed: true })
@@ -113,9 +113,8 @@ export class Writer<T = unknown> {
   /** The name of the stream. */
   readonly name: string
   /**
-   * Is aborted when the stream takes no more messages from this writer. This happens
-   * when a write fails, and within two seconds after another client has closed or deleted the stream. Its
-   * `reason` is the error. Your own successful `close` does not abort it.
+   * Aborts when this writer can no longer append: after a failed write, or within two seconds of another client
+   * closing or deleting the stream. Its `reason` is the error. Your own successful `close` does not abort it.
    *
    * Pass the signal to the model, so that a stop also ends the generation.
    */
@@ -182,8 +181,7 @@ export class Writer<T = unknown> {
    * Appends one message, and returns its index when it is stored. Its options are `id`,
    * [`checkpoint`](#checkpoint) and [`labels`](#labels-of-a-write).
    *
-   * You need not wait for the result. The messages keep the order of the calls, and `close` throws if one of
-   * them has failed.
+   * Awaiting the result is optional. Messages are stored in call order, and `close` throws if any write failed.
    *
    * ```ts
    * void writer.write({ text: "Hello" })
@@ -244,9 +242,8 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Stores the remaining messages and closes the stream. The optional first argument becomes the last
-   * message. Like `flush`, it throws after a stop or a failure. Its options are
-   * [`labels`](#labels-of-a-write) and `failed`.
+   * Flushes pending messages and closes the stream. The optional first argument becomes the last message. Like
+   * `flush`, it throws after a stop or a failure. Its options are [`labels`](#labels-of-a-write) and `failed`.
    *
    * ```ts
    * await writer.close({ done: true }, { labels: { state: "finished" } })
@@ -265,7 +262,7 @@ export class Writer<T = unknown> {
     return this.#close(this.#will, this.#failure)
   }
 
-  /** Stores the remaining messages and ends the lease. The stream stays open, so another writer can continue it. */
+  /** Flushes pending messages and releases the lease. The stream stays open, so another writer can continue it. */
   release(): Promise<void> {
     return (this.#closing ??= this.leaveFor(0))
   }
@@ -291,9 +288,9 @@ export class Writer<T = unknown> {
   }
 
   /**
-   * Writes all values of a `ReadableStream` or of an async iterable, closes the stream, and returns
-   * `"complete"`. If another client closes the stream first, `pipe` cancels the source and returns
-   * `"stopped"`. If the source throws, `pipe` appends the will, and throws the same error.
+   * Writes every value from a `ReadableStream` or async iterable, closes the stream, and returns `"complete"`. If
+   * another client closes the stream first, `pipe` cancels the source and returns `"stopped"`. If the source throws,
+   * `pipe` appends the will and rethrows.
    *
    * ```ts
    * const result = await writer.pipe(await callModel({ signal: writer.signal }))

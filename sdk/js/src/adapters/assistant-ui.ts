@@ -55,9 +55,8 @@ const isError = (message: Message): message is { error: string } =>
   typeof message !== "string" && message.error !== undefined
 
 /**
- * Returns a `ResumableStreamStore` of assistant-ui, with the further methods `signal` and `stop`. The
- * cursor of a chunk is the index of its message. It takes the
- * [options of all adapters](#options-of-all-adapters), except `waitUntil`.
+ * Returns an assistant-ui `ResumableStreamStore` with two extra methods, `signal` and `stop`. A chunk's cursor is its
+ * message index. It takes the [common adapter options](#options-of-all-adapters), except `waitUntil`.
  */
 export function createResumableStreamStore(mainstem: Mainstem, options: StoreOptions = {}): MainstemStreamStore {
   warnIfUntested("assistant-stream")

@@ -22,8 +22,7 @@ const summaryBytesMax = 8 * 1024
 const summaryLabelBytesMax = 960
 
 /**
- * The value for the option `sessionStore` of the Claude Agent SDK. Import it from
- * `@mainstem/sdk/claude-agent-sdk`.
+ * A `sessionStore` for the Claude Agent SDK. Import it from `@mainstem/sdk/claude-agent-sdk`.
  */
 export class ClaudeSessionStore implements SessionStore {
   readonly #mainstem: Mainstem
@@ -37,7 +36,7 @@ export class ClaudeSessionStore implements SessionStore {
     this.#sessions = new Sessions(mainstem, prefix, ttlSeconds)
   }
 
-  /** Stores all entries or none. A batch that the SDK repeats is stored once. */
+  /** Stores all entries or none. A retried batch is stored once. */
   async append(key: SessionKey, entries: SessionStoreEntry[]): Promise<void> {
     const keys = keysOf(key)
     const copies = copyOf(entries)
@@ -65,7 +64,7 @@ export class ClaudeSessionStore implements SessionStore {
     }
   }
 
-  /** Returns the transcript, or `null`. Of the entries with one UUID, the last one has the place of the first. */
+  /** Returns the transcript, or `null`. A later entry with the same UUID replaces the earlier one in place. */
   async load(key: SessionKey): Promise<SessionStoreEntry[] | null> {
     const entries = await this.#sessions.read(keysOf(key))
     return entries.length ? [...new Map(entries.map((entry, place) => [uuidOf(entry) || place, entry])).values()] : null
@@ -76,7 +75,7 @@ export class ClaudeSessionStore implements SessionStore {
     return (await this.#list([projectKey])).map(({ key, mtime }) => ({ sessionId: key, mtime }))
   }
 
-  /** Returns the summaries that the labels have. The SDK loads the other sessions. */
+  /** Returns the summaries cached in stream labels. The SDK loads the other sessions. */
   async listSessionSummaries(projectKey: string): Promise<SessionSummaryEntry[]> {
     return (await this.#list([projectKey])).flatMap(({ key, mtime, labels }) => {
       const data = (JSON.parse(labels?.summary ?? "{}") as State["summary"])?.javascript

@@ -34,20 +34,20 @@ export { newId } from "./new-ids.ts"
 /** The options of `MainstemPubSub`. */
 export interface MainstemPubSubOptions extends AnswerOptions, DeliveryOptions {
   /**
-   * Mainstem carries only the events and the abort requests of durable agents. The topics of workflows and
-   * threads need consumer groups and locks, so the adapter passes them to this `PubSub`.
+   * Mainstem carries only the events and the abort requests of durable agents. Workflow and thread topics need
+   * consumer groups and locks, so the adapter passes them to this `PubSub`.
    *
    * @defaultValue one that works only within this process.
    */
   others?: PubSub
   /**
-   * The nodes delete the events of a run when nobody has used them for this time.
+   * A run's events expire after being idle for this long.
    *
    * @defaultValue seven days, because a run can wait for an approval.
    */
   ttlSeconds?: number | null
   /**
-   * Receives the errors of subscribers, and those of work in the background.
+   * Receives errors from subscribers and background tasks.
    *
    * @defaultValue `console.error`.
    */
@@ -88,9 +88,9 @@ const startTypes = new Set(["iteration-start", "step-start"])
 const endTypes = new Set(["finish", "error", "abort", "suspended"])
 
 /**
- * A `PubSub` of Mastra for durable agents. It takes `others` and the
- * [options of all adapters](#options-of-all-adapters), except `waitUntil`. If Mastra recovers your runs
- * after a crash, set `leaseSeconds: 0`, so that their streams stay open.
+ * A Mastra `PubSub` for durable agents. It takes `others` and the [common adapter options](#options-of-all-adapters),
+ * except `waitUntil`. If Mastra recovers your runs after a crash, set `leaseSeconds: 0`, so that their streams stay
+ * open.
  */
 export class MainstemPubSub extends PubSub {
   readonly #mainstem: Mainstem
@@ -124,7 +124,7 @@ export class MainstemPubSub extends PubSub {
     return this.#others.redeliversUnacked
   }
 
-  /** Returns the provider of locks that `others` has, if any. */
+  /** Returns the lock provider from `others`, if any. */
   getLeaseProvider(): LeaseProvider | undefined {
     return isLeaseProvider(this.#others) ? this.#others : undefined
   }

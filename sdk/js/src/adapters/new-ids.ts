@@ -10,11 +10,11 @@ const unusedMax = 1000
 const unused = new Set<string>()
 
 /**
- * Returns a UUID for a new answer. The adapter knows that no stream has this ID yet, so it need not ask
- * the nodes before it starts the model. Import the function from the entry point of your adapter.
+ * Returns a UUID for a new answer. No stream can have this ID yet, so the adapter starts the model without a round
+ * trip to the cluster. Import the function from your adapter's entry point.
  *
- * Call it in the request that starts the answer, and send the ID to the browser with the response. Give
- * the ID to no other request before that.
+ * Call it in the request that starts the answer, and send the ID to the browser with the response. Do not share it
+ * with another request before then.
  */
 export function newId(): string {
   // Version 8 is free for applications. It shows other servers that the answer can be ahead of its stream.

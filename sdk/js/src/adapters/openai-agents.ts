@@ -12,8 +12,8 @@ export type { SessionOptions }
 const transactionsMax = 64
 
 /**
- * The value for the option `session` of the OpenAI Agents SDK. Import it from
- * `@mainstem/sdk/openai-agents`. The second argument is the ID of the session.
+ * A `session` for the OpenAI Agents SDK. Import it from `@mainstem/sdk/openai-agents`. The second argument is the ID
+ * of the session.
  *
  * ```ts
  * const session = new OpenAISession(mainstem, id)
@@ -98,7 +98,7 @@ export class OpenAISession implements Session {
     })
   }
 
-  /** Replaces function calls. It stores the items from the first changed one on again. */
+  /** Replaces function calls. It rewrites the history from the first changed item. */
   async applyHistoryMutations({ mutations }: SessionHistoryRewriteArgs): Promise<void> {
     const copies = copyOf(mutations).filter(({ type }) => type === "replace_function_call")
     if (!copies.length) return

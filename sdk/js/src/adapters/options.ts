@@ -13,8 +13,8 @@ export interface StorageOptions {
    */
   prefix?: string
   /**
-   * The nodes delete the stream of an answer when nobody has read or written it for this time. With `null`,
-   * the adapter sets no TTL. The [history of a chat](javascript-chats.md#history) has its own TTL.
+   * An answer's stream expires after this long without a read or write. With `null`, the adapter sets no TTL. The
+   * [chat history](javascript-chats.md#history) has its own TTL.
    *
    * @defaultValue [depends on the adapter](#adapters).
    */
@@ -34,8 +34,7 @@ export interface DeliveryOptions {
   /**
    * By default, [the sender gets each token at once](#what-the-sender-gets), before it is stored. With
    * `storedOnly`, the sender gets a token only when the nodes have stored it, so nobody sees text that a
-   * reload would lose. In return, the answer depends on the nodes: if they fail, the adapter aborts the
-   * model.
+   * reload would lose. The trade-off is availability: if the cluster fails, the adapter aborts the model.
    *
    * @defaultValue `false`.
    */
@@ -45,8 +44,8 @@ export interface DeliveryOptions {
 export interface BackgroundOptions {
   /**
    * A serverless platform ends your function when its response has ended, for example because the user has
-   * closed the tab. With this option, the function stays alive until the whole answer is stored. Pass
-   * `after` of Next.js, or the `waitUntil` of Vercel or Cloudflare.
+   * closed the tab. With this option, the function stays alive until the whole answer is stored. Pass Next.js's
+   * `after`, or Vercel's or Cloudflare's `waitUntil`.
    *
    * ```ts
    * createChats(mainstem, { waitUntil: after })
@@ -56,9 +55,9 @@ export interface BackgroundOptions {
    */
   waitUntil?: ((promise: Promise<unknown>) => void) | null
   /**
-   * Receives the errors of the nodes, and those of an answer that runs in the background. Your handlers and
-   * the browser get a different error, whose message names no node and no stream, so you can show it to
-   * users. On the server, this error has the original one as its `cause`.
+   * Receives cluster errors, and errors from answers running in the background. Your handlers and the browser get a
+   * sanitised error without node or stream names, which is safe to show to users. On the server, its `cause` is the
+   * original error.
    *
    * @defaultValue `console.error`.
    */

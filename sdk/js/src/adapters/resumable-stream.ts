@@ -81,8 +81,8 @@ const replaceAttemptsMax = 16
 const isAbort = (message: Message) => typeof message === "string" && message.startsWith('data: {"type":"abort"')
 
 /**
- * Returns a context with the four methods of the package `resumable-stream`, and with `stopStream`. It
- * takes the [options of all adapters](#options-of-all-adapters).
+ * Returns a context with the four `resumable-stream` methods, plus `stopStream`. It takes the
+ * [common adapter options](#options-of-all-adapters).
  */
 export function createResumableStreamContext(
   mainstem: Mainstem,

@@ -37,7 +37,7 @@ export type RunOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 export interface Run extends StreamDurability {
   /** The ID of the run. Check that the user may access it. */
   readonly runId: string
-  /** Is aborted when a client stops the run. Pass it to `chat` and to the response. */
+  /** Aborts when a client stops the run. Pass it to `chat` and to the response. */
   readonly abortController: AbortController
   /** Ends the run with `RUN_ERROR` and the code `aborted`, on whichever server it runs. */
   stop: () => Promise<void>
@@ -57,7 +57,7 @@ const stopChunk = runError(stoppedText, "aborted")
  * Returns the durability adapter for one request. The second argument is the request, or an object with a
  * `runId` and an optional `offset`. The third has the [options](#options-of-all-adapters).
  *
- * Call `stop` of the result in the route that the client has as its `cancelUrl`:
+ * Call `stop` in the route behind the client's `cancelUrl`:
  *
  * ```ts
  * await mainstemStream(mainstem, { runId: id }).stop()

@@ -18,17 +18,15 @@ export { Mainstem } from "../mainstem.ts"
 /** The options of `createStreams`. */
 export interface StreamsOptions extends StorageOptions {
   /**
-   * The nodes delete a stream when nobody has used it for this time. By default, these streams have no TTL,
-   * because a workflow can sleep for months. The world does not delete them either, so set `ttlSeconds` to a
-   * time that is longer than your longest pause.
+   * A stream expires after being idle for this long. By default, these streams have no TTL, because a workflow can
+   * sleep for months. The world does not delete them either, so set `ttlSeconds` above your longest pause.
    *
    * @defaultValue no TTL.
    */
   ttlSeconds?: number | null
   /**
-   * If the process of a step dies, Workflow repeats the step. By default, the readers wait for this
-   * repetition, and then get the chunks of the step again. With `idleSeconds`, a stream that gets no chunk
-   * for this time ends, and its readers get an error.
+   * Workflow retries a step whose process dies. By default, readers wait for the retry, and receive the step's chunks
+   * again. With `idleSeconds`, a stream ends after this long without a chunk, and its readers get an error.
    *
    * @defaultValue no limit.
    */

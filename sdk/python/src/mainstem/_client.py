@@ -42,9 +42,9 @@ class Deletion:
     size_bytes: int
     """Their size."""
     with_forks: int
-    """The number of streams whose data forks use. Only `erase` removes this data."""
+    """The number of streams whose data is shared with forks. Only `erase` removes this data."""
     erase_id: int | None
-    """The argument of `is_erased`, after an erase."""
+    """After an erase, the ID to pass to `is_erased`."""
 
 
 class _Local:
@@ -75,26 +75,24 @@ class _Local:
 
 
 class Mainstem:
-    """The client for streams. Create one, and share it in your application, also between event loops.
+    """The stream client. Share one instance across your application, even between event loops.
 
-    `url` is the address of a node or of a load balancer. It can also be a list with the addresses of several nodes.
-    The client uses one address until a request fails, or until the node is silent for 15 seconds. It then moves to
-    the next address. A slow upload does not count as silence while it makes progress.
+    `url` is a node or load balancer URL, or a list of node URLs. The client fails over to the next one when a request
+    fails, or when the node is silent for 15 seconds. A slow upload does not count as silence while it makes progress.
 
     ```python
     urls = os.environ["DS_URL"].split(",")
     mainstem = Mainstem(urls, token=os.environ.get("DS_TOKEN"))
     ```
 
-    The client connects directly, and ignores the proxy variables of the environment.
+    The client connects directly, and ignores proxy environment variables.
 
     Args:
-        token: An API key or a token, without the word `Bearer`. For a token that expires, pass a function that
+        token: An API key or a token, without the `Bearer` prefix. For a token that expires, pass a function that
             returns the current one. The function can be async.
 
-            The client reuses the result for `token_seconds`, and calls the function again after status 401 or 403.
-            All requests of the client share this result, so do not return the tokens of different users from one
-            function.
+            The client caches the result for `token_seconds`, and refreshes it after a 401 or 403. All requests share
+            the cached token, so do not use one function for several users.
 
             If the function raises `AuthenticationError`, the operation ends with this error. After any other
             exception, the client keeps using the previous token.
@@ -102,19 +100,16 @@ class Mainstem:
             ```python
             mainstem = Mainstem(url, token=lambda: Path("/run/secrets/token").read_text())
             ```
-        token_seconds: For how long the client reuses a result of the token function. A change of the user takes
-            effect only after this time. Raise it if the function is slow or costs money, and always returns a token
-            for the same user.
-        retry_seconds: For how long the client repeats a failed request. It repeats a request after a network error,
-            after status 408 or 429, and after each 5xx status except 501 and 507.
+        token_seconds: How long the client caches the token function's result. Switching users takes effect only after
+            this time. Raise it if the function is slow or expensive, and always serves the same user.
+        retry_seconds: How long the client retries after a network error or a 408, 429 or 5xx response. It never
+            retries 501 or 507.
 
-            With `None`, this time is 60 seconds. Until a node has responded for the first time, it is only 2
-            seconds, so that you notice a wrong address quickly. With `math.inf`, the client never gives up.
-        headers: Further headers for all requests, for example for a proxy in front of the nodes or for an
-            authorisation service.
-        base_path: The path below which the nodes serve streams. Set it if you have changed the setting
-            `http.stream_base_path`.
-        ssl: The context for HTTPS connections. Pass one if a private CA has signed the certificates of the nodes.
+            `None` means 60 seconds, but only 2 until a node first responds, so that a wrong URL fails fast. With
+            `math.inf`, the client never gives up.
+        headers: Extra headers for every request, for example for a proxy or an authorisation service.
+        base_path: The URL path prefix for streams. Set it if you have changed the setting `http.stream_base_path`.
+        ssl: The TLS context. Pass one if the server certificates come from a private CA.
 
             ```python
             mainstem = Mainstem(url, ssl=ssl.create_default_context(cafile="ca.pem"))
@@ -144,14 +139,14 @@ class Mainstem:
     async def aclose(self) -> None:
         """Ends the client's operations and connections in the current event loop.
 
-        A later call opens new connections. The end of an `async with` block calls this method for you. In the
-        blocking client, its name is `close`.
+        A later call opens new connections. Leaving an `async with` block calls this method for you. The blocking
+        client calls it `close`.
         """
         if local := self._locals.pop(asyncio.get_running_loop(), None):
             await local.connection.close()
 
     def url(self, name: str) -> str:
-        """Returns the URL of a stream at the first address of the client. It sends no request.
+        """Returns a stream's URL on the first node, without sending a request.
 
         ```python
         mainstem.url("answers/1")  # http://127.0.0.1:4437/v1/stream/answers/1
@@ -170,8 +165,8 @@ class Mainstem:
     ) -> StreamInfo:
         """Creates an empty stream, and returns its `StreamInfo`.
 
-        It also succeeds if an open stream with the same configuration exists. A closed stream or another
-        configuration raises `ConflictError`.
+        It is idempotent for an open stream with the same configuration, and raises `ConflictError` if the existing
+        stream is closed or configured differently.
 
         A stream that already exists keeps its labels.
 
@@ -206,30 +201,28 @@ class Mainstem:
                 writer.write({"text": token})
         ```
 
-        The end of the block closes the stream. If the block raises an exception, the stream ends with the `will`.
-        The same happens if the server rejects a message. You can also `await mainstem.writer(…)`, and end the writer
+        Leaving the block closes the stream. If the block raises an exception, the stream ends with the `will`. The
+        same happens if the server rejects a message. You can also `await mainstem.writer(…)`, and end the writer
         yourself.
 
         Args:
-            will: The final message that the server appends if the writer dies. Readers can tell by it that the
-                stream is incomplete. With `None`, the server closes the stream without a message. The will can have
-                at most 4,096 bytes.
-            lease_seconds: How long the server waits for a sign of life from the writer. This is the writer's
-                [lease](guides/leases.md), and the writer renews it in the background. When the lease expires, the
-                server appends the will and closes the stream.
+            will: The final message that the server appends if the writer dies. It tells readers that the stream is
+                incomplete. With `None`, the server closes the stream without a message. The limit is 4,096 bytes.
+            lease_seconds: The duration of the writer's [lease](guides/leases.md), which background heartbeats renew.
+                When the lease expires, the server appends the will and closes the stream.
 
                 A blocked event loop cannot renew the lease. For example, a tool that calls `time.sleep(15)` ends the
                 stream. Run such code with `asyncio.to_thread`.
 
                 With 0, the stream has no lease, and stays open if the writer dies. The writer then notices a stop
                 only at its next write.
-            ttl_seconds: The server deletes the stream after this time without a read or a write. With `None`, the
-                stream stays, unless a [rule](guides/rules.md) gives it a TTL.
+            ttl_seconds: The stream expires after this long without a read or write. With `None`, it never expires,
+                unless a [rule](guides/rules.md) gives it a TTL.
             labels: The [labels](http-api.md#labels) of the new stream. Labels are short values that `list` returns
                 and filters by.
-            headers: Further headers for the request that creates the stream, such as `Stream-Retention-Age`.
-            content_type: The type of a stream that is not JSON, such as `"text/plain"`. A writer then takes `str` and
-                `bytes` and stores them unchanged, and its `will` must be one line of printable ASCII.
+            headers: Extra headers for the request that creates the stream, such as `Stream-Retention-Age`.
+            content_type: The content type for a non-JSON stream, such as `"text/plain"`. A writer then takes `str`
+                and `bytes` and stores them unchanged, and its `will` must be one line of printable ASCII.
         """
         return WriterContext(
             self._prepare_writer(Writer, name, will, lease_seconds, ttl_seconds, labels, headers, content_type)
@@ -254,16 +247,16 @@ class Mainstem:
         index = await mainstem.append("events/orders", {"order": 7}, create=True)
         ```
 
-        The result is the index of the message. It is `None` if a response was lost and the client had to repeat the
-        request. The message is then stored too, but its index is unknown.
+        It returns the message's index. If the client retries after a lost response, the message is still stored once,
+        but the result is `None`.
 
-        Concurrent calls for one stream keep their order, and share requests. If one of them fails, those that wait
-        behind it fail too, unless the server has only refused its condition. A call that you cancel can still store
-        its message. One with an invalid argument is never queued, so it affects no other.
+        Concurrent calls for one stream are batched in call order. If a call fails, those queued behind it fail too,
+        unless only its condition was rejected. A cancelled call may still store its message. A call with an invalid
+        argument is never queued, so it fails alone.
 
         Args:
-            id: A [message ID](http-api.md#message-ids) of up to 1,024 bytes. If the stream remembers it, the call is
-                a duplicate: it stores nothing, and returns `None` in place of an index. So any process can safely
+            id: A [message ID](http-api.md#message-ids) of up to 1,024 bytes. Streams remember IDs for up to seven
+                days. A duplicate stores nothing and returns `None` instead of an index, so any process can safely
                 retry the call. In `append_all`, the ID covers all messages.
 
                 ```python
@@ -272,20 +265,19 @@ class Mainstem:
                 ```
 
                 A compacted stream has no indexes, so a call with a new ID returns -1.
-            content_type: The type of a stream that is not JSON, such as `"text/plain"`. The message is then a `str`
+            content_type: The content type for a non-JSON stream, such as `"text/plain"`. The message is then a `str`
                 or `bytes`, and is stored unchanged. `create` uses this type too.
             create: With `True`, the client creates the stream if it is missing. With `None`, a missing stream raises
                 `NotFoundError`, unless a [rule](guides/rules.md) with `create_on_append` creates it. With `False`,
-                it raises this error in spite of such a rule.
+                it raises even if such a rule exists.
             ttl_seconds: The TTL of the stream if this call creates it. It needs `create=True`.
-            checkpoint: A name for the position of this message, at which a
-                [read can begin](#checkpoint-of-messages).
-            labels: Labels that change together with the append. Nodes before feature level 8 ignore them.
-            headers: Further headers for the request of this call, such as a [condition](http-api.md#conditions) or
-                `Stream-Seq`. If the server refuses the condition, this call raises `ConflictError`, and the calls
-                behind it continue.
+            checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
+            labels: Labels to update atomically with the append. Nodes before feature level 8 ignore them.
+            headers: Extra headers for this call's request, such as a [condition](http-api.md#conditions) or
+                `Stream-Seq`. If the condition fails, this call raises `ConflictError`, and the calls behind it
+                continue.
 
-                Your own [producer headers](concepts.md#safe-retries) replace those of the client. Pass all three.
+                Your own [producer headers](concepts.md#safe-retries) override the client's. Pass all three.
         """
         return await self.append_all(
             name,
@@ -312,7 +304,7 @@ class Mainstem:
         headers: Mapping[str, str] | None = None,
         content_type: str | None = None,
     ) -> int | None:
-        """Appends several messages, which are stored together or not at all. It returns the index of the first one.
+        """Appends several messages atomically, and returns the first one's index.
 
         ```python
         await mainstem.append_all(name, [{"debit": 5}, {"credit": 5}], create=True)
@@ -351,9 +343,9 @@ class Mainstem:
         )
 
     async def set_labels(self, name: str, labels: Labels) -> None:
-        """Changes [labels](http-api.md#labels) of a stream, also of a closed one.
+        """Updates a stream's [labels](http-api.md#labels), even if it is closed.
 
-        An empty value removes its key. Keys that you do not name stay as they are.
+        An empty value removes its key. Other labels are unchanged.
 
         ```python
         await mainstem.set_labels(name, {"title": "Trip to Oslo", "draft": ""})
@@ -411,9 +403,8 @@ class Mainstem:
             print(message)
         ```
 
-        A `break` or a cancellation ends the read and its connection. If the node loses contact with the leader of
-        its cluster, the read moves to another node. If no node can serve it for `retry_seconds`, it raises
-        `UnavailableError`.
+        A `break` or a cancellation ends the read and its connection. If the node loses contact with the leader, the
+        read fails over. If no node can serve it for `retry_seconds`, it raises `UnavailableError`.
 
         By default, the read begins at the start of the stream. To begin elsewhere, pass one of `offset`, `index`,
         `tail`, `time` and `checkpoint`.
@@ -424,21 +415,21 @@ class Mainstem:
                 ```python
                 so_far = [message async for message in mainstem.messages(name, live=False)]
                 ```
-            persistent: Keeps the read going until the stream is closed. Use it for a feed, such as the
-                [notifications of a user](guides/notifications.md).
+            persistent: Keeps the read going until the stream is closed. Use it for a feed, such as a
+                [user's notifications](guides/notifications.md).
 
                 The read waits for a missing stream, and then reads it from its start. It does the same if the stream
-                expires or is deleted later. If retention has removed unread messages, it continues with the oldest
-                one that is left. After a cluster restore, it continues with the first message appended since.
+                expires or is deleted later. If retention has removed unread messages, it skips to the oldest
+                remaining one. After a cluster restore, it continues with the first message appended since.
 
-                The read outlasts an outage of any length, also if the `token` function fails or returns an expired
-                token meanwhile. So it does not report a `url` at which nothing responds. It still raises an error if
-                the token is invalid or lacks the right.
-            timeout_seconds: Raises `ReadTimeoutError` if nothing new arrives for this time. By default, a live read
-                waits without a limit.
+                The read survives outages of any length, even if the `token` function fails or returns an expired
+                token in the meantime. As a result, it never reports an unreachable `url`. It still raises an error if
+                the token is invalid or lacks permission.
+            timeout_seconds: Raises `ReadTimeoutError` if nothing arrives for this long. By default, a live read waits
+                indefinitely.
 
-                Set it in the views of a WSGI server. Such a server notices that a browser has left only when it
-                sends something, so a read of a silent stream would hold its thread for ever.
+                Set it in WSGI views. A WSGI server detects a disconnect only when it writes, so reading an idle
+                stream would hold its thread forever.
         """
         source = self.read(name, live=live, persistent=persistent, timeout_seconds=timeout_seconds, **position)
         async with aclosing(source) as batches:
@@ -457,7 +448,7 @@ class Mainstem:
     ) -> AsyncGenerator[Batch, None]:
         """Reads like `messages`, but yields a [`Batch`](#batch) of messages at a time.
 
-        Use it if you want to save your position, and continue there after a restart. A batch can be empty.
+        Use it to save your position and resume after a restart. A batch can be empty.
 
         ```python
         async for batch in mainstem.read(name, offset=saved_offset):
@@ -483,15 +474,15 @@ class Mainstem:
         timeout_seconds: float | None = None,
         **position: "Unpack[Position]",
     ) -> AsyncGenerator[str, None]:
-        r"""Reads a stream that is not JSON, such as a log, and yields its text in pieces.
+        r"""Reads a non-JSON stream, such as a log, and yields chunks of text.
 
         ```python
         async for text in mainstem.text("logs/1"):
             print(text, end="")
         ```
 
-        A piece can have several lines, or a part of one, but it has only whole characters. `\r` and `\r\n` arrive
-        unchanged. Bytes that are not UTF-8 become the character U+FFFD. `index` and `tail` count appends.
+        Chunks can split a line, but never a character. `\r` and `\r\n` are preserved, and invalid UTF-8 becomes
+        U+FFFD. `index` and `tail` count appends.
 
         Args:
             live, persistent, timeout_seconds, offset, index, tail, time, checkpoint:
@@ -511,7 +502,7 @@ class Mainstem:
         timeout_seconds: float | None = None,
         **position: "Unpack[Position]",
     ) -> AsyncGenerator[bytes, None]:
-        """Reads like `text`, but yields the bytes unchanged. A piece can contain several appends.
+        """Like `text`, but yields raw bytes. A chunk can span several appends.
 
         ```python
         data = b"".join([piece async for piece in mainstem.read_bytes("logs/1", live=False)])
@@ -528,7 +519,7 @@ class Mainstem:
                     yield piece
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
-        """Returns the newest messages of a stream as a `Page`, with the oldest of them first.
+        """Returns a stream's latest messages as a `Page`, oldest first.
 
         Use it to show the end of a long stream, and then continue live from its `offset`:
 
@@ -540,14 +531,13 @@ class Mainstem:
         ```
 
         Args:
-            before: Selects an older page. Pass the field `before` of the page that you have. This field is `None` on
-                the oldest page.
+            before: Selects an older page. Pass the current page's `before`, which is `None` on the oldest page.
 
                 ```python
                 if page.before:
                     older = await mainstem.page(name, before=page.before)
                 ```
-            limit: How many messages you want. A page consists of whole appends, so it can have more.
+            limit: The page size in messages. Pages never split an append, so they can be larger.
         """
         query = urlencode({"before": before or "now", "limit": limit}, errors="replace")
         if before and ":" in before:
@@ -559,7 +549,7 @@ class Mainstem:
     async def info(self, name: str) -> StreamInfo | None:
         """Returns the state of a stream as a `StreamInfo`, or `None` if the stream does not exist.
 
-        The call counts as a read, so it renews the TTL of the stream.
+        The call counts as a read, so it resets the stream's TTL.
 
         ```python
         info = await mainstem.info("answers/1")
@@ -611,9 +601,9 @@ class Mainstem:
         without_label: str | None = None,
         timeout_seconds: float | None = None,
     ) -> AsyncGenerator[Folder, None]:
-        """Yields the whole list of a folder at once, and again after each change.
+        """Yields a folder's full listing immediately, and again after each change.
 
-        It never ends by itself. It needs one connection.
+        It holds one connection until you leave the loop.
 
         ```python
         async for folder in mainstem.follow("answers/", labels={"state": "running"}):
@@ -634,8 +624,7 @@ class Mainstem:
     async def trim(self, name: str, *, before: int | str | None = None, through: str | None = None) -> None:
         """[Removes a stream's oldest messages](guides/retention.md#trim). Later messages are never removed.
 
-        The call also succeeds if the stream does not exist. It needs the `delete` scope, and indexes and keys need
-        Mainstem 0.7.0.
+        A missing stream is not an error. It needs the `delete` scope, and indexes and keys need Mainstem 0.7.0.
 
         Args:
             before: The first index or offset to keep.
@@ -646,14 +635,16 @@ class Mainstem:
             raise InvalidRequestError("Pass either before or through to trim.")
         if before is None:
             position = f"through:{through}"
+        elif isinstance(before, str):
+            position = before
         else:
-            position = before if isinstance(before, str) else f"index:{before}"
+            position = f"index:{before}"
         headers = checked_headers({"Stream-Earliest-Offset": position})
         with suppress(NotFoundError):
             await self._connection.stream(Request("PATCH", self._connection.path_of(name), headers))
 
     async def delete(self, name: str) -> None:
-        """Deletes a stream. It also succeeds if the stream does not exist."""
+        """Deletes a stream. A missing stream is not an error."""
         with suppress(NotFoundError):
             response = await self._connection.request(Request("DELETE", self._connection.path_of(name)))
             if response.status != 204:
@@ -662,7 +653,7 @@ class Mainstem:
     async def delete_prefix(
         self, prefix: str, *, erase: bool = False, dry_run: bool = False, block_seconds: int | None = None
     ) -> Deletion:
-        """[Deletes all streams of a folder](http-api.md#delete-a-folder).
+        """[Deletes every stream in a folder](http-api.md#delete-a-folder).
 
         The prefix must end with a slash. If the call fails halfway, call it again.
 
@@ -671,17 +662,16 @@ class Mainstem:
         ```
 
         Args:
-            erase: A delete hides the streams at once, but their bytes can remain in forks, on the disks and in the
-                tier. With `True`, the cluster removes these bytes too. Use it to
-                [delete a user](guides/retention.md#delete-a-user).
+            erase: A delete hides the streams at once, but their bytes can remain in forks, on disk and in tiered
+                storage. `True` purges them too. Use it to [delete a user](guides/retention.md#delete-a-user).
 
                 ```python
                 result = await mainstem.delete_prefix(folder, erase=True, block_seconds=3600)
                 ```
-            block_seconds: [Refuses new streams](http-api.md#block-a-folder) in the folder for this time, which is at
-                most seven days. An attempt to create one raises `ConflictError` with the reason `FOLDER_BLOCKED`.
+            block_seconds: [Refuses new streams](http-api.md#block-a-folder) in the folder for this long, up to seven
+                days. An attempt to create one raises `ConflictError` with the reason `FOLDER_BLOCKED`.
 
-                Without a block, a request that is on its way can create a stream after the deletion.
+                Without a block, an in-flight request can create a stream after the deletion.
             dry_run: With `True`, the call only counts the streams, and deletes nothing.
         """
         first = await self._delete_prefix(prefix, erase=erase, dry_run=dry_run, block_seconds=block_seconds)
@@ -717,9 +707,9 @@ class Mainstem:
             after = f"&after={quote(page['next'])}"
 
     async def unblock_prefix(self, prefix: str) -> bool:
-        """Lifts the block of exactly this folder, for example after a mistake.
+        """Unblocks a folder early. Pass the exact prefix that you blocked.
 
-        It returns whether the folder had a block, and it restores no stream.
+        It returns whether the folder was blocked. Deleted streams stay deleted.
 
         ```python
         await mainstem.unblock_prefix("users/ada/")
@@ -729,7 +719,7 @@ class Mainstem:
         return bool((await _delete_folder(self._connection, path, needs_blocks=True)).json("unblocked")["unblocked"])
 
     async def is_erased(self, erase_id: int) -> bool:
-        """Returns whether the bytes of an erase have left all nodes and the tier.
+        """Returns whether the erased bytes are gone from all nodes and tiered storage.
 
         Older backups can still contain them.
 
@@ -848,7 +838,7 @@ class Mainstem:
         return receive
 
     async def verify_webhook(self, *, body: bytes | str, signature: str | None) -> Wake:
-        """Checks that this cluster has signed the request of a webhook within the last five minutes.
+        """Checks that this cluster signed a webhook request within the last five minutes.
 
         If so, it returns the body as a `Wake`. Otherwise it raises `WebhookError`, and your route should respond
         with status 401.
@@ -862,9 +852,8 @@ class Mainstem:
         ```
 
         Args:
-            body: The body of the request, exactly as it has arrived. JSON that you have parsed and written again can
-                differ from the signed bytes.
-            signature: The value of the header `Webhook-Signature`.
+            body: The raw request body. Re-serialised JSON can differ from the signed bytes.
+            signature: The `Webhook-Signature` header.
         """
         return await self._local.webhooks.verify(body, signature)
 

@@ -34,17 +34,15 @@ class Position(TypedDict, total=False):
     """Where a read begins. At most one key is set."""
 
     offset: str | None
-    """Begins after an offset that `read`, `page` or `info` has returned. `"now"` is the current end of the stream,
+    """Resumes from an offset returned by `read`, `page` or `info`. `"now"` is the current end of the stream,
     so the read yields only new messages.
     """
     index: int | None
-    """Begins exactly at the message with this index. The first message of a stream has the index 0."""
+    """Starts exactly at this zero-based message index."""
     tail: int | None
-    """Begins this number of messages before the end. The read starts with a whole append, so you can get more
-    messages if one append has stored several.
-    """
+    """Starts this many messages before the end. Reads start on an append boundary, so you may get more."""
     time: datetime | None
-    """Begins at the first append that was stored at this time or later. The value must have a time zone.
+    """Starts at the first append at or after this time, which must be timezone-aware.
 
     ```python
     an_hour_ago = datetime.now(timezone.utc) - timedelta(hours=1)
@@ -52,7 +50,7 @@ class Position(TypedDict, total=False):
     ```
     """
     checkpoint: str | None
-    """Begins at the last append to which a writer has given [this checkpoint](#checkpoint-of-append)."""
+    """Starts at the latest append marked with [this checkpoint](#checkpoint-of-append)."""
 
 
 @dataclass(frozen=True)
@@ -82,7 +80,7 @@ class Page:
     offset: str
     """The offset after the page."""
     before: str | None
-    """The argument `before` for the older page, or None if there is none."""
+    """The cursor for the next older page, or None on the oldest page."""
 
 
 @dataclass(frozen=True)
@@ -128,7 +126,7 @@ class StreamEntry:
 
 @dataclass(frozen=True)
 class Folder:
-    """The list of a folder, as `follow` yields it."""
+    """A folder listing from `follow`."""
 
     streams: list[StreamEntry]
     """The entries, sorted by name."""

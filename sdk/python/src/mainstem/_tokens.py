@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa,
 from .errors import InvalidRequestError
 
 Scope = Literal["read", "append", "create", "delete", "subscribe"]
-"""A right that a token gives for its streams."""
+"""A permission that a token grants for its streams."""
 _Key = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
 
 
@@ -61,11 +61,11 @@ def create_token(
             create_token(private_key=key, streams=["news", path("users/{}/**", user.id)])
             ```
         scopes: What the token allows. A browser that stops an answer needs `"append"`.
-        expires_in_seconds: For how long the token is valid.
-        subject: The ID of the user, for the log of the nodes.
-        issuer: The value of the setting `auth.jwt.issuer`, if the nodes have it.
-        audience: The value of the setting `auth.jwt.audience`, if the nodes have it.
-        key_id: The `kid` of the key, if the nodes have a set of keys.
+        expires_in_seconds: The token's lifetime.
+        subject: The user ID, which appears in server logs.
+        issuer: The `iss` claim. It must match the server's `auth.jwt.issuer`, if that is set.
+        audience: The `aud` claim. It must match the server's `auth.jwt.audience`, if that is set.
+        key_id: The `kid` header. Set it if the server has several keys.
     """
     patterns = [streams] if isinstance(streams, str) else list(streams or ())
     if not patterns or not all(pattern and isinstance(pattern, str) for pattern in patterns):

@@ -63,8 +63,8 @@ class Lease:
 class Writer:
     """Writes one stream, such as an answer. `Mainstem.writer` creates it.
 
-    A writer belongs to the event loop that has created it. A blocking writer belongs to its process, so do not use
-    it after a fork.
+    A writer belongs to the event loop that created it. A blocking writer belongs to its process, so do not use it
+    after a fork.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class Writer:
         ```
         """
         self.error: Exception | None = None
-        """The reason of `aborted`."""
+        """Why `aborted` was set."""
         self._connection = connection
         self._path = connection.path_of(name)
         self._lease = lease
@@ -120,38 +120,37 @@ class Writer:
 
     @property
     def backlog(self) -> int:
-        """The bytes that are written, but not yet stored."""
+        """The number of bytes queued but not yet stored."""
         return self._producer.backlog
 
     def write(
         self, message: object, *, checkpoint: str | None = None, labels: Labels | None = None
     ) -> asyncio.Future[int | None]:
-        """Queues one message, and returns at once. The messages are stored in the order of the calls.
+        """Queues one message, and returns at once. Messages are stored in call order.
 
-        The result is a future with the index of the message. You need not await it, because `flush` and `close`
-        raise the error of a failed write.
+        It returns a future for the message's index. Awaiting it is optional, because `flush` and `close` raise if any
+        write failed.
 
         ```python
         writer.write({"text": "Hello"})
         index = await writer.write({"text": " world"})  # waits until it is stored
         ```
 
-        A writer sends its first message at once. Messages that arrive while a request is running go into the next
-        request. If all writers of a client together need more than 1,000 requests per second, a message can wait up
-        to half a second. Use more processes if this delay matters.
+        A writer sends its first message at once. Messages written while a request is in flight are batched into the
+        next one. If a client's writers together need more than 1,000 requests per second, a message can wait up to
+        half a second. Use more processes if this delay matters.
 
         Args:
-            checkpoint: A name for the position of this message, at which a
-                [read can begin](#checkpoint-of-messages).
-            labels: Labels that change together with this message.
+            checkpoint: Names this message's position, so that a [read can start there](#checkpoint-of-messages).
+            labels: Labels to update atomically with this message.
         """
         return self._add([self._encode(message)], checkpoint_headers(checkpoint) | label_headers(labels))
 
     async def flush(self) -> None:
         """Waits until all queued messages are stored.
 
-        `writer.backlog` is the number of bytes that are still waiting, so a fast source can use the two to limit its
-        memory. The blocking writer has no `backlog`.
+        `writer.backlog` is the number of queued bytes, so you can combine the two for backpressure. The blocking
+        writer has no `backlog`.
 
         ```python
         if writer.backlog > 1_000_000:
@@ -164,7 +163,7 @@ class Writer:
     async def claim(self, message: object) -> bool:
         """Appends a message only if the stream is empty, and returns whether it did.
 
-        Use it if several processes can start the same work: only one gets `True`, and the writers of the others end.
+        Use it if several processes can start the same work: only one gets `True`, and the other writers end.
 
         ```python
         if await writer.claim({"worker": worker_id}):
@@ -181,7 +180,7 @@ class Writer:
         return True
 
     async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
-        """Stores the queued messages, and closes the stream.
+        """Flushes queued messages and closes the stream.
 
         It raises an error if a write has failed, or if another client has stopped the stream.
 
@@ -191,7 +190,7 @@ class Writer:
 
         Args:
             last: A final message, which is stored together with the close.
-            labels: Labels that change together with the close.
+            labels: Labels to update atomically with the close.
             failed: With `True`, the stream gets the [close reason](http-api.md#why-a-stream-was-closed)
                 `lease_expired`, as if the writer had died. Use it to end a failed stream with your own message in
                 place of the will.
@@ -210,7 +209,7 @@ class Writer:
         await asyncio.shield(self._close(self._lease.will, failed=True))
 
     async def release(self) -> None:
-        """Stores the queued messages and ends the lease, but leaves the stream open.
+        """Flushes queued messages and releases the lease, but leaves the stream open.
 
         Another writer can then continue it.
         """
@@ -227,8 +226,8 @@ class Writer:
         ```
 
         If another client [stops](#mainstemstop) the stream, `pipe` cancels the source within two seconds, and
-        returns `"stopped"`. If the source raises an exception, `pipe` ends the stream with the will, and raises the
-        same exception. If the lease has expired, it raises `LeaseExpiredError`.
+        returns `"stopped"`. If the source raises an exception, `pipe` ends the stream with the will and re-raises it.
+        If the lease has expired, it raises `LeaseExpiredError`.
 
         The blocking `pipe` takes an ordinary iterable, and runs it in your thread. Python cannot interrupt a thread,
         so a stop ends the source only after its next value.

@@ -1,6 +1,6 @@
 """The client for code without an event loop, such as Django, Flask, Celery and scripts.
 
-It runs the client for asyncio in a thread, so leases are renewed while the application blocks.
+It runs the asyncio client in a thread, so leases are renewed while the application blocks.
 """
 
 import asyncio
@@ -281,7 +281,7 @@ class Writer:
 
     @property
     def error(self) -> Exception | None:
-        """The reason of `aborted`."""
+        """Why `aborted` was set."""
         return self._writer.error
 
     def write(

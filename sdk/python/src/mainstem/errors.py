@@ -4,7 +4,7 @@ import json
 
 
 class MainstemError(Exception):
-    """The base of all errors of the package.
+    """The base class for this package's errors.
 
     ```python
     from mainstem import NotFoundError
@@ -20,8 +20,8 @@ class MainstemError(Exception):
     404 STREAM_NOT_FOUND
     ```
 
-    The text of an error states the cause and the remedy. It contains no token, but it names nodes and streams. So
-    log it, and do not show it to your users.
+    Error messages give a cause and a remedy. They never contain tokens, but can name nodes and streams, so log them
+    rather than showing them to users.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class TokenExpiredError(AuthenticationError):
 class PermissionError(MainstemError):
     """The token is valid, but lacks the scope or the stream.
 
-    This is not the built-in error of this name, so import it if you want to catch it.
+    It differs from Python's built-in `PermissionError`, so import it to catch it.
     """
 
 
@@ -83,7 +83,7 @@ class LeaseExpiredError(ClosedError):
 
 
 class ConflictError(MainstemError):
-    """The stream has another configuration or another writer, or its folder is blocked."""
+    """The stream has a different configuration or writer, or its folder is blocked."""
 
 
 class InvalidRequestError(MainstemError):
@@ -91,7 +91,7 @@ class InvalidRequestError(MainstemError):
 
 
 class WebhookError(MainstemError):
-    """The request is not a current webhook of this cluster. Respond with status 401."""
+    """The webhook signature is missing, invalid or expired. Respond with status 401."""
 
 
 URL_REMEDY = "Set url to the address of a node."

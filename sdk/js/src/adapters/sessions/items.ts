@@ -13,15 +13,15 @@ import { checkKey, folderOf, segmentOf } from "./names.ts"
 /** The options of `ClaudeSessionStore` and `OpenAISession`. */
 export interface SessionOptions {
   /**
-   * The folder of the sessions, with a slash at its end. Give each user their own folder.
+   * The session folder, with a trailing slash. Give each user their own folder.
    *
    * @defaultValue `"claude-sessions/"` or `"openai-sessions/"`.
    */
   prefix?: string | undefined
   /**
-   * The nodes delete a session when nobody has used it for this time. The option applies only to new sessions.
+   * A session expires after being idle for this long. The option applies only to new sessions.
    *
-   * @defaultValue what the [rules](guides/rules.md) of the nodes say, or else no TTL.
+   * @defaultValue set by the [stream rules](guides/rules.md), otherwise no TTL.
    */
   ttlSeconds?: number | undefined
 }

@@ -36,13 +36,13 @@ class ClaudeSessionStore:
     ```
 
     Args:
-        prefix: The folder of the sessions, with a slash at its end. Give each user their own.
+        prefix: The session folder, with a trailing slash. Give each user their own.
 
             ```python
             store = ClaudeSessionStore(mainstem, prefix=path("users/{}/claude/", user.id))
             ```
-        ttl_seconds: The server deletes a session after this time without use. The value applies only to new
-            sessions. With `None`, the [rules](guides/rules.md) of the server decide.
+        ttl_seconds: A session expires after being idle for this long. The value applies only to new sessions. With
+            `None`, the [rules](guides/rules.md) of the server decide.
     """
 
     def __init__(self, mainstem: Mainstem, *, prefix: str = "claude-sessions/", ttl_seconds: int | None = None) -> None:
@@ -57,7 +57,7 @@ class ClaudeSessionStore:
         self._failed: dict[str, tuple[str, str]] = {}
 
     async def append(self, key: Mapping[str, Any], entries: list[Any]) -> None:
-        """Stores all entries or none. A batch that the SDK repeats is stored once."""
+        """Stores all entries or none. A retried batch is stored once."""
         name, entries = self._name_of(key), copy_of(entries)
         if not entries:
             return
@@ -87,7 +87,7 @@ class ClaudeSessionStore:
             raise
 
     async def load(self, key: Mapping[str, Any]) -> list[Any] | None:
-        """Returns the transcript, or None. Of the entries with one UUID, the last one has the place of the first."""
+        """Returns the transcript, or None. A later entry with the same UUID replaces the earlier one in place."""
         entries = await self._items(self._name_of(key)).read()
         return list({_uuid_of(entry) or place: entry for place, entry in enumerate(entries)}.values()) or None
 
@@ -97,7 +97,7 @@ class ClaudeSessionStore:
         return [{"session_id": id, "mtime": _mtime_of(stream)} for id, stream in streams]
 
     async def list_session_summaries(self, project_key: str) -> list[Any]:
-        """Returns the summaries that the labels have. The SDK loads the other sessions."""
+        """Returns the summaries cached in stream labels. The SDK loads the other sessions."""
         return [
             {"session_id": id, "mtime": _mtime_of(stream), "data": data}
             for id, stream in await self._list(self._prefix + segment_of(project_key))

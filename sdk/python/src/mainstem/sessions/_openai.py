@@ -22,15 +22,15 @@ class OpenAISession:
     ```
 
     Args:
-        prefix: The folder of the sessions, with a slash at its end. Give each user their own.
+        prefix: The session folder, with a trailing slash. Give each user their own.
 
             ```python
             session = OpenAISession(mainstem, "trip", prefix=path("users/{}/openai/", user.id))
             ```
-        ttl_seconds: The server deletes a session after this time without use. The value applies only to new
-            sessions. With `None`, the [rules](guides/rules.md) of the server decide.
-        session_settings: The `SessionSettings` of the SDK for this session. Their `limit` is the default number of
-            items that `get_items` returns.
+        ttl_seconds: A session expires after being idle for this long. The value applies only to new sessions. With
+            `None`, the [rules](guides/rules.md) of the server decide.
+        session_settings: The SDK's `SessionSettings` for this session. Their `limit` is the default number of items
+            that `get_items` returns.
     """
 
     def __init__(
