@@ -27,6 +27,9 @@ type Discovery interface {
 	IsSelf(addr string) bool
 	// Probe returns an error unless this node can exchange gossip with a node.
 	Probe(ctx context.Context, nodeID, addr string) error
+	// OtherClusterAt returns the ID of the cluster that answers at a gossip address, or "" if there is no answer from
+	// another cluster.
+	OtherClusterAt(ctx context.Context, addr string) string
 	// SeedFailures says for each seed that this node cannot contact why.
 	SeedFailures() []string
 	Close() error

@@ -34,6 +34,9 @@ const (
 	SupersededKey = "mainstem-superseded-by-cluster"
 	// ClusterKey contains the cluster to which the log belongs. It corrects an older copy of the identity.
 	ClusterKey = "mainstem-cluster"
+	// SoleVoterKey contains the cluster that a restore or recovery has created on this node, until that cluster
+	// has a second voter; see splitGuard.
+	SoleVoterKey = "mainstem-sole-voter-of-cluster"
 	// bootstrapKey contains the cluster that this node is creating. After a crash between the
 	// creation of the log and IdentityStore.Save, the node continues as a member of this cluster.
 	bootstrapKey = "mainstem-founding-cluster"

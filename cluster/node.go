@@ -44,6 +44,7 @@ type Node struct {
 	reporter  *reporter
 	poll      *voterPoll
 	summary   summarizer
+	split     splitGuard
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -164,6 +165,7 @@ func (n *Node) start(hasState bool) error {
 			return err
 		}
 		n.addresses.warnIfMoved()
+		n.guardAgainstSplit(a.stable, a.seeds)
 	}
 	n.loops.Go(n.runMember)
 	n.loops.Go(n.watchSummary)
@@ -172,6 +174,9 @@ func (n *Node) start(hasState bool) error {
 		return fmt.Errorf("start gossip: %w", err)
 	}
 	n.loops.Go(n.publishMembership)
+	for _, seed := range a.seeds {
+		n.loops.Go(func() { n.split.watch(n.ctx, n.discovery, seed) })
+	}
 	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports, list: n.cfg.Conditions,
 		group: n.group}
 	paths.watch()

@@ -64,7 +64,7 @@ func (n *Node) checkMember() error {
 	if !n.admission.isMember() {
 		return errors.New("this node has not been admitted to a cluster yet")
 	}
-	return nil
+	return n.CheckSplit()
 }
 
 func (n *Node) checkLeader() error {

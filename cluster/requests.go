@@ -116,6 +116,9 @@ func (n requests) serveJoin(ctx context.Context, q joinRequest) (joinResponse, e
 		return joinResponse{}, peer.Refuse("the node ID must have 1 to %d bytes, and the peer address 1 to %d bytes",
 			nodeIDBytesMax, addressBytesMax)
 	case leader.ID == n.cfg.NodeID:
+		if err := n.CheckSplit(); err != nil { // A second voter would disarm the guard.
+			return joinResponse{}, peer.NoEffect(err)
+		}
 		return n.changes.admit(own, q)
 	case leader.ID == "" || q.Forwarded:
 		return joinResponse{}, peer.NoEffect(ErrNoLeader)

@@ -147,6 +147,17 @@ func (d *Discovery) Probe(_ context.Context, _, addr string) error {
 	return d.gossip.failures[addr]
 }
 
+// OtherClusterAt implements cluster.Discovery.
+func (d *Discovery) OtherClusterAt(_ context.Context, addr string) string {
+	g := d.gossip
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if o := g.nodes[addr]; o != nil && o.self.ClusterID != d.self.ClusterID && g.network.reachable(d.name, addr) {
+		return o.self.ClusterID
+	}
+	return ""
+}
+
 // SeedFailures implements cluster.Discovery.
 func (d *Discovery) SeedFailures() []string { return nil }
 

@@ -64,7 +64,8 @@ func (c Conflict) Subject() string {
 // Fix says how an operator solves the conflict.
 func (c Conflict) Fix() string {
 	if c.Kind == OtherCluster {
-		return "correct --join on the nodes of both clusters; the clusters refuse each other, so no data was mixed"
+		return "correct --join on the nodes of both clusters, and check that no load balancer sends clients to both; " +
+			`after a restore, see "Old nodes are still running" in docs/guides/backup.md`
 	}
 	return "stop the node that was added last, and start it with its own --node-id and a new data directory; " +
 		"a cloned machine has logged at its start that its data directory was last used at another address"

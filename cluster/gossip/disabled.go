@@ -32,6 +32,9 @@ func (Disabled) IsSelf(string) bool { return false }
 // Probe returns nil.
 func (Disabled) Probe(context.Context, string, string) error { return nil }
 
+// OtherClusterAt returns "".
+func (Disabled) OtherClusterAt(context.Context, string) string { return "" }
+
 // SeedFailures returns nil.
 func (Disabled) SeedFailures() []string { return nil }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,6 +48,36 @@ func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
 		return fmt.Errorf("TCP works, but UDP fails: %s", netfault.Describe(udpErr))
 	}
 	return nil
+}
+
+// refusedCluster matches the error of events.check, of which memberlist returns only the text.
+var refusedCluster = regexp.MustCompile(`belongs to cluster (\S+), this node`)
+
+// OtherClusterAt returns the ID of the cluster that answers at a gossip address, or "" if there is no answer from
+// another cluster. It contacts each IP address of a name separately, because one success hides the errors of a join.
+func (d *Discovery) OtherClusterAt(ctx context.Context, addr string) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	host, port, _ := net.SplitHostPort(addr) // SeedFailures reports invalid and unknown names.
+	ips, _ := d.hosts.Lookup(ctx, host)
+	results := make(chan error, len(ips))
+	for _, ip := range ips {
+		go func() { // A join cannot be cancelled, and ends with the timeouts of memberlist.
+			_, err := d.list.Load().Join([]string{net.JoinHostPort(ip.IP.String(), port)})
+			results <- err
+		}()
+	}
+	for range ips {
+		select {
+		case err := <-results:
+			if m := refusedCluster.FindStringSubmatch(fmt.Sprint(err)); m != nil {
+				return m[1]
+			}
+		case <-ctx.Done():
+			return ""
+		}
+	}
+	return ""
 }
 
 // SeedFailures says for each seed why its last contact has failed, in the order of the addresses.

@@ -19,7 +19,7 @@ const (
 	timeout           end = iota // LongPollTimeout or SSEReconnectInterval has passed.
 	credentialExpired            // The credential has expired before that.
 	credentialRevoked
-	gateClosed // The node lacks the access control of its cluster.
+	gateClosed // The node lacks the access control of its cluster, or was restored beside another cluster.
 	noLeader   // The node may miss new data. A long-poll also ends so if it cannot confirm its result.
 	draining   // The node stops.
 	damaged    // The database of the node is damaged.

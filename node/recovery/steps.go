@@ -55,8 +55,10 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 			return err
 		}
 	}
-	if err := stable.Set([]byte(cluster.ClusterKey), []byte(j.Identity.ClusterID)); err != nil {
-		return err
+	for _, key := range []string{cluster.ClusterKey, cluster.SoleVoterKey} {
+		if err := stable.Set([]byte(key), []byte(j.Identity.ClusterID)); err != nil {
+			return err
+		}
 	}
 	if err := o.stepDone("term"); err != nil {
 		return err

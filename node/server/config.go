@@ -27,9 +27,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	c.Cluster.JoinKeys = s.credentials.joinTokens.peerKeys
 	c.Cluster.Describe = s.describe
 	c.Cluster.Access = s.accessConfig()
-	if !c.Cluster.Access.Controlled && !c.Cluster.Access.AllowAnonymous {
-		c.HTTP.Gate = gate{s}
-	}
+	c.HTTP.Gate = gate{s}
 	c.HTTP.DeliveryErrors = func(ctx context.Context) map[uint64]string { return s.overview.DeliveryErrors(ctx) }
 	c.HTTP.ListingSecret = s.credentials.sharedSecret()
 	c.HTTP.ConnectionsMax, c.Database.OpenTablesMax = s.connectionsMax(), s.tablesMax()
@@ -74,7 +72,7 @@ func (s *server) describe(ctx context.Context, topic string) ([]byte, error) {
 // adminConfig returns the configuration of the complete admin API.
 func (s *server) adminConfig() adminapi.Config {
 	guard := s.guard()
-	guard.RefusesClients = gate{s}.IsClosed
+	guard.RefusesClients = gate{s}.lacksAccessControl
 	return adminapi.Config{
 		Guard: guard, Origins: s.cfg.HTTP.CORSOrigins,
 		Health: gate{s}, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,

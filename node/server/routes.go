@@ -137,7 +137,7 @@ func (s *server) withConsole(apis console.APIs, next http.Handler) http.Handler 
 			next.ServeHTTP(w, r)
 		case !s.startup.isFinished():
 			s.startup.ServeHTTP(w, r)
-		case gate{s}.IsClosed():
+		case gate{s}.lacksAccessControl():
 			refusal := gateError(cluster.ErrAccessMissing)
 			problem.Write(w, r, problem.Named(http.StatusServiceUnavailable, refusal.Reason).Text(refusal.Detail))
 		default:
@@ -178,14 +178,14 @@ func (s *server) routes() http.Handler {
 	}))
 }
 
-// protectConsoleEndpoints rejects other origins for the overview, the doctor, the manual wake and the rewind
-// of a cursor, also if the console is off. The path of a subscription can begin with any alias.
+// protectConsoleEndpoints rejects other origins for the overview, the doctor, and an operator's changes to
+// a subscription, also if the console is off. The path of a subscription can begin with any alias.
 func (s *server) protectConsoleEndpoints(next http.Handler) http.Handler {
 	protected := s.newConsole(console.APIs{}).OwnOriginsOnly(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
 		isManual := r.Method == http.MethodPost && strings.Contains(path, "/__ds/subscriptions/") &&
-			(strings.HasSuffix(path, "/wake") || strings.HasSuffix(path, "/rewind"))
+			slices.Contains([]string{"wake", "rewind", "pause", "resume", "lease"}, path[strings.LastIndexByte(path, '/')+1:])
 		if isManual || path == wire.OverviewPath || path == wire.DoctorPath {
 			protected.ServeHTTP(w, r)
 			return
