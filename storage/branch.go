@@ -11,3 +11,6 @@ func (e *Engine) BranchedAt() (number uint64, err error) {
 func (b *Batch) SetBranchedAt(number uint64) {
 	b.put([]byte{prefixBranch}, appendNumbers(nil, number))
 }
+
+// BranchKey returns a key that exists only in the database of a restored or recovered cluster.
+func BranchKey() []byte { return []byte{prefixBranch} }

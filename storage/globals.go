@@ -86,6 +86,9 @@ func CheckVersion(globals []byte) error {
 	return nil
 }
 
+// ParseGlobals decodes the value of GlobalsKey.
+func ParseGlobals(value []byte) (Globals, error) { return parseGlobals(value) }
+
 func parseGlobals(b []byte) (Globals, error) {
 	if err := CheckVersion(b); err != nil {
 		return Globals{}, err

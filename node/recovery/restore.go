@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -49,35 +50,34 @@ func Restore(dir datadir.Dir, r Restoration, o Options) (done Done, err error) {
 	}
 	return Done{NodeID: j.Identity.NodeID, ClusterID: j.Identity.ClusterID,
 		What: "it has the data of the backup and is the only voter of a new cluster; start it, and start the other " +
-			"nodes with --join and its address"}, nil
+			"nodes with --join and its address, each with an empty data directory"}, nil
+}
+
+// CheckRestore returns an error if Restore would refuse the directory for any backup. It does not create the directory.
+func CheckRestore(dir datadir.Dir, nodeID string) (err error) {
+	if _, err := os.Stat(string(dir)); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	lock, err := datadir.LockDirToRead(dir)
+	if err != nil {
+		return err
+	}
+	defer closeInto(&err, lock)
+	_, err = interruptedRestore(dir, nodeID)
+	return err
 }
 
 // startChange stores and returns the journal, or returns the existing journal of an interrupted
 // restore.
 func (r Restoration) startChange(dir datadir.Dir) (j datadir.Journal, err error) {
-	existing, err := datadir.LoadJournal(vfs.Default, dir)
-	if err != nil {
+	existing, err := interruptedRestore(dir, r.NodeID)
+	switch {
+	case err != nil:
 		return j, err
-	}
-	if existing != nil {
-		switch {
-		case existing.Restores == "":
-			return j, fmt.Errorf("%s: mainstem recover was started here; complete it first, or restore into another "+
-				"directory", dir)
-		case existing.Restores != r.Backup || existing.Identity.NodeID != r.NodeID:
-			return j, fmt.Errorf("%s: a restore of backup %s for node %q was started here; complete it, or delete "+
-				"the content of the directory",
-				dir, existing.Restores, existing.Identity.NodeID)
-		}
+	case existing != nil && existing.Restores != r.Backup:
+		return j, otherRestoreError(dir, existing)
+	case existing != nil:
 		return *existing, nil
-	}
-	id, found, err := datadir.LoadIdentity(vfs.Default, dir)
-	if found || errors.Is(err, storage.ErrCorrupt) {
-		return j, fmt.Errorf("%s is in use: it has the data of node %q of cluster %q; restore into an empty directory",
-			dir, id.NodeID, id.ClusterID)
-	}
-	if err != nil {
-		return j, err
 	}
 	j = datadir.Journal{
 		Identity:  datadir.Identity{NodeID: r.NodeID, ClusterID: rand.Text(), DirectoryID: rand.Text()},
@@ -85,6 +85,32 @@ func (r Restoration) startChange(dir datadir.Dir) (j datadir.Journal, err error)
 		Restores:  r.Backup,
 	}
 	return j, datadir.StartRecovery(vfs.Default, dir, j)
+}
+
+// interruptedRestore returns the journal of an interrupted restore for a node, or nil if the directory is unused.
+func interruptedRestore(dir datadir.Dir, nodeID string) (*datadir.Journal, error) {
+	switch j, err := datadir.LoadJournal(vfs.Default, dir); {
+	case err != nil:
+		return nil, err
+	case j == nil:
+	case j.Restores == "":
+		return nil, fmt.Errorf("%s: mainstem recover was started here; complete it first, or restore into another directory", dir)
+	case j.Identity.NodeID != nodeID:
+		return nil, otherRestoreError(dir, j)
+	default:
+		return j, nil
+	}
+	id, found, err := datadir.LoadIdentity(vfs.Default, dir)
+	if found || errors.Is(err, storage.ErrCorrupt) {
+		return nil, fmt.Errorf("%s is in use: it has the data of node %q of cluster %q; restore into an empty directory. "+
+			"A restore creates a new cluster, so all other nodes need empty directories too", dir, id.NodeID, id.ClusterID)
+	}
+	return nil, err
+}
+
+func otherRestoreError(dir datadir.Dir, j *datadir.Journal) error {
+	return fmt.Errorf("%s: a restore of backup %s for node %q was started here; complete it, or delete "+
+		"the content of the directory", dir, j.Restores, j.Identity.NodeID)
 }
 
 func (r Restoration) importDatabase(dir datadir.Dir, o Options) (err error) {

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ type Chain struct {
 	store   Store
 	backups []Manifest // oldest first
 	sum     string     // checksum of the newest manifest
+	listed  []Manifest // all backups of the store, oldest first; nil if the chain was selected by its ID
 
 	readExtent ExtentReader               // may be nil
 	owners     map[stream.ObjectID]string // of the objects of the tier
@@ -89,24 +89,18 @@ func Load(ctx context.Context, store Store, id string) (*Chain, error) {
 // checkVersion reads the version from the data, because an older program can have written the manifest for a newer node.
 // It leaves other errors to the readers of the chain, which name all damaged objects.
 func (c *Chain) checkVersion(ctx context.Context) error {
-	m, key := c.Manifest(), storage.GlobalsKey()
-	state, err := openCursor(ctx, c.store, m, State, []byte{key[0] - 1}, append(storage.GlobalsKey(), 0))
-	if err != nil {
-		return nil
-	}
-	defer state.close()
-	for err == nil && state.key != nil && !bytes.Equal(state.key, key) {
-		err = state.next(ctx)
-	}
-	if err != nil || state.key == nil || storage.CheckVersion(state.value) == nil {
+	m := c.Manifest()
+	globals, err := c.stateValue(ctx, m, storage.GlobalsKey())
+	if err != nil || storage.CheckVersion(globals) == nil {
 		return nil
 	}
 	return fmt.Errorf("backup %s was %w: it comes from version %s with feature level %d, and this program reads level %d; "+
-		"use that version or a later one", m.ID, storage.ErrNewerFormat, m.Version, state.value[0], stream.FeatureLevel)
+		"use that version or a later one", m.ID, storage.ErrNewerFormat, m.Version, globals[0], stream.FeatureLevel)
 }
 
 // loadManifests is Load for a caller that does not interpret the data.
 func loadManifests(ctx context.Context, store Store, id string) (*Chain, error) {
+	var listed []Manifest
 	if id == "" {
 		backups, invalid, err := List(ctx, store)
 		if err != nil {
@@ -115,7 +109,7 @@ func loadManifests(ctx context.Context, store Store, id string) (*Chain, error) 
 		if len(backups) == 0 {
 			return nil, errNoBackup(invalid)
 		}
-		id = backups[len(backups)-1].ID
+		id, listed = backups[len(backups)-1].ID, backups
 		for _, later := range slices.Backward(slices.Sorted(maps.Keys(invalid))) {
 			if later > id && isUnreadable(invalid[later]) { // An older backup would lose data.
 				return nil, fmt.Errorf("the newest backup: %w; --backup %s selects an older one", invalid[later], id)
@@ -126,7 +120,7 @@ func loadManifests(ctx context.Context, store Store, id string) (*Chain, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := &Chain{store: store, backups: []Manifest{m}, sum: sum}
+	c := &Chain{store: store, backups: []Manifest{m}, sum: sum, listed: listed}
 	for m.Base != nil {
 		base, sum, err := readManifest(ctx, store, m.Base.ID)
 		name := objectPath(m.Base.ID, manifestName)

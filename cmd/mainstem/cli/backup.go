@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
@@ -19,6 +20,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/oldnames"
+	"mainstem/internal/resources"
 	"mainstem/node/convert"
 	"mainstem/node/settings"
 	"mainstem/storage/backup"
@@ -120,6 +122,7 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 	if err := checkDestination(location); err != nil {
 		return err
 	}
+	resources.LimitMemory(slog.New(slog.DiscardHandler)) // Otherwise, garbage can double the memory use of a job.
 	err := c.create(ctx, location)
 	if err != nil && ctx.Err() == nil {
 		c.reportFailure(ctx, err)
@@ -326,6 +329,10 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 				bar.end()
 				if err != nil {
 					return err
+				}
+				// The backup is valid in any case, so a scheduled verification must not fail here.
+				if rival, _ := c.Rival(cmd.Context()); rival != nil && rival.IsLarger {
+					b.note("warning: %s", describeRival(c.Manifest(), rival))
 				}
 				return b.printVerified(c.Manifest().ID, v)
 			})

@@ -88,6 +88,9 @@ func (r *backupRestore) run(ctx context.Context, location string) error {
 		return err
 	}
 	return r.withChain(ctx, location, func(c *backup.Chain) error {
+		if err := r.checkChoice(ctx, c); err != nil {
+			return err
+		}
 		if r.dataDir != "" {
 			return r.restoreNode(ctx, c)
 		}
@@ -107,7 +110,10 @@ func (r *backupRestore) check() (err error) {
 	case r.dataDir != "" && r.onReplay != replayWarn:
 		return errors.New("--on-replay needs --streams; a new cluster gets the cursors of the backup")
 	case r.dataDir != "":
-		return settings.CheckAddress(r.peerAddr)
+		if err := settings.CheckAddress(r.peerAddr); err != nil {
+			return err
+		}
+		return recovery.CheckRestore(datadir.Dir(r.dataDir), r.nodeID)
 	}
 	if r.destination, err = r.into.resolve(); errors.Is(err, errNoURL) {
 		return errors.New("--streams needs --into, the base URL for the restored streams, such as " + defaultStreamURL)
@@ -118,10 +124,44 @@ func (r *backupRestore) check() (err error) {
 	return r.onConflict.check()
 }
 
+// checkChoice refuses to default to the newest backup if that probably comes from an accidentally empty cluster.
+func (r *backupRestore) checkChoice(ctx context.Context, c *backup.Chain) error {
+	rival, err := c.Rival(ctx)
+	switch {
+	case err != nil || rival == nil:
+		return err
+	case rival.IsLarger:
+		return fmt.Errorf("nothing was restored: %s", describeRival(c.Manifest(), rival))
+	}
+	r.note("warning: %s", describeRival(c.Manifest(), rival))
+	return nil
+}
+
+func describeRival(newest backup.Manifest, rival *backup.Rival) string {
+	size := ""
+	if rival.IsLarger {
+		size = " and has far less data, as after a reinstall with empty disks"
+	}
+	return fmt.Sprintf("the newest backup is from cluster %s, which was not restored from the earlier cluster %s%s; "+
+		"select --backup %s for the earlier cluster, or --backup %s for the newest",
+		newest.ClusterID, rival.ClusterID, size, rival.ID, newest.ID)
+}
+
+// newProgress also shows progress without a terminal, because restores often run through kubectl exec or ssh.
+func (r *backupRestore) newProgress() progress {
+	if r.quiet || r.json || isTerminal(r.progress) {
+		return newProgress(r.progress, r.quiet, -1, 0)
+	}
+	return newLineProgress(r.progress, "restored")
+}
+
 // restoreNode creates a data directory.
 func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error {
 	m := c.Manifest()
-	bar, written := newProgress(r.progress, r.quiet, -1, 0), int64(0)
+	if !r.json {
+		r.note("restoring backup %s of cluster %s (%s compressed)", m.ID, m.ClusterID, formatBytes(c.Bytes()))
+	}
+	bar, written := r.newProgress(), int64(0)
 	done, err := recovery.Restore(datadir.Dir(r.dataDir), recovery.Restoration{
 		Backup: m.ID, Index: m.Index, Term: m.Term, NodeID: r.nodeID, Address: r.peerAddr,
 		Import: func(i *storage.Importer) error {
@@ -183,7 +223,7 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 		Restored []string `json:"restored"`
 		Skipped  []string `json:"skipped"`
 	}
-	bar, written := newProgress(r.progress, r.quiet, -1, 0), int64(0)
+	bar, written := r.newProgress(), int64(0)
 	err = c.Streams(ctx, matches, func(s backup.Stream) error {
 		name := r.prefix + string(s.Name)
 		restored, err := r.restoreStream(ctx, c, to, s, name, func(n int) { written += int64(n); bar.set(written) })

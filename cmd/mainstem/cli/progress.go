@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"time"
@@ -11,17 +12,23 @@ import (
 	"mainstem/internal/logqueue"
 )
 
-const progressInterval = 100 * time.Millisecond // between two updates of the terminal
+const (
+	progressInterval     = 100 * time.Millisecond // between two updates of the terminal
+	progressLineInterval = 5 * time.Second
+)
 
-// progress shows the number of transferred bytes on a terminal. Without a terminal, it shows nothing.
-type progress struct{ bar *progressbar.ProgressBar }
+// progress shows the number of transferred bytes. The zero value shows nothing.
+type progress struct {
+	bar  *progressbar.ProgressBar
+	line func(at int64)
+}
 
-// newProgress starts at the position at of total bytes. A negative total is unknown.
+// newProgress starts at the position at of total bytes. A negative total is unknown. Without a terminal, it shows nothing.
 func newProgress(to io.Writer, quiet bool, total, at int64) progress {
 	if quiet || !isTerminal(to) {
 		return progress{}
 	}
-	p := progress{progressbar.NewOptions64(total,
+	p := progress{bar: progressbar.NewOptions64(total,
 		progressbar.OptionSetWriter(to), progressbar.OptionShowBytes(true), progressbar.OptionSetPredictTime(true),
 		progressbar.OptionThrottle(progressInterval), progressbar.OptionClearOnFinish(),
 		// With another interval, the library starts a goroutine that has a data race with Set64.
@@ -30,7 +37,21 @@ func newProgress(to io.Writer, quiet bool, total, at int64) progress {
 	return p
 }
 
+// newLineProgress prints a line every few seconds, for output that is not a terminal.
+func newLineProgress(to io.Writer, verb string) progress {
+	last := time.Now()
+	return progress{line: func(at int64) {
+		if time.Since(last) >= progressLineInterval {
+			last = time.Now()
+			fmt.Fprintf(to, "%s %s so far\n", formatBytes(at), verb)
+		}
+	}}
+}
+
 func (p progress) set(at int64) {
+	if p.line != nil {
+		p.line(at)
+	}
 	if p.bar != nil {
 		_ = p.bar.Set64(at) // The terminal may be closed.
 	}
