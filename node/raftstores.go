@@ -21,7 +21,7 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 		return err
 	}
 	s.snapshots = snapshots
-	s.files = append(s.files, scrub.Store{Name: "snapshots", Verify: snapshots.Verify})
+	s.files = append(s.files, scrub.Store{Name: "snapshots", Verify: s.verifySnapshots})
 	stores := cluster.Stores{Snapshots: snapshots, Identity: s.identity()}
 	if s.cfg.inMemory() {
 		stores.Log, stores.Stable = consensus.NewMemoryStores()

@@ -118,7 +118,7 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 		return err
 	}
 	s.opened.Push("database", s.Engine.Close)
-	s.files = append(s.files, scrub.Store{Name: "database", Verify: s.Engine.Verify})
+	s.files = append(s.files, scrub.Store{Name: "database", Verify: s.verifyDatabase})
 	s.cfg.Metrics.MustRegister(oldnames.WithMetrics(storage.NewDatabaseMetrics(s.Engine)))
 	s.cfg.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "mainstem_stored_bytes", Help: "Size of the data in all streams, which limits.max_total_bytes limits.",

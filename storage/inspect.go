@@ -124,7 +124,8 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 	if err != nil {
 		return err
 	}
-	return verifySegments(context.Background(), vfs.Default, func(fn func(string, liveBodies) error) error { return fn(dir, live) }, pace)
+	return verifySegments(context.Background(), vfs.Default, func(fn func(string, liveBodies) error) error { return fn(dir, live) },
+		nil, pace)
 }
 
 // checkStreams compares the streams with their records, and the size of all streams with g.Stored.

@@ -13,8 +13,8 @@ import (
 type liveSource func(fn func(dir string, live liveBodies) error) error
 
 // verifySegments verifies the checksum of each live body. It is slow, so it pins no state and holds no
-// instance while it waits.
-func verifySegments(ctx context.Context, fs vfs.FS, source liveSource, pace Pace) error {
+// instance while it waits. It skips the segments that log covers; log may be nil.
+func verifySegments(ctx context.Context, fs vfs.FS, source liveSource, log *raftlog.Log, pace Pace) error {
 	for id := (raftlog.SegmentID{}); ; {
 		var bodies []keptBody
 		var dir string
@@ -28,6 +28,9 @@ func verifySegments(ctx context.Context, fs vfs.FS, source liveSource, pace Pace
 		})
 		if err != nil || !more {
 			return err
+		}
+		if log != nil && log.Covers(id, fs.PathJoin(dir, segmentName(id))) {
+			continue
 		}
 		if err = verifyBodies(ctx, fs, dir, id, bodies, pace); errors.Is(err, ErrCorrupt) {
 			// A sweep can have cleared a body meanwhile, or Replace has removed the directory.

@@ -16,15 +16,19 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/internal/durable"
+	"mainstem/storage/raftlog"
 )
 
 // Verify reads every table and large append of the database from its file, without the block cache, and
 // verifies the checksums. The error wraps ErrCorrupt if a table is damaged or missing.
-func (e *Engine) Verify(ctx context.Context, pace Pace) error {
-	return e.cfg.Metrics.countDamage(storeDatabase, e.verify(ctx, pace))
+func (e *Engine) Verify(ctx context.Context, pace Pace) error { return e.VerifyBeside(ctx, nil, pace) }
+
+// VerifyBeside is Verify for a caller that also verifies the log, which may be nil. It skips the segments that they share.
+func (e *Engine) VerifyBeside(ctx context.Context, log *raftlog.Log, pace Pace) error {
+	return e.cfg.Metrics.countDamage(storeDatabase, e.verify(ctx, log, pace))
 }
 
-func (e *Engine) verify(ctx context.Context, pace Pace) error {
+func (e *Engine) verify(ctx context.Context, log *raftlog.Log, pace Pace) error {
 	if _, err := loadPointer(e.cfg.FS, e.cfg.Dir); err != nil {
 		return err
 	}
@@ -48,7 +52,7 @@ func (e *Engine) verify(ctx context.Context, pace Pace) error {
 			return err
 		}
 	}
-	return verifySegments(ctx, e.cfg.FS, e.withLiveBodies, pace)
+	return verifySegments(ctx, e.cfg.FS, e.withLiveBodies, log, pace)
 }
 
 // tables returns the directory and the tableFiles of the current database.
@@ -72,14 +76,33 @@ func tableFiles(db *pebble.DB, dir string) (names []string, size int64, err erro
 	return names, size, wrapError("list tables", dir, err)
 }
 
-// Verify reads every table of the newest snapshot and verifies the checksum of each block. It also
-// reads tables that are hard links to tables of the database. If a newer snapshot appears, Verify continues
-// there, so that the old one does not keep deleted data on the disk.
+// Verify reads every table of the newest snapshot and verifies the checksum of each block. If a newer snapshot
+// appears, Verify continues there, so that the old one does not keep deleted data on the disk.
 func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
-	return s.cfg.Metrics.countDamage(storeSnapshots, s.verifyNewest(ctx, pace))
+	return s.verifyExcept(ctx, nil, pace)
 }
 
-func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
+// VerifyBeside is Verify for a caller that also verifies the database. It skips hard links to the database's tables,
+// but reads copies, such as those in a data directory that was moved to another disk.
+func (s *Snapshots) VerifyBeside(ctx context.Context, database *Engine, pace Pace) error {
+	dir, tables, err := database.tables()
+	if err != nil {
+		return err
+	}
+	verified := map[string]fileID{}
+	for _, table := range tables {
+		if id, ok := fileIDOf(s.cfg.FS, s.cfg.FS.PathJoin(dir, table)); ok {
+			verified[table] = id
+		}
+	}
+	return s.verifyExcept(ctx, verified, pace)
+}
+
+func (s *Snapshots) verifyExcept(ctx context.Context, verified map[string]fileID, pace Pace) error {
+	return s.cfg.Metrics.countDamage(storeSnapshots, s.verifyNewest(ctx, verified, pace))
+}
+
+func (s *Snapshots) verifyNewest(ctx context.Context, verified map[string]fileID, pace Pace) error {
 	var files []archiveFile
 	err := s.withNewest(func(snap *snapshot) error {
 		files = snap.files
@@ -95,6 +118,9 @@ func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
 				return nil
 			}
 			path := s.cfg.FS.PathJoin(s.databaseDir(snap.meta.ID), file.name)
+			if id, ok := fileIDOf(s.cfg.FS, path); ok && id == verified[file.name] {
+				return nil
+			}
 			return missingIsCorrupt(path, verifyTable(ctx, s.cfg.FS, path, pace))
 		})
 		if err != nil {
@@ -102,6 +128,19 @@ func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
 		}
 	}
 	return s.CheckNewest()
+}
+
+// fileID is equal for all hard links to a file.
+type fileID struct{ device, inode uint64 }
+
+// fileIDOf returns false if the file is missing, or its file system has no inode numbers.
+func fileIDOf(fs vfs.FS, path string) (fileID, bool) {
+	if info, err := fs.Stat(path); err == nil {
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Ino != 0 {
+			return fileID{uint64(stat.Dev), stat.Ino}, true
+		}
+	}
+	return fileID{}, false
 }
 
 // missingIsCorrupt converts an error about a missing file to an error that wraps ErrCorrupt.

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/hashicorp/raft"
 )
@@ -37,4 +38,15 @@ func (l *Log) Verify(ctx context.Context, pace func(ctx context.Context, bytes i
 		}
 	}
 	return nil
+}
+
+// Covers reports whether Verify reads all entries of a kept segment: path is a hard link to the log's own file, and
+// the log still has the segment's first entry.
+func (l *Log) Covers(id SegmentID, path string) bool {
+	if first, err := l.FirstIndex(); err != nil || first == 0 || first > id.FirstIndex() {
+		return false
+	}
+	own, ownErr := os.Stat(l.segmentPath(id))
+	other, otherErr := os.Stat(path)
+	return ownErr == nil && otherErr == nil && os.SameFile(own, other)
 }

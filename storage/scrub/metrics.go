@@ -12,9 +12,10 @@ type metrics struct {
 	ranges      *prometheus.CounterVec
 	passes      prometheus.Counter
 	lastPass    prometheus.Gauge
+	pass        passTimer
 }
 
-func newMetrics(r prometheus.Registerer, h *Health) *metrics {
+func newMetrics(cfg Config) *metrics {
 	m := &metrics{
 		bytes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "mainstem_scrub_bytes_total", Help: "Bytes that the scrub has read."}),
@@ -32,12 +33,16 @@ func newMetrics(r prometheus.Registerer, h *Health) *metrics {
 	damaged := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "mainstem_replica_damaged", Help: "1 if the data of this node is damaged. The node then serves no reads.",
 	}, func() float64 {
-		if h.Damage() != "" {
+		if cfg.Health.Damage() != "" {
 			return 1
 		}
 		return 0
 	})
-	r.MustRegister(m.bytes, m.differences, m.ranges, m.passes, m.lastPass, damaged)
+	period := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "mainstem_scrub_period_seconds",
+		Help: "Time between two verifications of a file: the longest of storage.scrub_interval, the last pass and the running pass.",
+	}, func() float64 { return max(cfg.Interval, m.pass.duration(cfg.Now())).Seconds() })
+	cfg.Metrics.MustRegister(m.bytes, m.differences, m.ranges, m.passes, m.lastPass, damaged, period)
 	for _, result := range resultNames {
 		m.ranges.WithLabelValues(result) // alerts need a value from the start
 	}

@@ -55,7 +55,7 @@ func New(cfg Config) (*Scrubber, error) {
 	return &Scrubber{
 		cfg:     cfg,
 		limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), int(min(cfg.BytesPerSecond, burstBytesMax))),
-		metrics: newMetrics(cfg.Metrics, cfg.Health),
+		metrics: newMetrics(cfg),
 		created: cfg.Now(),
 		wake:    make(chan struct{}, 1),
 		cancel:  func() {},
