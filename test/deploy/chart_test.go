@@ -380,3 +380,13 @@ func TestValuesOfOlderChartsRender(t *testing.T) {
 		t.Errorf("got %d objects, want %d", got, want)
 	}
 }
+
+func TestBackupJobResources(t *testing.T) {
+	for resources, want := range map[string]string{"{}": "512Mi", "null": "512Mi", "{limits: {memory: 2Gi}}": "2Gi"} {
+		job := findKind(t, parse(t, render(t, "backup: {location: 's3://b', resources: "+resources+"}")), "CronJob")
+		got := fmt.Sprint(job.at("spec", "jobTemplate", "spec", "template", "spec", "containers"))
+		if !strings.Contains(got, "limits:map[ephemeral-storage:64Mi memory:"+want+"] requests:map[cpu:100m") {
+			t.Errorf("%s: got %s, want a limit of %s", resources, got, want)
+		}
+	}
+}

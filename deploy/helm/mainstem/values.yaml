@@ -298,6 +298,16 @@ backup:
   # -- Seconds after which Kubernetes stops a backup, so that the next one can start.
   # @schema {"minimum": 1}
   timeoutSeconds: 21600
+  # -- Resources of the backup job. Its memory use grows with the number of streams, up to four million.
+  # @schema {"additionalProperties": true}
+  resources:
+    requests:
+      cpu: 100m
+      memory: 64Mi
+      ephemeral-storage: 16Mi
+    limits:
+      memory: 512Mi
+      ephemeral-storage: 64Mi
 
 metrics:
   serviceMonitor:

@@ -1,5 +1,10 @@
 package guide
 
+import (
+	"regexp"
+	"strings"
+)
+
 const bucket = "backups"
 
 // startS3 serves a directory that outlives the step, with a certificate from the private CA.
@@ -30,6 +35,41 @@ func restore(o operator) {
 	o.follow("Start the nodes again")
 	o.awaitMembers(3, 0)
 	o.underLoad(func() { o.run(o.section("With Kubernetes")[1]) }) // The new cluster backs up to the same location.
+}
+
+// restoreWithMistakes loses all volumes, and lets the job back up the empty cluster that the pods then form. The operator
+// names no backup, and empties only the first volume.
+func restoreWithMistakes(o operator) {
+	o.startS3()
+	good := o.runBackupJob("before-the-loss")
+	o.follow("Stop the nodes")
+	o.follow("Wipe all volumes")
+	o.follow("Start the nodes again")
+	o.awaitMembers(3, 0)
+	o.runBackupJob("after-the-loss")
+
+	o.follow("Stop the nodes")
+	o.run(strings.ReplaceAll(o.section("Replace a volume")[0], "mainstem-2", "mainstem-0") + rollout)
+	commands := o.section("Restore a backup")
+	o.want(o.run(commands[1]), "--backup "+good)
+	o.wantRefusal(commands[2], "--backup "+good)
+	o.want(o.run(strings.TrimSpace(commands[2])+" --backup "+good), "restoring backup "+good)
+
+	start, _, _ := strings.Cut(o.section("Start the nodes again")[0], rollout) // This rollout cannot finish.
+	o.run(start)
+	o.await(status, "restart them with empty data directories")
+	o.await(kubectl+"exec mainstem-1 -- /mainstem cluster status", "The cluster accepts writes")
+	o.await(kubectl+`get endpointslice -l kubernetes.io/service-name=mainstem -o json |
+		jq -c '[.items[].endpoints[] | select(.conditions.ready).targetRef.name] | sort'`, `["mainstem-1","mainstem-2"]`)
+	o.follow("If the first pod stays unready")
+}
+
+// runBackupJob returns the ID of the new backup.
+func (o operator) runBackupJob(name string) string {
+	o.Helper()
+	out := o.run(strings.ReplaceAll(o.section("With Kubernetes")[1], "first-backup", name))
+	o.want(out, "created backup ")
+	return regexp.MustCompile(`created backup (\S+)`).FindStringSubmatch(out)[1]
 }
 
 // recoverQuorum loses two of three volumes, including the first pod's, in a cluster with read replicas.

@@ -14,7 +14,7 @@ const helmTest = "helm test mainstem --namespace streams --logs"
 var loadImage = flag.String("load-image", "", "command that loads an image archive into the cluster")
 
 // TestGuide takes a release through its life. Each step leaves three voters, and needs only the step install before
-// it, except that restore needs backup, and gitops leaves no Helm release.
+// it, except that restore and mistakes need backup, and gitops leaves no Helm release.
 func TestGuide(t *testing.T) {
 	if *kubeconfig == "" || *dir == "" {
 		t.Skip("run make test-chart")
@@ -24,7 +24,8 @@ func TestGuide(t *testing.T) {
 		do   func(operator)
 	}{
 		{"install", install}, {"keys", addKeys}, {"tls", addTLS}, {"scrape", scrape}, {"upgrade", upgradeAndRollBack},
-		{"backup", backUp}, {"restore", restore}, {"recover", recoverQuorum}, {"volume", replaceVolume},
+		{"backup", backUp}, {"restore", restore}, {"mistakes", restoreWithMistakes},
+		{"recover", recoverQuorum}, {"volume", replaceVolume},
 		{"tokens", takeOverTokens}, {"unready", upgradeWithUnreadyPod}, {"scale", scale},
 		{"dependency", addAsDependency}, {"gitops", renderAndApply},
 	}

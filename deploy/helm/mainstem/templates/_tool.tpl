@@ -44,7 +44,7 @@ volumes:
 {{- end }}
 
 {{/*
-A container without its name and arguments. Arguments: root, and optionally env, mounts, and secret with the
+A container without its name and arguments. Arguments: root, and optionally env, mounts, resources, and secret with the
 credentials of an object store.
 */}}
 {{- define "mainstem.toolContainer" -}}
@@ -76,9 +76,10 @@ imagePullPolicy: {{ $values.image.pullPolicy }}
 {{ dict $name $list | toYaml }}
 {{- end }}
 {{- end }}
+{{- $requests := dict "cpu" "100m" "memory" "64Mi" "ephemeral-storage" "16Mi" }}
+{{- $limits := dict "memory" "256Mi" "ephemeral-storage" "64Mi" }}
 resources:
-  requests: {cpu: 100m, memory: 64Mi, ephemeral-storage: 16Mi}
-  limits: {memory: 256Mi, ephemeral-storage: 64Mi}
+  {{- mergeOverwrite (dict "requests" $requests "limits" $limits) (default dict .resources) | toYaml | nindent 2 }}
 securityContext:
   {{- include "mainstem.containerSecurity" .root | nindent 2 }}
 {{- end }}

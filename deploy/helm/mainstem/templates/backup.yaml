@@ -28,7 +28,9 @@ spec:
             - name: backup
               args: [backup, create, {{ .Values.backup.location | quote }}]
               {{- $env := include "mainstem.adminEnv" . | fromYamlArray }}
-              {{- include "mainstem.toolContainer" (dict "root" . "env" $env "secret" .Values.backup.existingSecret) | nindent 14 }}
+              {{- /* With --reuse-values, a release from an older chart has no backup.resources. */}}
+              {{- $resources := mergeOverwrite (dict "limits" (dict "memory" "512Mi")) (default dict .Values.backup.resources) }}
+              {{- include "mainstem.toolContainer" (dict "root" . "env" $env "resources" $resources "secret" .Values.backup.existingSecret) | nindent 14 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 # The backup connects to the object store, whose addresses the chart cannot determine.
