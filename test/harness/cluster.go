@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -16,6 +17,7 @@ const settleWithin = 20 * time.Second
 type Cluster struct {
 	Nodes []*Node
 	t     testing.TB
+	drops atomic.Int64 // calls of DropInFlight
 }
 
 // NewCluster returns n nodes, n1, n2 and so on, without starting them. Each node gets args as

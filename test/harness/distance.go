@@ -28,12 +28,15 @@ func (c *Cluster) SetDistance(roundTrip time.Duration) {
 			c.t.Fatal(err)
 		}
 		c.t.Cleanup(func() { l.Close() })
-		go relay(l, n.PeerAddr, roundTrip/2)
+		go c.relay(l, n.PeerAddr, roundTrip/2)
 	}
 }
 
+// DropInFlight breaks the open connections of SetDistance, and loses the data that they have not delivered yet.
+func (c *Cluster) DropInFlight() { c.drops.Add(1) }
+
 // relay forwards the connections of l until l is closed. Each connection ends with one of its nodes.
-func relay(l net.Listener, target string, delay time.Duration) {
+func (c *Cluster) relay(l net.Listener, target string, delay time.Duration) {
 	for {
 		near, err := l.Accept()
 		if err != nil {
@@ -44,23 +47,26 @@ func relay(l net.Listener, target string, delay time.Duration) {
 			near.Close()
 			continue
 		}
-		go copyLater(near, far, delay)
-		go copyLater(far, near, delay)
+		go c.copyLater(near, far, delay)
+		go c.copyLater(far, near, delay)
 	}
 }
 
 // copyLater writes each piece of from after a delay. It closes both connections when one of them ends.
-func copyLater(to, from net.Conn, delay time.Duration) {
+func (c *Cluster) copyLater(to, from net.Conn, delay time.Duration) {
 	type piece struct {
 		due  time.Time
 		data []byte
 	}
-	pieces := make(chan piece, 1024)
+	pieces, drops := make(chan piece, 1024), c.drops.Load()
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		defer to.Close()
 		for p := range pieces {
 			time.Sleep(time.Until(p.due))
+			if c.drops.Load() != drops {
+				to.Close()
+			}
 			if _, err := to.Write(p.data); err != nil {
 				from.Close()
 			}
