@@ -47,6 +47,9 @@ type report struct {
 	Started  time.Time     `json:"started,omitzero"`    // tells the processes of a member apart; zero in 0.2.0
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
+	// Versions up to 0.6.0 send none of these.
+	WeightedSyncTime time.Duration `json:"weighted_sync_time,omitempty"` // consensus.Report.WeightedSyncTime
+
 	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
 	CleanIndex    uint64           `json:"clean_index,omitempty"`    // Local.CleanIndex
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine

@@ -67,7 +67,7 @@ func (t *leadershipTransfer) stepDownWhenDiskIsSlow(ctx context.Context) {
 		if !hasWritten {
 			continue
 		}
-		targets := t.fasterQuorum(own)
+		targets := t.fasterQuorumBy(t.group.SustainedWeightedSyncTime, own)
 		if len(targets) == 0 {
 			slowChecks = max(slowChecks-slowChecksCancelled, 0)
 			continue
@@ -90,7 +90,11 @@ func (t *leadershipTransfer) stepDownWhenDiskIsSlow(ctx context.Context) {
 
 // fasterQuorum returns the healthy voters whose fsync is much faster than own. It returns nil unless they are a quorum,
 // because commits would otherwise wait for a slow disk under any leader.
-func (t *leadershipTransfer) fasterQuorum(own time.Duration) (faster []consensus.Member) {
+func (t *leadershipTransfer) fasterQuorum(own time.Duration) []consensus.Member {
+	return t.fasterQuorumBy(t.group.SustainedSyncTime, own)
+}
+
+func (t *leadershipTransfer) fasterQuorumBy(syncTimeOf func(id string) time.Duration, own time.Duration) (faster []consensus.Member) {
 	reports := t.recentReports()
 	isCut := func(c conditions.Condition) bool { // As the leader, that voter would lose a member that works now.
 		_, isReachable := reports[c.Subject]
@@ -98,7 +102,7 @@ func (t *leadershipTransfer) fasterQuorum(own time.Duration) (faster []consensus
 	}
 	voters := slices.DeleteFunc(t.group.Members(), func(m consensus.Member) bool { return !m.Voter })
 	for _, m := range voters {
-		r, theirs := reports[m.ID], t.group.SustainedSyncTime(m.ID)
+		r, theirs := reports[m.ID], syncTimeOf(m.ID)
 		isFaster := theirs > 0 && consensus.IsMuchSlower(own, theirs)
 		if isFaster && t.obstacle(m, reports) == "" && r.NotReady == "" && !r.leaving() && !slices.ContainsFunc(r.Conditions, isCut) {
 			faster = append(faster, m)

@@ -21,7 +21,8 @@ type Report struct {
 	HasReaders bool   // clients wait for new data there
 	Awaited    uint64 // see Status.Awaited
 
-	SyncTime time.Duration // that an fsync may need there; 0 if unknown
+	SyncTime         time.Duration // that an fsync may need there; 0 if unknown
+	WeightedSyncTime time.Duration // see Group.WeightedSyncTime
 }
 
 // reports holds the last report of each other member.
@@ -34,6 +35,7 @@ type timedReport struct {
 	Report
 	at        time.Time
 	syncTimes []time.Duration // the last known SyncTime for each of the newest values of LogEnd, oldest first
+	weighted  []time.Duration // the same, but at least WeightedSyncTime
 }
 
 func (r *reports) put(id string, report Report) {
@@ -43,16 +45,17 @@ func (r *reports) put(id string, report Report) {
 		r.last = map[string]timedReport{}
 	}
 	before := r.last[id]
-	times := before.syncTimes
-	switch {
-	case report.SyncTime == 0:
-		times = nil
-	case report.LogEnd == before.LogEnd && len(times) > 0:
-		times[len(times)-1] = report.SyncTime
-	default:
-		times = append(times[max(len(times)+1-sustainedReports, 0):], report.SyncTime)
+	extend := func(times []time.Duration, took time.Duration) []time.Duration {
+		switch {
+		case took == 0:
+			return nil
+		case report.LogEnd == before.LogEnd && len(times) > 0:
+			return append(times[:len(times)-1], took)
+		}
+		return append(times[max(len(times)+1-sustainedReports, 0):], took)
 	}
-	r.last[id] = timedReport{report, time.Now(), times}
+	r.last[id] = timedReport{report, time.Now(),
+		extend(before.syncTimes, report.SyncTime), extend(before.weighted, max(report.SyncTime, report.WeightedSyncTime))}
 }
 
 func (r *reports) logEnd(id string) (index uint64, at time.Time) {
@@ -71,6 +74,17 @@ func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {
 // SustainedSyncTime returns the fsync time of another member without its spikes, or 0 if it is unknown.
 func (g *Group) SustainedSyncTime(id string) time.Duration {
 	return g.reports.sustainedSyncTime(id, sustainedReports)
+}
+
+// SustainedWeightedSyncTime is SustainedSyncTime for a comparison with RecentSyncTime: it includes stalls that keep recurring.
+func (g *Group) SustainedWeightedSyncTime(id string) time.Duration {
+	g.reports.mu.Lock()
+	defer g.reports.mu.Unlock()
+	report := g.reports.last[id]
+	if time.Since(report.at) > reportLife || len(report.weighted) == 0 {
+		return 0
+	}
+	return slices.Min(report.weighted)
 }
 
 // sustainedSyncTime returns the lowest fsync time of the last n reports with writes between them. It is 0 without a recent report.

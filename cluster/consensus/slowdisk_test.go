@@ -27,6 +27,8 @@ type throttledDisk struct {
 	votes  atomic.Int64 // writes of a term or a vote
 	probes atomic.Int64
 
+	stall, stallEvery, writes atomic.Int64 // Each stallEvery-th write to the log takes stall longer.
+
 	conditions *conditions.List // of the node
 }
 
@@ -40,6 +42,9 @@ func (d *throttledDisk) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*
 
 func (d *throttledDisk) StoreLogs(entries []*raft.Log) error {
 	d.wait(1)
+	if every := d.stallEvery.Load(); every > 0 && d.writes.Add(1)%every == 0 {
+		time.Sleep(time.Duration(d.stall.Load()))
+	}
 	return d.InmemStore.StoreLogs(entries)
 }
 

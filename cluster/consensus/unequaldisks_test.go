@@ -147,6 +147,41 @@ func TestSlowDisksCauseFewElectionsAndNoFailedWrite(t *testing.T) {
 	}
 }
 
+func TestALeaderWithAStutteringDiskHandsOver(t *testing.T) {
+	for name, tt := range map[string]struct {
+		every     int64
+		stall     time.Duration
+		disks     int // that stutter, beginning with the leader's
+		elections uint64
+	}{
+		"every tenth write":             {10, 700 * time.Millisecond, 1, 1},
+		"short stalls":                  {10, 200 * time.Millisecond, 1, 1},
+		"many writes between stalls":    {150, 800 * time.Millisecond, 1, 1},
+		"but not for a busy processor":  {10, 90 * time.Millisecond, 1, 0},
+		"but not without a fast quorum": {10, 700 * time.Millisecond, 2, 0},
+		"but not if all disks stutter":  {10, 700 * time.Millisecond, 3, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newThrottledCluster(t, 3, fastSync)
+				leader := c.WaitLeader()
+				for _, id := range append([]string{leader.ID}, c.followers()...)[:tt.disks] {
+					c.disks[id].stall.Store(int64(tt.stall))
+					c.disks[id].stallEvery.Store(tt.every)
+				}
+				term, finish := leader.Group().Term(), c.load(1, 10*time.Millisecond, c.Follower().ID)
+				for i := 0; i < 20 && leader.Group().Term() == term; i++ {
+					time.Sleep(time.Second)
+				}
+				finish()
+				if got := c.WaitLeader().Group().Term() - term; got != tt.elections {
+					t.Fatalf("got %d elections, want %d", got, tt.elections)
+				}
+			})
+		})
+	}
+}
+
 func TestASlowLeaderStays(t *testing.T) {
 	tests := map[string]struct {
 		keep    bool

@@ -46,6 +46,8 @@ type writeTimes struct {
 	ring  [writesKept]timedWrite
 	count int // of all writes
 
+	weighted weightedTimes // of the writes of Raft
+
 	pauses []timedWrite // of the process; only those that raise the limit for a stall
 
 	ofRaft, slowOfRaft int // writes since the start, without probes
@@ -70,9 +72,21 @@ func (g *Group) UsualSyncTime() time.Duration {
 	return 0
 }
 
-// RecentSyncTime returns the median fsync time of the newest writes within the last period, and whether there were any.
+// RecentSyncTime returns the fsync time that writers have met within the last period, and whether there were any writes.
+// That is WeightedSyncTime if it is too slow, and otherwise the median: a busy processor also causes shorter outliers.
 func (g *Group) RecentSyncTime(period time.Duration) (took time.Duration, hasWritten bool) {
+	if weighted := g.WeightedSyncTime(period); weighted > tooSlowSync {
+		return weighted, true
+	}
 	return g.node.timeouts.own.recent(period)
+}
+
+// WeightedSyncTime returns the time-weighted mean of the fsyncs within the last period, or 0 if there were none.
+func (g *Group) WeightedSyncTime(period time.Duration) time.Duration {
+	w := &g.node.timeouts.own
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.weighted.mean(time.Now(), period)
 }
 
 // recent ignores fast probes. They are small, so a disk with little bandwidth can still be slow for appends.
@@ -86,7 +100,9 @@ func (w *writeTimes) add(took time.Duration, syncs int) {
 	took /= time.Duration(syncs)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.push(timedWrite{sync: took, ended: time.Now()})
+	now := time.Now()
+	w.push(timedWrite{sync: took, ended: now})
+	w.weighted.add(now, took)
 	w.ofRaft++
 	if took > slowSync {
 		w.slowOfRaft++
