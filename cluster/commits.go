@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 
 // stalledBehind is Member.Stalled for a member that lacks entries which were committed a while ago.
 const stalledBehind = "has not stored the committed entries yet"
+
+// nodeWritesFix is the remedy if writes fail on one node only. A restart of the leader could then cost the quorum.
+const nodeWritesFix = "send clients to the other nodes, and check the disk and the network of this one"
 
 // commitHistory has the recent values of the highest index that any member has applied. The number of missing entries
 // would not show whether a member is stalled, because a few entries can have gigabytes.
@@ -104,15 +108,30 @@ func (n *Node) writeFault() conditions.Fault {
 	const prefix = "The cluster accepts no writes, because "
 	switch noCommit := n.commitProblem(); {
 	case leader.ID == "" && isSettled: // This has its own text and its own alert.
+	case (noCommit != nil || notReady != "") && n.hasMissedElection():
+		return conditions.Fault{Fix: nodeWritesFix,
+			Cause: fmt.Sprintf("Node %s accepts no writes, because it has missed a leader election", n.cfg.NodeID)}
 	case noCommit != nil:
 		return conditions.Fault{IsOfCluster: true, Cause: prefix + noCommit.Error()}
 	case notReady != "":
 		return conditions.Fault{IsOfCluster: true, Cause: fmt.Sprintf("%sits leader %s is not ready: %s", prefix, leader.ID, notReady)}
 	case n.group.Status().WritesFail:
-		return conditions.Fault{Cause: fmt.Sprintf("Node %s accepts no writes, because none has succeeded through it for %v",
+		return conditions.Fault{Fix: nodeWritesFix, Cause: fmt.Sprintf("Node %s accepts no writes, because none has succeeded through it for %v",
 			n.cfg.NodeID, n.cfg.OutageLimit())}
 	}
 	return conditions.Fault{}
+}
+
+// hasMissedElection reports whether a member is in a later term, so that this node's view of the leader is outdated. A node
+// whose disk hangs cannot store the new term.
+func (n *Node) hasMissedElection() bool {
+	term := n.group.Status().Term
+	return slices.ContainsFunc(n.reports.allRecent(), func(r memberReport) bool { return r.Term > term })
+}
+
+// claimsOutage reports whether a condition says that the whole cluster accepts no writes.
+func claimsOutage(c conditions.Condition) bool {
+	return c.Kind == conditions.WritesFail.Name && c.Node == ""
 }
 
 func (n *Node) writeFaults() []conditions.Fault {

@@ -21,6 +21,8 @@ func nodeMetrics(n *Node) []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		newMemberMetrics(n),
+		metricset.Gauge("mainstem_accepts_writes", "1 if the status of this node says that it accepts writes, otherwise 0.",
+			func() float64 { return metricset.Bool(n.Status(context.Background()).Summary.AcceptsWrites) }),
 		metricset.Gauge("mainstem_raft_voters", "Number of voters.", voters),
 		metricset.Gauge("mainstem_raft_read_replicas", "Number of read replicas.", replicas),
 		metricset.Gauge("mainstem_read_replica", "1 if this node is a read replica, otherwise 0.",

@@ -236,7 +236,7 @@ func (r *reporter) ownReport() report {
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
 		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
 		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
-		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval),
+		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval), Term: raft.Term,
 	}
 }
 

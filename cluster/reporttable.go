@@ -49,6 +49,7 @@ type report struct {
 
 	// Versions up to 0.6.0 send none of these.
 	WeightedSyncTime time.Duration `json:"weighted_sync_time,omitempty"` // consensus.Report.WeightedSyncTime
+	Term             uint64        `json:"term,omitempty"`
 
 	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
 	CleanIndex    uint64           `json:"clean_index,omitempty"`    // Local.CleanIndex

@@ -139,9 +139,13 @@ func (n *Node) Status(context.Context) Status {
 	}
 	st.UpgradeNotFinal = n.levels.whyNotFinal(st.Members)
 	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
-	st.Conditions = conditionsOf(st, n.reportedConditions(st.Members), n.cfg.Now())
+	fault, reported := n.writeFault(), n.reportedConditions(st.Members)
+	if leader != "" && fault.Cause == "" { // Such a claim is outdated, or is about a leader that was replaced.
+		reported = slices.DeleteFunc(reported, claimsOutage)
+	}
+	st.Conditions = conditionsOf(st, reported, n.cfg.Now())
 	st.FailureTolerance = toleranceWithCuts(st)
-	st.Summary = n.summary.summarize(st, n.writeFault().Cause, n.cfg.Now())
+	st.Summary = n.summary.summarize(st, fault.Cause, n.cfg.Now())
 	return st
 }
 

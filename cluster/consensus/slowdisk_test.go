@@ -92,7 +92,7 @@ func newThrottledCluster(t *testing.T, size int, sync time.Duration, changes ...
 		for _, change := range changes {
 			change(cfg)
 		}
-		cfg.Conditions = conditions.New(conditions.Config{})
+		cfg.Conditions = conditions.New(conditions.Config{NodeID: id})
 		disks[id] = &throttledDisk{InmemStore: raft.NewInmemStore(), stable: tasks.NewMutex(), conditions: cfg.Conditions}
 		disks[id].sync.Store(int64(sync))
 	}
