@@ -50,6 +50,9 @@ func (d *drainer) run(ctx context.Context) (others bool) {
 	d.group.DeclineLeadership()
 	d.reporter.exchangeSoon()
 	others = d.waitUntilDispensable(ctx, since)
+	if others && d.finishSnapshots(ctx) {
+		others = d.waitUntilDispensable(ctx, since) // A voter can have failed meanwhile.
+	}
 	d.departure.decide()
 	if others {
 		if err := d.transfer.stepDown(context.WithoutCancel(ctx)); err != nil {
@@ -59,11 +62,31 @@ func (d *drainer) run(ctx context.Context) (others bool) {
 	return others
 }
 
+// finishSnapshots waits while this node sends a snapshot, because another sender would have to start over. It reports
+// whether it has waited, and time is left.
+func (d *drainer) finishSnapshots(ctx context.Context) (hasWaited bool) {
+	isSending := func(t consensus.Transfer) bool {
+		m, _ := findMember(d.group.Members(), t.Member)
+		r, isReachable := d.reports.recent(t.Member)
+		return t.IsSending && !m.ReadReplica && isReachable && !r.leaving()
+	}
+	notes := loglimit.Limiter{Interval: drainLogInterval}
+	for slices.ContainsFunc(d.group.Transfers(), isSending) && tasks.Sleep(ctx, drainPause) == nil {
+		hasWaited = true
+		if notes.Allow("") {
+			d.log.Info("waiting until a member has received the snapshot of this node; a second signal stops it at once")
+		}
+	}
+	return hasWaited && ctx.Err() == nil
+}
+
 func (d *drainer) waitUntilDispensable(ctx context.Context, since time.Time) (others bool) {
 	notes := loglimit.Limiter{Interval: drainLogInterval}
 	notes.Allow("") // skips the first message: usually there is nothing to wait for
+	// A member that returns without its data is removed for a moment, which must not end the wait.
+	size := countPlannedVoters(d.group.Members())
 	for {
-		result := d.checkDispensable(ctx, since)
+		result := d.checkDispensable(ctx, since, size)
 		if result.canStop {
 			if members := d.group.Members(); len(members) > 1 {
 				d.log.Info("this node can stop", "why", result.reason)
@@ -88,9 +111,19 @@ type dispensability struct {
 	reason  string
 }
 
-func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispensability {
+// countPlannedVoters counts the voters, and the members that get a vote when they have caught up.
+func countPlannedVoters(members []consensus.Member) (n int) {
+	for _, m := range members {
+		if !m.ReadReplica {
+			n++
+		}
+	}
+	return n
+}
+
+func (d *drainer) checkDispensable(ctx context.Context, since time.Time, plannedVoters int) dispensability {
 	members := d.group.Members()
-	voters := slices.DeleteFunc(members, func(m consensus.Member) bool { return !m.Voter })
+	voters := slices.DeleteFunc(slices.Clone(members), func(m consensus.Member) bool { return !m.Voter })
 	quorum := len(voters)/2 + 1
 	_, votes := findMember(voters, d.cfg.NodeID)
 	switch {
@@ -100,7 +133,7 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 		return dispensability{canStop: true, others: true, reason: "it is not a member any more"}
 	case !votes:
 		return dispensability{canStop: true, others: len(voters) > 0, reason: "it is not a voter"}
-	case len(voters)-1 < quorum:
+	case len(voters) == 1, plannedVoters <= 2:
 		return dispensability{canStop: true, reason: fmt.Sprintf("a quorum of %d voters needs all of them", len(voters))}
 	}
 	reports := d.reporter.reportsOfVoters(ctx)
@@ -128,12 +161,20 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 			leaving++
 		}
 	}
+	isJoining := false
+	for _, m := range members {
+		if !m.Voter && !m.ReadReplica {
+			missing = append(missing, m.ID+" (not a voter yet)")
+			r, isReachable := d.reports.recent(m.ID)
+			isJoining = isJoining || isReachable && !r.leaving()
+		}
+	}
 	cuts := cutsOf(d.cfg.Conditions.Current())
 	for _, pair := range slices.Sorted(maps.Keys(cuts)) {
 		missing = append(missing, pair+" (cannot reach each other)")
 	}
 	switch {
-	case leaving == len(voters)-1:
+	case leaving == len(voters)-1 && !isJoining:
 		return dispensability{canStop: true, reason: "all voters are stopping"}
 	case canElect(staying, cuts, quorum):
 		return dispensability{canStop: true, others: true,
