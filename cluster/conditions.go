@@ -145,6 +145,10 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 		return conditions.MemberUnreachable, "is unreachable", "start the node, or check the network to " + m.PeerAddr
 	case m.Damage != "":
 		return conditions.MemberDamaged, "has a damaged database", ""
+	case m.Snapshot.TotalBytes > 0:
+		return conditions.MemberBehind,
+			fmt.Sprintf("receives a snapshot (%s of %s)", FormatBytes(m.Snapshot.ReceivedBytes), FormatBytes(m.Snapshot.TotalBytes)),
+			"wait, and restart no node until it has caught up: docs/runbooks/ApplyLag.md"
 	case m.Stalled != "" && (m.Voter || m.Stalled != stalledBehind):
 		return conditions.MemberBehind, m.Stalled,
 			"wait, or check its disk, its log, and the bandwidth, latency and MTU of its network: docs/runbooks/ApplyLag.md"

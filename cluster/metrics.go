@@ -42,8 +42,8 @@ func nodeMetrics(n *Node) []prometheus.Collector {
 
 // memberMetrics collects the metrics of each member at each scrape, so that removed members disappear.
 type memberMetrics struct {
-	node                   *Node
-	reachable, lag, offset *prometheus.Desc
+	node                             *Node
+	reachable, lag, offset, snapshot *prometheus.Desc
 }
 
 func newMemberMetrics(n *Node) memberMetrics {
@@ -55,6 +55,8 @@ func newMemberMetrics(n *Node) memberMetrics {
 		reachable: desc("mainstem_member_reachable", "1 if a member has sent a recent report to this node, otherwise 0."),
 		lag: desc("mainstem_member_lag_entries",
 			"Number of log entries that the most advanced member has applied and this member has not."),
+		snapshot: desc("mainstem_member_snapshot_remaining_bytes",
+			"Bytes of a snapshot that a member has yet to receive; 0 if it is receiving none."),
 		offset: desc("mainstem_member_clock_offset_seconds",
 			"Time by which the clock of a member is ahead of the clock of this node."),
 	}
@@ -65,6 +67,7 @@ func (m memberMetrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.reachable
 	out <- m.lag
 	out <- m.offset
+	out <- m.snapshot
 }
 
 // Collect implements prometheus.Collector.
@@ -75,6 +78,7 @@ func (m memberMetrics) Collect(out chan<- prometheus.Metric) {
 	own, offsets := m.node.cfg.NodeID, m.node.group.ClockOffsets()
 	for _, member := range m.node.Status(context.Background()).Members {
 		gauge(m.lag, float64(member.Lag), member.NodeID)
+		gauge(m.snapshot, float64(member.Snapshot.TotalBytes-member.Snapshot.ReceivedBytes), member.NodeID)
 		if member.NodeID == own {
 			continue
 		}

@@ -169,7 +169,7 @@ func (r *reporter) applyReport(theirs report) report {
 	r.reports.put(theirs, caughtUp)
 	r.group.Observe(theirs.NodeID, consensus.Report{
 		LogEnd: theirs.LogEnd, Applied: theirs.Applied, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited, SyncTime: theirs.SyncTime,
-		WeightedSyncTime: theirs.WeightedSyncTime,
+		WeightedSyncTime: theirs.WeightedSyncTime, LogStart: theirs.LogStart, Incoming: theirs.Snapshot.Index,
 	})
 	r.space.update()
 	r.levels.observeAgreed(theirs.Agreed)
@@ -236,7 +236,7 @@ func (r *reporter) ownReport() report {
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
 		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
 		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
-		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval), Term: raft.Term,
+		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval), Term: raft.Term, LogStart: r.group.LogStart(), Snapshot: raft.Incoming,
 	}
 }
 

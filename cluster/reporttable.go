@@ -48,8 +48,10 @@ type report struct {
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
 	// Versions up to 0.6.0 send none of these.
-	WeightedSyncTime time.Duration `json:"weighted_sync_time,omitempty"` // consensus.Report.WeightedSyncTime
-	Term             uint64        `json:"term,omitempty"`
+	WeightedSyncTime time.Duration              `json:"weighted_sync_time,omitempty"` // consensus.Report.WeightedSyncTime
+	Term             uint64                     `json:"term,omitempty"`
+	LogStart         uint64                     `json:"log_start,omitempty"`
+	Snapshot         consensus.SnapshotProgress `json:"snapshot,omitzero"` // Member.Snapshot
 
 	HoldsLevel    bool             `json:"holds_level,omitempty"`    // Member.HoldsLevel
 	CleanIndex    uint64           `json:"clean_index,omitempty"`    // Local.CleanIndex

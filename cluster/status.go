@@ -62,6 +62,9 @@ type Member struct {
 	// count for the failure tolerance.
 	Stalled string `json:"stalled,omitempty"`
 
+	// Snapshot is the progress of the copy of the database that a reachable member is receiving, or the zero value.
+	Snapshot consensus.SnapshotProgress `json:"snapshot,omitzero"`
+
 	// HoldsLevel is true if Config.MaxLevel keeps Level below the level of its version.
 	HoldsLevel bool `json:"holds_level,omitempty"`
 
@@ -176,6 +179,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.LastBackup, m.reportsBackup = n.cfg.Local.LastBackupTime(), true
 		raft := n.group.Status()
 		m.Purged, m.LogEnd, m.Stalled = n.cfg.Local.Purged(), raft.LastIndex, n.reports.commits.stalled(raft.LastIndex, raft.Stalled)
+		m.Snapshot = raft.Incoming
 		return m
 	}
 	m.OtherJoinToken = n.reports.hasOtherJoinToken(m.NodeID)
@@ -188,7 +192,9 @@ func (n *Node) statusOf(member consensus.Member) Member {
 			m.LastBackup = *r.LastBackup
 		}
 		m.behind = r.caughtUpSince.IsZero()
-		if !m.Reachable {
+		if m.Reachable {
+			m.Snapshot = r.Snapshot
+		} else {
 			m.UnreachableSeconds, m.Stalled = int64(time.Since(r.at).Seconds()), ""
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mainstem/cluster"
 	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
@@ -15,7 +16,8 @@ const conditionPause = 100 * time.Millisecond
 // dropLog replaces the snapshot, and deletes the files of the Raft log with the entries up to index, also on an idle
 // cluster. It keeps them if a member has a logClaim. dropLog needs a leader, and can be repeated after an error.
 func (r *reclaimer) dropLog(ctx context.Context, index uint64, isErase bool) (dropped bool, _ error) {
-	if slices.ContainsFunc(r.members(ctx), isAwayVoter) { // The replaced tables need not wait for it.
+	isAway := func(m cluster.Member) bool { return isAwayVoter(m) || !m.Reachable && !isErase }
+	if slices.ContainsFunc(r.members(ctx), isAway) { // The replaced tables need not wait for it.
 		if err := r.snapshot(ctx); err != nil || !isErase && !r.appendsNeedLog() {
 			return false, err
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/cluster/consensus"
 	"mainstem/internal/diskspace"
 )
 
@@ -54,12 +55,13 @@ func TestTheLogIsKeptForMembersThatNeedIt(t *testing.T) {
 		"behind":                        {cluster.Member{Reachable: true, Applied: 10, Lag: 1}, true, true},
 		"read replica behind":           {cluster.Member{Reachable: true, ReadReplica: true, Lag: 1}, true, true},
 		"read replica away":             {cluster.Member{ReadReplica: true, UnreachableSeconds: 59}, false, true},
-		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, false},
-		"read replica never seen":       {cluster.Member{ReadReplica: true}, false, false},
+		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, true},
+		"read replica never seen":       {cluster.Member{ReadReplica: true}, false, true},
 		"voter away":                    {cluster.Member{UnreachableSeconds: 59}, true, true},
 		"voter away for a reboot":       {cluster.Member{UnreachableSeconds: 300}, true, true},
 		"voter away for long":           {cluster.Member{UnreachableSeconds: 600}, false, true},
 		"just within the log":           {cluster.Member{Reachable: true, LogEnd: 4, Lag: 1}, true, true},
+		"receives a snapshot":           {cluster.Member{Reachable: true, LogEnd: 3, Snapshot: consensus.SnapshotProgress{Index: 7}}, true, true},
 		"needs a snapshot anyway":       {cluster.Member{Reachable: true, LogEnd: 3, Lag: 1}, false, true},
 	} {
 		got := [...]bool{erase.isHeldBy(c.Member), other.isHeldBy(c.Member)}

@@ -28,8 +28,7 @@ const (
 	// database that needs longer than the grace thus arrives in spite of regular erases.
 	graceFactor      = 8
 	transferGraceMax = 24 * time.Hour
-	// replicaGrace is how long an erase keeps the log for a read replica that is behind. Other rounds keep it as long for
-	// one that is away.
+	// replicaGrace is how long an erase keeps the log for a read replica that is behind.
 	replicaGrace = time.Minute
 	// lagGrace is the time that each round gives the members to apply its last entry.
 	lagGrace = 5 * time.Second
@@ -163,18 +162,16 @@ type logClaim struct {
 	waited, grace time.Duration // of an erase
 }
 
-// isHeldBy reports whether the log stays for a member. The time of an absence does not begin again with each round. No quorum
-// needs a read replica.
+// isHeldBy reports whether the log stays for a member. The time of an absence does not begin again with each round. An erase
+// hardly waits for a read replica, which no quorum needs.
 func (c logClaim) isHeldBy(m cluster.Member) bool {
 	away := time.Duration(m.UnreachableSeconds) * time.Second
 	switch {
-	case !c.isErase && m.Reachable:
-		return m.Applied <= c.end
-	case !c.isErase:
-		return !m.ReadReplica || away > 0 && away < replicaGrace
+	case !c.isErase: // The budget of the log limits this claim; see consensus/trailing.go.
+		return !m.Reachable || m.Applied <= c.end
 	case m.Applied > c.end, c.waited > c.grace:
 		return false
-	case m.LogEnd > 0 && m.LogEnd+1 < c.first: // It needs a snapshot anyway.
+	case m.LogEnd > 0 && max(m.LogEnd, m.Snapshot.Index)+1 < c.first: // It needs a snapshot anyway.
 		return false
 	case m.ReadReplica:
 		return m.Reachable && c.waited <= replicaGrace

@@ -74,7 +74,7 @@ func TestAMemberReturnsFromTheLogAfterTenMinutes(t *testing.T) {
 	c.WaitEqual()
 }
 
-// checkBudgetHoldsTenMinutes compares the size of the tokens so far with the default of raft.trailing_bytes.
+// checkBudgetHoldsTenMinutes compares the size of the tokens so far with the smallest default budget of the log.
 func checkBudgetHoldsTenMinutes(t *testing.T, nodes []*harness.Node, tokens int64) {
 	const entries, entryHeaderBytes = 10 * 60 * 200, 100 // one entry for each raft.batch_gap
 	var bytes float64
@@ -87,7 +87,7 @@ func checkBudgetHoldsTenMinutes(t *testing.T, nodes []*harness.Node, tokens int6
 	}
 	needed := uint64(bytes/float64(tokens)*float64(absenceTokens)) + entries*entryHeaderBytes
 	t.Logf("a token has %.0f bytes in the log, so ten minutes have %d MiB", bytes/float64(tokens), needed>>20)
-	if budget := (consensus.Config{}).WithDefaults().TrailingBytes; needed > budget {
+	if budget := uint64(consensus.BaseTrailingBytes); needed > budget {
 		t.Errorf("the log keeps only %d MiB", budget>>20)
 	}
 }

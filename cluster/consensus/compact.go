@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +38,9 @@ type logTruncater struct {
 	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
 
-	checkedBudget uint64 // see hasOutgrownBudget; only check uses it
+	checkedBudget uint64      // see hasOutgrownBudget; only check uses it
+	lastAtStart   uint64      // end of the log at the start of this node
+	isExtended    atomic.Bool // The last snapshot has left more than BaseTrailingBytes.
 }
 
 func (t *logTruncater) diskLevel() diskspace.Level {
@@ -64,7 +67,7 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	}
 	level, isAwaited := t.diskLevel(), t.prepareAwaited(r)
 	released := r.transport.transfers.review()
-	isTooLong := t.hasOutgrownBudget(r, level)
+	isTooLong := t.hasOutgrownBudget(r, level) || t.hasExtensionEnded(r)
 	requested := t.requested.Swap(false) || released || isAwaited || isTooLong
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return
@@ -85,6 +88,27 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	if requested {
 		t.requested.Store(true)
 	}
+}
+
+// refreshSnapshot returns the ID of the snapshot to send instead of the newest one, id. It takes a new one if another voter has
+// already removed the entries after that one. If that voter were elected during the transfer, it would send a second snapshot.
+func (t *logTruncater) refreshSnapshot(ctx context.Context, id string) string {
+	if !t.node.isLeader() { // Raft opens the snapshot to restore it.
+		return id
+	}
+	index, err := newestSnapshotIndex(t.snapshots)
+	lacksLog := func(s raft.Server) bool { return s.Suffrage == raft.Voter && t.reports.logStart(string(s.ID)) > index }
+	r := t.node.current.Load()
+	if err != nil || r.AppliedIndex() <= index || !slices.ContainsFunc(t.node.servers(), lacksLog) {
+		return id
+	}
+	if err := r.snapshot(ctx); err != nil {
+		t.log.Debug("a member receives an older snapshot", "err", err)
+	}
+	if all, err := t.snapshots.List(); err == nil && len(all) > 0 {
+		return all[0].ID
+	}
+	return id
 }
 
 // snapshot takes a snapshot. Raft begins it only after it has received the snapshot of a leader, which can take hours.

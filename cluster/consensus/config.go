@@ -128,7 +128,7 @@ type Config struct {
 	SnapshotInterval  time.Duration // 2 min
 	SnapshotBytes     uint64        // 512 MiB of entries since the last snapshot
 	TrailingLogs      uint64        // entries that remain after a snapshot; by default those that a member lacks, and 10240
-	TrailingBytes     uint64        // 512 MiB; limit for these entries
+	TrailingBytes     uint64        // limit for these entries; by default it follows the database and the disk
 	CatchUpBytes      int64         // 64 MiB; memory for the entries that a leader reads for all members that are behind
 	RestoreOnStart    bool          // restore the newest snapshot; only if the machine is behind it
 
@@ -177,7 +177,6 @@ func (c Config) WithDefaults() Config {
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 2*time.Minute)
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 512<<20)
-	c.TrailingBytes = cmp.Or(c.TrailingBytes, 512<<20)
 	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 64<<20)
 	if c.Health == nil {
 		c.Health = Healthy{}

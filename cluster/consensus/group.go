@@ -98,7 +98,8 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 	g.candidacy = &candidacy{cfg: cfg, log: cfg.Log, node: g.node, leader: g.leader, peers: peers,
 		suspects: make(chan string, 1)}
 	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, reports: &g.reports, snapshots: stores.Snapshots, submit: g.Submit,
-		sizes: measured(stores.Log), checkedBudget: cfg.TrailingBytes}
+		sizes: measured(stores.Log)}
+	g.truncater.checkedBudget = g.truncater.trailingBytes(diskspace.OK)
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
 	g.entries.pending.awaited = map[*byte]chan any{}
@@ -157,7 +158,10 @@ func (g *Group) Bootstrap(members []Member) error {
 // it. Call Start once.
 func (g *Group) Start() error {
 	machine := pendingMachine{timedMachine{g.machine, g.metrics}, &g.entries.pending}
-	if err := g.node.start(machine, g.stores, &g.reports, g.truncater.removableTo); err != nil {
+	stores := g.stores
+	stores.Snapshots = freshSnapshots{stores.Snapshots, func(id string) string { return g.truncater.refreshSnapshot(g.ctx, id) }}
+	g.truncater.inherit(stores.Log)
+	if err := g.node.start(machine, stores, &g.reports, g.truncater.removableTo); err != nil {
 		return err
 	}
 	r := g.node.current.Load()
@@ -332,6 +336,8 @@ type Status struct {
 	Stalled string
 	// Awaited is the lowest index of a snapshot that this node needs instead of entries, or 0.
 	Awaited uint64
+	// Incoming is the snapshot that this node is receiving, or the zero value.
+	Incoming SnapshotProgress
 	// WritesFail is true if this node has tried to write for half of SubmitTimeout without a success.
 	WritesFail bool
 	// HasPending is true while this node waits for the commit or the result of an entry that it has given to Raft.
@@ -343,11 +349,17 @@ func (g *Group) Status() Status {
 	_, ready := g.node.readyLeaderTerm()
 	outage, _ := g.entries.outage.state()
 	return Status{
-		Stalled: g.node.stalled(g.truncater.diskLevel()), Awaited: g.node.awaited(),
+		Stalled: g.node.stalled(g.truncater.diskLevel()), Awaited: g.node.awaited(), Incoming: g.node.incoming(),
 		WritesFail: outage > g.cfg.OutageLimit(), HasPending: g.entries.pending.count.Load() > 0,
 		Started: g.node.started(), Leading: g.node.isLeader(), LeaderReady: ready, OnlyVoter: g.node.isOnlyVoter(),
 		Term: g.node.term(), CommitIndex: g.node.commitIndex(), LastIndex: g.node.lastIndex(),
 	}
+}
+
+// LogStart returns the index of the first entry in the local log, or 0 if there is none.
+func (g *Group) LogStart() uint64 {
+	first, _ := g.stores.Log.FirstIndex() // 0 after an error
+	return first
 }
 
 // StopCommands rejects new commands and waits for those in progress.

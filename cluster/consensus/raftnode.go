@@ -166,6 +166,16 @@ func (n *raftNode) stalled(disk diskspace.Level) string {
 	return r.transport.receiver.stalled(disk)
 }
 
+// incoming returns Status.Incoming.
+func (n *raftNode) incoming() SnapshotProgress {
+	if r := n.current.Load(); r != nil {
+		if data := r.transport.receiver.receiving.Load(); data != nil {
+			return SnapshotProgress{Index: data.request.LastLogIndex, ReceivedBytes: data.received.Load(), TotalBytes: data.request.Size}
+		}
+	}
+	return SnapshotProgress{}
+}
+
 // awaited returns Status.Awaited.
 func (n *raftNode) awaited() uint64 {
 	index := n.cfg.Replica.Awaited()

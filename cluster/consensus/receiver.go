@@ -42,6 +42,8 @@ type Replica interface {
 	Room(withReserve bool) int64
 	// DiskBytes returns the disk space of the data.
 	DiskBytes() int64
+	// DataBytes returns the uncompressed size of what the database stores, without removed and archived data.
+	DataBytes() int64
 	// Discard durably replaces all snapshots by standIn, which has no content, and then deletes the database. The
 	// machine ignores entries and takes no snapshot until it restores one. Discard can be repeated.
 	Discard(standIn SnapshotMeta, awaited uint64) error
@@ -55,8 +57,16 @@ type unlimitedReplica struct{}
 
 func (unlimitedReplica) Room(bool) int64                    { return math.MaxInt64 }
 func (unlimitedReplica) DiskBytes() int64                   { return 0 }
+func (unlimitedReplica) DataBytes() int64                   { return 0 }
 func (unlimitedReplica) Discard(SnapshotMeta, uint64) error { return errors.ErrUnsupported }
 func (unlimitedReplica) Awaited() uint64                    { return 0 }
+
+// SnapshotProgress describes a snapshot that a member is receiving.
+type SnapshotProgress struct {
+	Index         uint64 `json:"index"` // of the last entry that the snapshot includes
+	ReceivedBytes int64  `json:"received_bytes"`
+	TotalBytes    int64  `json:"total_bytes"`
+}
 
 // receiver passes the requests of other members to Raft, except for heartbeats. It protects the disk of a member that
 // returns, because the cluster rejects no data for such a member. Each step needs less room than the one before:
@@ -83,11 +93,11 @@ type receiver struct {
 	requests  chan raft.RPC // to Raft
 	running   sync.WaitGroup
 
-	raft        *raft.Raft
-	isReceiving atomic.Bool
-	installed   atomic.Value  // time.Time of the last snapshot
-	refused     atomic.Uint64 // index of the last snapshot for which the disk had no room
-	wanted      atomic.Uint64 // lowest index of a snapshot that replaces the entries without room, or 0
+	raft      *raft.Raft
+	receiving atomic.Pointer[roomReader] // until the snapshot is installed
+	installed atomic.Value               // time.Time of the last snapshot
+	refused   atomic.Uint64              // index of the last snapshot for which the disk had no room
+	wanted    atomic.Uint64              // lowest index of a snapshot that replaces the entries without room, or 0
 
 	// Only run uses the following fields.
 	unchecked int64  // bytes of entries since the last measurement that has found room
@@ -105,7 +115,7 @@ func (v *receiver) start(r *raft.Raft, incoming <-chan raft.RPC) {
 // stalled returns Status.Stalled for a node that needs a snapshot, or "". The files that a snapshot has replaced can fill
 // the disk for a moment. The return lasts until then, so that the cluster rejects no data for them.
 func (v *receiver) stalled(disk diskspace.Level) string {
-	isReceiving := v.isReceiving.Load()
+	isReceiving := v.receiving.Load() != nil
 	installed, _ := v.installed.Load().(time.Time)
 	switch {
 	case isReceiving, disk == diskspace.Full && time.Since(installed) < freeingTimeout:
@@ -254,9 +264,9 @@ func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raf
 		v.recordRefusal(q, err)
 		return new(raft.InstallSnapshotResponse), err
 	}
-	v.isReceiving.Store(true)
-	defer v.isReceiving.Store(false)
-	limited := &roomReader{data: data, receiver: v, withReserve: withReserve}
+	limited := &roomReader{data: data, request: q, receiver: v, withReserve: withReserve}
+	v.receiving.Store(limited)
+	defer v.receiving.Store(nil)
 	a, err := call[raft.InstallSnapshotResponse](v, q, limited)
 	switch {
 	case errors.Is(err, errNoRoom):
@@ -388,6 +398,8 @@ func (v *receiver) waitForRoom(bytes func() int64, timeout time.Duration) error 
 // roomReader is the data of a snapshot. It fails before the snapshot fills the disk.
 type roomReader struct {
 	data        io.Reader
+	request     *raft.InstallSnapshotRequest
+	received    atomic.Int64
 	receiver    *receiver
 	withReserve bool
 	unchecked   int // bytes since the last measurement that has found room
@@ -403,5 +415,6 @@ func (r *roomReader) Read(p []byte) (int, error) {
 	}
 	n, err := r.data.Read(p)
 	r.unchecked += n
+	r.received.Add(int64(n))
 	return n, err
 }

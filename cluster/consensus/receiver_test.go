@@ -30,6 +30,7 @@ func (r *fakeReplica) Room(withReserve bool) int64 {
 }
 
 func (r *fakeReplica) DiskBytes() int64 { return 100 }
+func (r *fakeReplica) DataBytes() int64 { return 100 }
 func (r *fakeReplica) Awaited() uint64  { return r.awaited }
 
 func (r *fakeReplica) Discard(standIn SnapshotMeta, awaited uint64) error {

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -16,10 +17,12 @@ const (
 
 // Report contains the state of another member that this package uses.
 type Report struct {
+	LogStart   uint64 // see Group.LogStart
 	LogEnd     uint64 // index of its last log entry
 	Applied    uint64 // index of its last applied entry
 	HasReaders bool   // clients wait for new data there
 	Awaited    uint64 // see Status.Awaited
+	Incoming   uint64 // index of the snapshot that it is receiving, or 0
 
 	SyncTime         time.Duration // that an fsync may need there; 0 if unknown
 	WeightedSyncTime time.Duration // see Group.WeightedSyncTime
@@ -62,6 +65,23 @@ func (r *reports) logEnd(id string) (index uint64, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.last[id].LogEnd, r.last[id].at
+}
+
+// logStart returns 0 without a recent report.
+func (r *reports) logStart(id string) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if report := r.last[id]; time.Since(report.at) <= reportLife {
+		return report.LogStart
+	}
+	return 0
+}
+
+// continuesAfter returns the index after which a member needs entries, or 0 if it is unknown.
+func (r *reports) continuesAfter(id string) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cmp.Or(r.last[id].Incoming, r.last[id].LogEnd)
 }
 
 func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {

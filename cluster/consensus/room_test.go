@@ -22,6 +22,7 @@ func (r *fillableReplica) Room(bool) int64 {
 	return math.MaxInt64
 }
 
+func (*fillableReplica) DataBytes() int64                             { return 0 }
 func (*fillableReplica) DiskBytes() int64                             { return 0 }
 func (*fillableReplica) Awaited() uint64                              { return 0 }
 func (*fillableReplica) Discard(consensus.SnapshotMeta, uint64) error { return errors.ErrUnsupported }

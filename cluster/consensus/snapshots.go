@@ -13,6 +13,18 @@ import (
 // this member.
 const snapshotIdleTimeout = 10 * time.Second
 
+// freshSnapshots is a snapshot store that can open a newer snapshot than the requested one. Raft sends the metadata that
+// Open returns.
+type freshSnapshots struct {
+	raft.SnapshotStore
+	refresh func(id string) string // logTruncater.refreshSnapshot
+}
+
+// Open implements raft.SnapshotStore.
+func (f freshSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	return f.SnapshotStore.Open(f.refresh(id))
+}
+
 // watchedSnapshots is a snapshot store that aborts the reception of a snapshot when its sender
 // stops sending. Raft reads a snapshot without a deadline.
 type watchedSnapshots struct {

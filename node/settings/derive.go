@@ -67,7 +67,7 @@ func (l *Loaded) derive(command string) {
 			c.Cluster.Limits.TotalBytes = memoryTotalBytes
 		}
 		c.Cluster.SnapshotBytes = min(c.Cluster.SnapshotBytes, memorySnapshotBytes)
-		c.Cluster.TrailingBytes = min(c.Cluster.TrailingBytes, memoryTrailingBytes)
+		c.Cluster.TrailingBytes = min(cmp.Or(c.Cluster.TrailingBytes, memoryTrailingBytes), memoryTrailingBytes)
 		c.Cluster.TrailingLogs = min(cmp.Or(c.Cluster.TrailingLogs, memoryTrailingLogs), memoryTrailingLogs)
 	}
 	if command == Dev || c.Storage.InMemory() { // The node has no other nodes.

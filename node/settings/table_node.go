@@ -231,10 +231,11 @@ func raftSettings(c *Config) []setting {
 		{key: "raft.trailing_logs", flag: "raft-trailing-logs", example: "100000",
 			value: count(&c.Cluster.TrailingLogs, 1, 1<<30),
 			usage: "Number of log entries that remain after a snapshot. Default: all that a member lacks, and 10240 more."},
-		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", def: "512MiB",
+		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", example: "2GiB",
 			value: size(&c.Cluster.TrailingBytes, 1<<20, 1<<40),
 			usage: "Maximum size of the log entries that remain after a snapshot. The last entry always remains. " +
-				"A member that has missed more needs a copy of the whole database. Ten minutes of 100 answers have about 220MiB."},
+				"A member that has missed more needs a copy of the whole database. Default: 512MiB, and for a member that is behind, " +
+				"up to the size of the stored data or a third of the free disk space, whichever is less."},
 		{key: "raft.skip_entries", flag: "raft-skip-entries", example: "1042-9f3c01ab",
 			value: entryIDs(&c.Machine.SkipEntries),
 			usage: "Log entries that the node does not apply, because no version can apply them. The value must be the " +

@@ -310,3 +310,44 @@ func TestAnEraseKeepsTheLogDuringAReboot(t *testing.T) {
 		}
 	})
 }
+
+func TestRoutineReclamationKeepsTheLogForAnAbsentMember(t *testing.T) {
+	for name, isReplica := range map[string]bool{"voter": false, "read replica": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, dir string) {
+				var data consensus.Replica
+				c := New(t, Options{Dir: dir,
+					Replica: func(n *Node, r consensus.Replica) consensus.Replica {
+						if n.ID == "n1" {
+							data = r
+						}
+						return r
+					},
+				})
+				n := c.WaitLeader()
+				c.opts.Cluster = func(cfg *cluster.Config) { cfg.ReadReplica = isReplica }
+				c.Add("away")
+				c.WaitReady()
+				time.Sleep(5 * time.Second)
+				c.Crash("away")
+				putChats(t, n, "chats", 24)
+				for i := range 20 {
+					request(t, n, "DELETE", fmt.Sprint("chats/", i), nil, "", 204)
+				}
+				time.Sleep(84 * time.Second)
+				if snapshots, _ := n.Stores.Snapshots.List(); len(snapshots) == 0 {
+					t.Fatal("the leader has reclaimed nothing")
+				}
+				if got := data.DataBytes() / chatBytes; got != 4 {
+					t.Errorf("a copy counts as %d chats, want the remaining 4", got)
+				}
+				c.Start("away")
+				c.WaitReady()
+				c.WaitEqual()
+				if got := c.restored.Load(); got != 0 {
+					t.Fatalf("the member has needed %d snapshots", got)
+				}
+			})
+		})
+	}
+}
