@@ -18,7 +18,7 @@ import (
 )
 
 // releases has the commit of each release that has a folder of applications.
-var releases = map[string]string{"0.3.0": "82e47314", "0.4.0": "224a57c2", "0.5.0": "f8ea14a8"}
+var releases = map[string]string{"0.3.0": "82e47314", "0.4.0": "224a57c2", "0.5.0": "f8ea14a8", "0.6.0": "f94f4d4c"}
 
 // A language has applications, which match the pattern in the folder of a release.
 type language struct {

@@ -59,6 +59,8 @@ var dataKinds = []struct {
 	{"224a57c2", storeLargeCreation},
 	{"224a57c2", storeWaitingRun},
 	{"f8ea14a8", storeBacklog},
+	{"f94f4d4c", storeGroup},
+	{"f94f4d4c", storeMessageIDs},
 }
 
 // sharedSequels need no value from the run of the release, so they also continue the data of a fixture.
@@ -73,6 +75,8 @@ var sharedSequels = []struct {
 	{"d9fb790", resumeRuled},
 	{"d9fb790", resumeChangedPolicies},
 	{"f8ea14a8", resumeBacklog},
+	{"f94f4d4c", resumeGroup},
+	{"f94f4d4c", resumeMessageIDs},
 }
 
 // dataset is data of all kinds below one prefix.

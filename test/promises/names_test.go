@@ -100,6 +100,11 @@ func (r *release) inspect(t *testing.T, program, source string) *inspector {
 		}
 		return err
 	})
+	if r.since(t, "f94f4d4c") { // A lease is listed only after some seconds without progress.
+		d := &dataset{t: t, prefix: "names", client: i.node.Client()}
+		defer d.client.CloseIdle()
+		d.awaitFact(question{method: "GET", path: subscriptionPath(d.group())}, ".stuck[1].worker", `"host/1"`)
+	}
 	return i
 }
 

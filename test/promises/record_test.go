@@ -43,6 +43,7 @@ var composedPaths = []string{
 	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
 	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
 	"/v1/stream/__ds/subscriptions/x/skip", "/v1/stream/__ds/subscriptions/x/webhook",
+	"/v1/stream/__ds/subscriptions/x/fetch", "/v1/stream/__ds/subscriptions/names-group",
 	"/v1/reads", "/llms.txt", "/llms-full.txt", "/docs", "/docs/", "/docs/http-api.md",
 }
 
@@ -73,7 +74,7 @@ var jsonCommands = []string{
 	"stream list names/ --json --url NODE", "stream du names/ --json --url NODE",
 	"stream delete --prefix names/empty/ --yes --json --url NODE", "stream show names/abandoned --json --url NODE",
 	"stream delete --prefix names/blocked/ --block 1s --yes --json --url NODE", "stream unblock names/mistake/ --json --url NODE",
-	"stream blocks --json --url NODE", "runs names/runs/ --json --url NODE",
+	"stream blocks --json --url NODE", "runs names/runs/ --json --url NODE", "subscription show names-group --json --url NODE",
 }
 
 // TestPromisesAreRecorded appends the names of each new release to releases/names.txt, and records each missing fixture.
