@@ -254,7 +254,7 @@ newest: build ## run the tests of both packages with the newest versions of the 
 chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
-SOAKS := $(addprefix soak-,e2e steady promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
+SOAKS := $(addprefix soak-,e2e steady everything promises attack apps deploys chats prompts transport recovery memory sim erases race s3)
 .PHONY: $(SOAKS)
 soak: ## list the long tests; docs/design/testing.md says which ones a change needs
 	@echo "Run one of these targets:"; $(call describe,soak-[a-z0-9]+)
@@ -266,6 +266,9 @@ soak-e2e: build npm-packages ##   the end-to-end tests with a backup of 1 GiB an
 	$(call soak,$(addprefix ./,$(E2E)) -skip $(STEADY))
 soak-steady: build ##   a million runs that expire, two million message IDs, erases beside a steady load, and members that miss ten minutes or 2 GiB (about 40 minutes)
 	$(call soak,./test -run $(STEADY))
+soak-everything: build ##   an age limit, message IDs, a consumer group and live readers at half the peak rate (about 35 minutes)
+	test/bench/setup.sh
+	$(call soak,./test/bench -run TestEverythingOnLevelsOff)
 soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
 soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 25 minutes)
@@ -313,7 +316,7 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; SECTIONS=Sustained runs the two ten-minute loads, which a whole run omits; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 70 minutes with the targets below, and then make bench-limits); ROUNDS=7 is more exact; SECTIONS=pattern writes only these sections; SECTIONS=Growth runs a load of 15 GB, which a whole run omits; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))' -sections '$(SECTIONS)')
 	@test -n "$(ROWS)$(SECTIONS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }

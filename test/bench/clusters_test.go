@@ -81,18 +81,21 @@ jetstream {
 cluster { name: bench, listen: %q, advertise: %q, routes: ["nats://%s"] }
 `
 
-// natsStarter returns how to start NATS with a setting of JetStream, and a number of replicated streams.
+// natsStarter returns how to start NATS with delays, a setting of JetStream, and a number of replicated streams.
 func natsStarter(setting string, streams int) startFunc {
-	return func(t *testing.T) running {
-		return startRival(t, "nats", "nats-server", func(i int, dir, addr, peer string, relays []string) []string {
-			routes := strings.Join(slices.Delete(slices.Clone(relays), i, i+1), `", "nats://`)
-			return []string{"-c", writeFile(t, dir, "nats.conf", fmt.Sprintf(natsSettings, i, addr, dir, setting, peer, relays[i], routes))}
-		}, fmt.Sprint("-nats-streams=", streams))
-	}
+	return func(t *testing.T) running { return startNATS(t, newDelayed(t), setting, streams) }
+}
+
+func startNATS(t *testing.T, r running, setting string, streams int) running {
+	r.loadFlags = []string{fmt.Sprint("-nats-streams=", streams)}
+	return startRival(t, r, "nats", "nats-server", func(i int, dir, addr, peer string, relays []string) []string {
+		routes := strings.Join(slices.Delete(slices.Clone(relays), i, i+1), `", "nats://`)
+		return []string{"-c", writeFile(t, dir, "nats.conf", fmt.Sprintf(natsSettings, i, addr, dir, setting, peer, relays[i], routes))}
+	})
 }
 
 func startEtcd(t *testing.T) running {
-	return startRival(t, "etcd", "etcd", func(i int, dir, addr, peer string, relays []string) []string {
+	return startRival(t, newDelayed(t), "etcd", "etcd", func(i int, dir, addr, peer string, relays []string) []string {
 		return []string{"--name", fmt.Sprint("n", i), "--data-dir", dir, "--log-level", "error",
 			"--listen-client-urls", "http://" + addr, "--advertise-client-urls", "http://" + addr,
 			"--listen-peer-urls", "http://" + peer, "--initial-advertise-peer-urls", "http://" + relays[i],
@@ -103,17 +106,19 @@ func startEtcd(t *testing.T) running {
 // rivalArgs returns the arguments of node i. It listens for clients on addr, and for other nodes on peer, behind relays[i].
 type rivalArgs func(i int, dir, addr, peer string, relays []string) []string
 
-func startRival(t *testing.T, scheme, program string, args rivalArgs, loadFlags ...string) running {
-	r := newDelayed(t)
-	r.loadFlags = loadFlags
-	var peers, relays []string
-	for i := range 3 {
-		peers = append(peers, harness.FreeAddr(t))
-		relays = append(relays, delayLink(t, peers[i], &r.delays.oneWay))
+// startRival adds three nodes to r. If r has no delays, they connect directly.
+func startRival(t *testing.T, r running, scheme, program string, args rivalArgs) running {
+	peers := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
+	relays := slices.Clone(peers)
+	if r.delays != nil {
+		for i, peer := range peers {
+			relays[i] = delayLink(t, peer, &r.delays.oneWay)
+		}
 	}
 	for i, peer := range peers {
-		addr := harness.FreeAddr(t)
-		p := startProgram(t, program, installed(t, program), args(i, harness.Dir(t), addr, peer, relays)...)
+		addr, dir := harness.FreeAddr(t), harness.Dir(t)
+		p := startProgram(t, program, installed(t, program), args(i, dir, addr, peer, relays)...)
+		r.rivalDirs = append(r.rivalDirs, dir)
 		r.writes, r.pids = append(r.writes, scheme+"://"+addr), append(r.pids, p.Pid())
 	}
 	if err := loadCommand(t, r, "-prepare").Run(); err != nil {

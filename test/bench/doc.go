@@ -6,7 +6,7 @@
 //	measure_test.go     measures one load on several servers in alternating rounds
 //	replicated_test.go  three nodes beside NATS and etcd; the module in load has the clients
 //	clusters_test.go    starts these clusters; delays_test.go slows down their links and disks
-//	sustained_test.go   the same load for ten minutes
+//	steady_test.go      retention, idle streams and large databases; everything_test.go adds consumers and readers
 //	paced_test.go       paced answers; writers_test.go has their writers, and redis_test.go their rival
 //	whole_test.go       the same answers with their start and their end
 //	search_test.go      how many answers one cluster carries; chats_test.go has its load
@@ -26,5 +26,5 @@
 // To print only some rows: make bench ROWS="answers|in_memory" ROUNDS=7. A pattern has _ in place of a space.
 // SERVERS="one_node|Redis" selects their servers in the same way.
 // To try a change in a minute or two: make bench FLAGS="-short -out /tmp/benchmarks.md".
-// To profile a sustained load: make bench SECTIONS=Sustained_small FLAGS="-leader-profile /tmp/leader.prof".
+// To profile a steady load: make bench ROWS=everything FLAGS="-leader-profile /tmp/leader.prof".
 package bench

@@ -33,7 +33,7 @@ or credentials.
 
 - Servers run one at a time, in reverse order each round, and always start empty. Results are medians across
   rounds.
-- Most runs take %v, after a warm-up of 1s. That is too short for compactions of old data.
+- Most runs take %v, after a warm-up of 1s. That is too short for compactions, so plan with the [steady state](#steady-state).
 - Messages are 256 bytes of JSON with varied words, unless stated otherwise.
 - The client reads all messages back. A run is valid only if no message is lost, duplicated or
   reordered.
@@ -134,9 +134,14 @@ var headlines = []struct {
 	value     int // index in the values of the row
 	rivals    []string
 }{
+	{"1 KiB, 10,000 streams at a size limit", "1 KiB, 10,000 streams at a size limit", 0, []string{natsUndelayed}},
+	{"1 KiB, 10,000 streams at an age limit", "1 KiB, 10,000 streams at an age limit", 0, []string{natsUndelayed}},
+	{"the same with message IDs, a consumer group and live readers", everythingOn, 0, nil},
+	{"4 KiB, 256 streams at a size limit", "4 KiB, 256 streams at a size limit", 0, []string{natsUndelayed}},
+	{"4 KiB, 256 streams, up to 3 GB", "4 KiB, 256 streams, up to 3 GB", 0, []string{natsUndelayed}},
+	{"4 KiB, first appends to 100,000 streams", "4 KiB, first appends to 100,000 streams", 0, []string{natsUndelayed}},
 	{"three nodes, 1 writer", "replicated, 1 writer", 0, []string{natsDurable, etcd}},
 	{"three nodes, 256 writers", "replicated, 256 writers", 0, []string{natsDurable, natsDurableSharded, etcd}},
-	{"the same for ten minutes", "sustained, 256 bytes", 0, nil},
 	{"three nodes, median latency to a live reader", "replicated, live readers", 1, []string{natsDurable, etcd}},
 	{"three nodes, a consumer of one stream", "backlog of 100,000 messages in one stream", 0, []string{natsDurable}},
 	{"three nodes, a consumer of 10,000 streams with 10 messages each", "backlog of 10 messages in each of 10,000 streams", 0,
@@ -155,7 +160,7 @@ func (p page) updateHeadlines(readme string) string {
 		var rivals []string
 		for _, name := range h.rivals {
 			if rival, found := resultOf(p.results[h.row], name); found {
-				rivals = append(rivals, name+": "+number(rival.median(v), v.unit))
+				rivals = append(rivals, strings.TrimSuffix(name, ", three nodes")+": "+number(rival.median(v), v.unit))
 			}
 		}
 		own, found := resultOf(p.results[h.row], r.servers[0])
@@ -377,11 +382,11 @@ func TestVariantsAreComparedWithTheFirstOne(t *testing.T) {
 	}
 }
 
-func TestPageBeginsWithThreeNodes(t *testing.T) {
-	p := page{sections: []section{replicatedSection()}}
+func TestPageBeginsWithTheSteadyState(t *testing.T) {
+	p := page{sections: []section{replicatedSection(), steadySection()}}
 	text := p.update("# Old\n\n## B\n\n## Appends\n\n## Consumers\n\n## A\n")
 	got := strings.Join(regexp.MustCompile(`(?m)^## .*`).FindAllString(text, -1), " ")
-	if want := "## Method ## Three nodes ## Consumers ## B ## Appends ## A"; got != want {
+	if want := "## Method ## Steady state ## Three nodes ## Consumers ## B ## Appends ## A"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

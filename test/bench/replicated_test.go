@@ -10,9 +10,9 @@ import (
 	"mainstem/cmd/mainstem/bench"
 )
 
-const replicatedText = `Each system runs three nodes as if they were in three availability zones: a relay adds a 1 ms round trip between them, and
-each fsync waits another 2 ms. The servers are unmodified. **NATS with its defaults acknowledges before the fsync,** so only the
-other servers are equally durable.
+const replicatedText = `These are short runs on empty servers. Each system runs three nodes as if they were in three availability zones:
+a relay adds a 1 ms round trip between them, and each fsync waits another 2 ms. The servers are unmodified.
+**NATS with its defaults acknowledges before the fsync,** so only the other servers are equally durable.
 
 - Each writer has its own connection and stream, and waits for each acknowledgement. The writers use all nodes, without a delay on
   their connections. A single writer uses a follower.
@@ -30,7 +30,6 @@ const (
 	roundTripDelay = "round trip"
 	fsyncDelay     = "fsync delay"
 	busiestCPU     = "CPU time of the busiest node"
-	largestMemory  = "memory of the largest node"
 )
 
 var (
@@ -73,20 +72,26 @@ func runDelayed(flags ...string) func(*testing.T, running, bench.Config) (*bench
 // clears Result.OK.
 func runLoad(t *testing.T, s running, flags ...string) (*bench.Result, error) {
 	cmd, before := loadCommand(t, s, flags...), map[int]time.Duration{}
-	for _, pid := range s.pids {
-		before[pid] = cpuTimeOf([]int{pid})
-	}
 	out, err := cmd.StdoutPipe()
 	if err = cmp.Or(err, cmd.Start()); err != nil {
 		return nil, err
 	}
 	figures := map[string]float64{}
-	err = json.NewDecoder(out).Decode(&figures) // It returns before the read-back.
-	figures[roundTripDelay], figures[fsyncDelay] = 2*s.delays.oneWay.meanMs(), s.delays.fsync.meanMs()
+	// An empty object restarts the measurement. The figures arrive before the read-back.
+	for lines := json.NewDecoder(out); err == nil && len(figures) == 0; err = lines.Decode(&figures) {
+		if len(before) > 0 && s.atHalfTime != nil {
+			s.atHalfTime()
+		}
+		for _, pid := range s.pids {
+			before[pid] = cpuTimeOf([]int{pid})
+		}
+	}
+	if s.delays != nil {
+		figures[roundTripDelay], figures[fsyncDelay] = 2*s.delays.oneWay.meanMs(), s.delays.fsync.meanMs()
+	}
 	for _, pid := range s.pids {
 		cpu := cpuTimeOf([]int{pid}) - before[pid]
-		figures[busiestCPU] = max(figures[busiestCPU], float64(cpu.Microseconds())/figures["appends"])
-		figures[largestMemory] = max(figures[largestMemory], residentMiB([]int{pid}))
+		figures[busiestCPU] = max(figures[busiestCPU], float64(cpu.Microseconds())/figures["measured appends"])
 	}
 	if err = cmp.Or(cmd.Wait(), err); err != nil {
 		return nil, fmt.Errorf("load generator: %w; unverified figures: %v", err, figures)

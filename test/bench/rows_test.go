@@ -53,9 +53,9 @@ type value struct {
 // sections returns all loads. Each server of a row adds about 4 s to each round.
 func sections() []section {
 	return []section{
+		steadySection(),
+		growthSection(),
 		replicatedSection(),
-		sustainedSection("small", "256 bytes", messageBytes, sustainedText),
-		sustainedSection("large", "4 KiB", 4<<10, "This is [the same load](#sustained-small-appends) with messages of 4 KiB, for %g minutes."),
 		consumersSection(),
 		groupsSection(),
 		searchSection(),

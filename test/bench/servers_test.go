@@ -39,6 +39,8 @@ func starter(server, program string, args ...string) startFunc {
 		return func(t *testing.T) running { return startOne(t, program, args...) }
 	case delayedNodes, delayedWithKey:
 		return func(t *testing.T) running { return startDelayed(t, program, server == delayedWithKey) }
+	case inlineNodes:
+		return starter(threeNodes, program, "--inline-messages")
 	case withTier:
 		return func(t *testing.T) running {
 			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
@@ -53,14 +55,17 @@ type running struct {
 	reads  []string // base URLs of the followers, or of the only node
 	pids   []int
 
-	nodes []node // of Mainstem
-	sdk   string // directory of the package that belongs to the program; empty for that of this checkout
+	nodes     []node   // of Mainstem
+	rivalDirs []string // data directories of another server
+	sdk       string   // directory of the package that belongs to the program; empty for that of this checkout
 
 	// These are set for a cluster with delays.
 	delays    *delays
 	token     string   // API key
 	loadFlags []string // for each run of the load generator
 
+	// atHalfTime is called when the measured half of a steady load begins.
+	atHalfTime func()
 	// run measures a load that depends on how the server was started.
 	run func(bench.Config) (*bench.Result, error)
 	// create begins a paced answer in a server with another protocol.
@@ -90,6 +95,8 @@ const (
 	withTier      = "Mainstem, one node with a tier"
 	redisAlways   = "Redis (always) with a relay"
 	redisEverysec = "Redis (everysec) with a relay"
+	natsUndelayed = "NATS, durable, three nodes"
+	inlineNodes   = "Mainstem, three nodes with inline messages"
 	rust          = "Rust server"
 
 	// These have three nodes with delays.
@@ -111,6 +118,8 @@ func servers(dir string) map[string]startFunc {
 	starts := map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
+		inlineNodes:   starter(inlineNodes, ""),
+		natsUndelayed: func(t *testing.T) running { return startNATS(t, running{}, syncAlways, 1) },
 		smallNode:     startSmall,
 		redisAlways:   func(t *testing.T) running { return startRedis(t, "always", dir) },
 		redisEverysec: func(t *testing.T) running { return startRedis(t, "everysec", dir) },

@@ -1,10 +1,12 @@
 // Command load puts the same load on a cluster of Mainstem, NATS JetStream or etcd. It prints its figures as JSON when
 // the writers have finished, and then reads the data back. The figures are valid only if it exits with code 0.
+// With -steady, it also prints an empty object when the second half begins.
 package main
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -12,8 +14,8 @@ import (
 	"net/url"
 	"os"
 	"runtime/debug"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,6 +33,10 @@ var (
 	live        = flag.Bool("live", false, "give each stream a live reader, and measure the latency up to this reader")
 	ids         = flag.Bool("ids", false, "give each append to Mainstem a random message ID")
 	readEvery   = flag.Int("read-every", 1, "read back every nth stream, or none with 0")
+	steady      = flag.Bool("steady", false, "send order events to random streams, and measure the second half of the run")
+	total       = flag.Int("total", 0, "if not 0, stop after this many appends of all writers")
+	retainBytes = flag.Int("retain-bytes", 0, "size limit of each stream")
+	retainAge   = flag.Duration("retain-age", 0, "age limit of each stream")
 )
 
 const requestTimeout = 30 * time.Second
@@ -94,6 +100,7 @@ func main() {
 			check("follow a stream", dial(stream/flag.NArg()).follow(ctx, stream, got))
 		})
 	}
+	message(0, 0, time.Now()) // The first one prepares the events.
 	r.start = time.Now().Add(*warmup)
 	inParallel(*connections, func(i int) { r.write(ctx, clients[i], i) })
 	if *live {
@@ -101,7 +108,12 @@ func main() {
 	}
 	check("print the figures", json.NewEncoder(os.Stdout).Encode(r.figures()))
 	if *readEvery > 0 {
-		check("read back", r.readBack(ctx, dial(flag.NArg()-1)))
+		c := dial(flag.NArg() - 1)
+		err := r.readBack(ctx, c)
+		if errors.Is(err, errOverLimit) {
+			err = retry(func() error { return r.readBack(ctx, c) })
+		}
+		check("read back", err)
 	}
 }
 
@@ -124,67 +136,64 @@ func retry(f func() error) error {
 // run is one measurement. Writer w appends to stream w % streams, through connection w % connections.
 type run struct {
 	writers []writer
-	start   time.Time // the end of the warm-up
+	start   time.Time    // the end of the warm-up
+	begun   atomic.Int64 // appends
 
-	mu        sync.Mutex // guards the fields below
-	latencies []float32  // in milliseconds
-	tenths    [10]int    // messages sent in each tenth of the duration
+	mu         sync.Mutex // guards the fields below
+	results    []result
+	isHalfDone bool
 }
 
-// write lets the writers of a connection take turns.
+// write lets the writers of a connection take turns, or with -steady, picks them at random.
 func (r *run) write(ctx context.Context, c client, connection int) {
 	time.Sleep(rand.N(*interval + 1))
-	for number := 0; *messages == 0 || number < *messages; number++ {
-		for i := connection; i < len(r.writers); i += *connections {
-			w, sent := &r.writers[i], time.Now()
-			if sent.Sub(r.start) >= *duration {
-				return
-			}
-			limited, cancel := context.WithTimeout(ctx, requestTimeout)
-			err := c.append(limited, i%*streams, message(i, number, sent))
-			cancel()
-			w.sent++
-			if err != nil {
-				log.Printf("append message %d of writer %d: %v", number, i, err)
-				w.failed = append(w.failed, number)
-				time.Sleep(time.Second)
-			} else if !*live {
-				r.record(sent)
-			}
-			time.Sleep(time.Until(sent.Add(*interval/2 + rand.N(*interval+1))))
+	own := (len(r.writers) - connection + *connections - 1) / *connections
+	for turn := 0; *messages == 0 || turn < *messages*own; turn++ {
+		i := connection + turn%own**connections
+		if *steady {
+			i = connection + rand.N(own)**connections
 		}
+		w, sent := &r.writers[i], time.Now()
+		if sent.Sub(r.start) >= *duration || *total > 0 && r.begun.Add(1) > int64(*total) {
+			return
+		}
+		limited, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := c.append(limited, i%*streams, message(i, w.sent, sent))
+		cancel()
+		if err != nil {
+			log.Printf("append message %d of writer %d: %v", w.sent, i, err)
+			w.failed = append(w.failed, w.sent)
+			time.Sleep(time.Second)
+		} else if !*live {
+			r.record(sent)
+		}
+		w.sent, w.lastSent = w.sent+1, sent
+		time.Sleep(time.Until(sent.Add(*interval/2 + rand.N(*interval+1))))
 	}
 }
 
 // record counts a message that has just been acknowledged or delivered.
 func (r *run) record(sent time.Time) {
-	latency, at := time.Since(sent), sent.Sub(r.start)
-	if at < 0 || at >= *duration {
+	if sent.Before(r.start) {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.latencies = append(r.latencies, float32(latency.Seconds()*1000))
-	r.tenths[10*at / *duration]++
+	at := time.Since(r.start)
+	r.results = append(r.results, result{at, float32(time.Since(sent).Seconds() * 1000)})
+	if *steady && !r.isHalfDone && (at >= *duration/2 || len(r.results) == *total/2) {
+		r.isHalfDone = true
+		fmt.Println("{}")
+	}
 }
 
 func (r *run) figures() map[string]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n, seconds := len(r.latencies), duration.Seconds()
-	if n == 0 {
+	if len(r.results) == 0 {
 		log.Fatal("no append succeeded during the measurement")
 	}
-	slices.Sort(r.latencies)
-	figures := map[string]float64{
-		"throughput":    float64(n) / seconds,
-		"first tenth":   float64(10*r.tenths[0]) / seconds,
-		"last tenth":    float64(10*r.tenths[9]) / seconds,
-		"slowest tenth": float64(10*slices.Min(r.tenths[:])) / seconds,
-		"fastest":       float64(r.latencies[0]),
-		"p50":           float64(r.latencies[n/2]),
-		"p99":           float64(r.latencies[n*99/100]),
-	}
+	figures := period{results: r.results, to: *duration}.figures()
 	for _, w := range r.writers {
 		figures["appends"] += float64(w.sent)
 		figures["failed appends"] += float64(len(w.failed))

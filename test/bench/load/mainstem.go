@@ -15,10 +15,13 @@ import (
 // mainstemClient sends one plain HTTP request for each append.
 type mainstemClient struct {
 	base      string
-	transport *http.Transport
+	transport http.RoundTripper
 }
 
 func dialMainstem(base string) client {
+	if *steady {
+		return mainstemClient{base, &connection{}}
+	}
 	// With a buffer that fits the whole request, an append takes one write.
 	return mainstemClient{base, &http.Transport{DisableCompression: true, WriteBufferSize: *size + 1024}}
 }
@@ -92,6 +95,12 @@ func (c mainstemClient) open(ctx context.Context, method string, stream int, que
 	req.Header.Set("Content-Type", "application/json")
 	if *ids && method == http.MethodPost {
 		req.Header.Set("Stream-Message-Id", rand.Text())
+	}
+	if *retainBytes > 0 && method == http.MethodPut {
+		req.Header.Set("Stream-Retention-Bytes", fmt.Sprint(*retainBytes))
+	}
+	if *retainAge > 0 && method == http.MethodPut {
+		req.Header.Set("Stream-Retention-Age", fmt.Sprint(retainAge.Seconds()))
 	}
 	if *token != "" {
 		req.Header.Set("Authorization", "Bearer "+*token)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +15,7 @@ import (
 const (
 	messageStart = `{"w":`
 	messageHead  = messageStart + `%7d,"n":%9d,"t":%16d,"x":"`
+	messageEnd   = `"}`
 	idBytes      = 26 // up to the end of the number
 )
 
@@ -33,8 +35,12 @@ var text = func() (text []byte) {
 
 func message(writer, number int, sent time.Time) []byte {
 	m := fmt.Appendf(make([]byte, 0, *size), messageHead, writer, number, sent.UnixMicro())
+	if *steady {
+		pool := events()
+		return append(append(m, pool[rand.NewPCG(uint64(writer), uint64(number)).Uint64()%uint64(len(pool))]...), messageEnd...)
+	}
 	from := (writer*7919 + number**size) % (len(text) - *size)
-	return append(append(m, text[from:][:*size-len(m)-2]...), `"}`...)
+	return append(append(m, text[from:][:*size-len(m)-len(messageEnd)]...), messageEnd...)
 }
 
 // parse decodes the message at the start of data, and reports whether all its bytes are right.
@@ -52,9 +58,25 @@ func parse(data []byte) (writer, number int, sent time.Time, ok bool) {
 
 // writer numbers its messages from 0.
 type writer struct {
-	sent   int
-	failed []int // The cluster may or may not have stored these messages.
+	sent     int
+	failed   []int // The cluster may or may not have stored these messages.
+	lastSent time.Time
 }
+
+// leastRetained returns how many of the writer's last messages its stream must still have.
+func (w writer) leastRetained() int {
+	switch {
+	case *retainBytes > 0:
+		return *retainBytes / *size - 1
+	case *retainAge == 0:
+		return w.sent
+	case time.Since(w.lastSent) < *retainAge:
+		return 1
+	}
+	return 0
+}
+
+var errOverLimit = errors.New("the stream exceeds its size limit")
 
 // tally collects the messages that readers receive.
 type tally struct {
@@ -102,8 +124,12 @@ func (t *tally) compare(writers []writer, every int) error {
 			want[number] = number
 		}
 		want = slices.DeleteFunc(want, failed)
+		want = want[max(0, len(want)-max(len(got), w.leastRetained())):]
 		if !slices.Equal(got, want) {
 			return fmt.Errorf("writer %d has lost, duplicated or reordered messages: read %d of %d", i, len(got), len(want))
+		}
+		if *retainBytes > 0 && (len(got)-1)**size > *retainBytes {
+			return fmt.Errorf("writer %d has %d messages: %w", i, len(got), errOverLimit)
 		}
 	}
 	return nil

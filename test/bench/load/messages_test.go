@@ -32,3 +32,16 @@ func TestTallyAcceptsOnlyTheAcknowledgedMessagesInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestTallyAcceptsOnlyWhatRetentionLeaves(t *testing.T) {
+	set(t, retainBytes, 3**size)
+	for _, c := range []struct {
+		numbers []int
+		ok      bool
+	}{{[]int{7, 8, 9}, true}, {[]int{9}, false}, {[]int{6, 7, 8}, false}, {[]int{6, 8, 9}, false}, {[]int{4, 5, 6, 7, 8, 9}, false}} {
+		read := tally{numbers: [][]int{c.numbers}}
+		if err := read.compare([]writer{{sent: 10}}, 1); (err == nil) != c.ok {
+			t.Errorf("%v: got %v, want success: %v", c.numbers, err, c.ok)
+		}
+	}
+}

@@ -26,6 +26,10 @@ func dialNATS(addr string) client {
 
 func shardName(shard int) string { return fmt.Sprint("orders", shard) }
 
+func shardConfig(shard int) jetstream.StreamConfig {
+	return jetstream.StreamConfig{Name: shardName(shard), Subjects: []string{shardName(shard) + ".*"}, Replicas: flag.NArg()}
+}
+
 // shardOf spreads the writers of each node over all shards.
 func shardOf(stream int) string { return shardName(stream / flag.NArg() % *natsStreams) }
 
@@ -38,7 +42,7 @@ func (c natsClient) prepare(ctx context.Context) error {
 	nodes := flag.NArg()
 	for shard := range *natsStreams {
 		name, leader := shardName(shard), fmt.Sprint("n", nodes-1-shard%nodes)
-		s, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, Replicas: nodes})
+		s, err := c.js.CreateStream(ctx, shardConfig(shard))
 		if err != nil {
 			return err
 		}
@@ -57,7 +61,20 @@ func (c natsClient) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (c natsClient) create(context.Context, int) error { return nil }
+// create sets the limits of all subjects along with the first one. NATS can limit a subject's messages, but not its bytes.
+func (c natsClient) create(ctx context.Context, stream int) error {
+	if stream > 0 || *retainBytes == 0 && *retainAge == 0 {
+		return nil
+	}
+	for shard := range *natsStreams {
+		config := shardConfig(shard)
+		config.MaxAge, config.MaxMsgsPerSubject = *retainAge, int64(*retainBytes / *size)
+		if _, err := c.js.UpdateStream(ctx, config); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 func (c natsClient) append(ctx context.Context, stream int, message []byte) error {
 	_, err := c.js.Publish(ctx, subjectOf(stream), message)
