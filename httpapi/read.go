@@ -133,7 +133,7 @@ func (r *readRequest) parse() error {
 	if !s.cfg.DisableCompression {
 		r.tagging.codings = preferredCodings(h[header.AcceptEncoding])
 	}
-	if cached := h[header.IfNoneMatch]; len(cached) > 0 && !q.From.Now() {
+	if cached := h[header.IfNoneMatch]; len(cached) > 0 && !q.From.Now() && q.indexes == nil {
 		r.tagging.cached = cached
 		q.IsCached = r.tagging.isCached
 	}
@@ -162,6 +162,9 @@ func (r *readRequest) writeChunk(chunk *stream.Chunk) error {
 		}
 		if !r.Permit.ResponseMemory.HoldChunk(chunk) {
 			return problem.ResponseMemory
+		}
+		if r.query.indexes != nil {
+			r.query.indexes.cut(chunk)
 		}
 		if k = uncoded; varies {
 			if k, compressed, err = r.compressChunk(chunk); err != nil {
@@ -244,7 +247,7 @@ func (r *readRequest) setPositionHeaders(chunk *stream.Chunk) {
 // because their meaning changes with time.
 func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
 	s, h := r.server, r.Response().Header()
-	if r.query.From.Now() || r.hasIncrementedOffset(chunk) {
+	if r.query.From.Now() || r.query.indexes != nil || r.hasIncrementedOffset(chunk) {
 		h[header.CacheControl] = header.NoStore
 		return
 	}

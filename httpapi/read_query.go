@@ -26,11 +26,12 @@ type readQuery struct {
 
 	position  *stream.Position // replaces From; nil for an offset
 	describes bool             // view=appends
+	indexes   *indexRange      // nil for all messages
 }
 
 // parseReadQuery parses the parameters of §5.6 to §5.8. It ignores unknown parameters.
 func parseReadQuery(r *http.Request) (q readQuery, err error) {
-	var offset, live parameter
+	var offset, live, indexes parameter
 	var page pageParameters
 	for rest := r.URL.RawQuery; rest != ""; {
 		var pair string
@@ -52,6 +53,8 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 			page.limit = append(page.limit, value)
 		case "view":
 			page.view = append(page.view, value)
+		case "indexes":
+			err = indexes.set(key, value)
 		case "ticket":
 			q.wantsTicket = value == "new"
 		case "cursor":
@@ -64,7 +67,14 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 	if q.Mode, err = parseReadMode(live); err != nil {
 		return q, err
 	}
+	if indexes.isSet {
+		if q.indexes, err = parseIndexRange(indexes.value); err != nil {
+			return q, err
+		}
+	}
 	switch {
+	case indexes.isSet && (page.before.isSet || q.Mode != replica.CatchUp):
+		err = problem.Invalid("the parameter indexes", "excludes before and live", "combine it only with offset")
 	case page.before.isSet:
 		err = q.parsePage(page, offset)
 	case offset.isSet:

@@ -12,7 +12,7 @@ import (
 
 // readParameters are those that select what a read of a stream or of a folder returns.
 var readParameters = []string{
-	"offset", "live", "before", "limit", "view", "ticket", "cursor",
+	"offset", "live", "before", "limit", "view", "indexes", "ticket", "cursor",
 	"prefix", "after", "delimiter", "label", "actions", "forked_from", "name", "usage", "erase_id",
 }
 
