@@ -71,6 +71,7 @@ export function readDeclarations(): Map<string, Declaration> {
   function isPublic(member: ts.NamedDeclaration): boolean {
     if (!member.name || ts.isPrivateIdentifier(member.name) || commentOf(member).text.includes("@internal"))
       return false
+    if (ts.isMethodDeclaration(member) && member !== generalOverloadOf(member)) return false
     const hidden = ts.ModifierFlags.NonPublicAccessibilityModifier | ts.ModifierFlags.Override
     if (ts.getCombinedModifierFlags(member) & hidden) return false
     const clauses = (ts.isClassDeclaration(member.parent) && member.parent.heritageClauses) || []
@@ -89,6 +90,12 @@ export function functionOf(node: ts.Node): ts.SignatureDeclaration | undefined {
   const { type, initializer } = node as ts.PropertyDeclaration
   const value = type ?? initializer
   return ts.isFunctionLike(value) ? value : undefined
+}
+
+/** Returns the last overload of a method, which has its comment, or else the method itself. */
+function generalOverloadOf(method: ts.MethodDeclaration): ts.MethodDeclaration {
+  const methods = membersOf(method.parent).filter(ts.isMethodDeclaration)
+  return methods.findLast(({ name, body }) => !body && name.getText() === method.name.getText()) ?? method
 }
 
 /** Returns the members of a class or interface, or the options that a function declares among its parameters. */

@@ -1,5 +1,6 @@
 // The entry point for servers.
 export * from "./browser.ts"
+export { RetryAfterError } from "./consumer/failure.ts"
 export type { MessageHandler, MessageInfo } from "./consumer/handler.ts"
 export type { ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
 export { LeaseExpiredError } from "./errors.ts"

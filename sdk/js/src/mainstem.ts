@@ -1,8 +1,8 @@
 // The client for servers: it creates, appends to and deletes streams.
 import { Connection, type ConnectionOptions } from "./connection.ts"
-import { consume, consumerOf, webhook } from "./consumer/consume.ts"
-import type { Consumer, MessageInfo } from "./consumer/handler.ts"
-import type { ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
+import { batchConsumerOf, consume, consumerOf, webhook } from "./consumer/consume.ts"
+import type { CallInfo, Consumer, Handler, UncheckedHandler } from "./consumer/handler.ts"
+import type { BatchOptions, ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { lacks } from "./extensions.ts"
 import { checkedHeaders, contentTypeOf } from "./headers.ts"
@@ -321,6 +321,13 @@ export class Mainstem extends Reader {
     return (await this.connection.json<{ complete: boolean }>(`/v1/streams?erase_id=${eraseId}`)).complete
   }
 
+  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
+  consume<T = unknown>(
+    name: never,
+    pattern: string,
+    handler: UncheckedHandler<T>,
+    options?: ConsumeOptions,
+  ): Promise<void>
   /**
    * Calls a handler for each message of all JSON streams that match a pattern, at least once and in the order
    * of each stream. It creates the [subscription](guides/subscriptions.md) with this name if it is missing.
@@ -331,18 +338,52 @@ export class Mainstem extends Reader {
    *
    * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), it gets the same message again.
    *
-   * The call returns after `signal` is aborted, and outlasts each outage. It throws if the token is refused, if
+   * The call returns after `signal` is aborted, and survives outages. It throws if the token is refused, if
    * the subscription exists with another pattern, type or `wakeOn`, or if the subscription is deleted.
    */
+  consume<T = unknown>(name: string, pattern: string, handler: Handler<T>, options?: ConsumeOptions): Promise<void>
   async consume<T = unknown>(
     name: string,
     pattern: string,
-    handler: (message: T, info: Required<MessageInfo>) => unknown,
+    handler: Handler<T>,
     options: ConsumeOptions = {},
   ): Promise<void> {
     await consume(consumerOf(this.#consumers, name, handler, options), pattern, options)
   }
 
+  /**
+   * Works like `consume`, but passes the handler the next messages of one stream in a single call, for example
+   * for a bulk insert. It never waits to fill a batch. `infos[i]` describes `messages[i]`, with the same fields
+   * as in `consume`.
+   *
+   * ```ts
+   * await mainstem.consumeBatches("totals", "orders/*", (orders, infos) => {
+   *   show([orders, infos.map(({ key }) => key)])
+   * })
+   * ```
+   *
+   * If a call fails or times out, `onError` gets the error without `info`, and the worker retries with half as
+   * many messages until one fails alone. Only that failure counts as an attempt, and that message is then
+   * retried alone. A `RetryAfterError` delays the stream without this search.
+   *
+   * Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
+   * one message.
+   */
+  async consumeBatches<T = unknown>(
+    name: string,
+    pattern: string,
+    handler: (messages: T[], infos: CallInfo[]) => unknown,
+    options: BatchOptions = {},
+  ): Promise<void> {
+    await consume(batchConsumerOf(this.#consumers, name, handler, options), pattern, options)
+  }
+
+  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
+  webhook<T = unknown>(
+    name: never,
+    handler: UncheckedHandler<T>,
+    options?: WebhookOptions,
+  ): (request: WebhookRequest) => Promise<Response>
   /**
    * Returns a route that calls a handler as `consume` does, for the [webhook](guides/subscriptions.md#webhook)
    * of the subscription with this name. The route verifies the signature, and responds when its work is done.
@@ -352,11 +393,17 @@ export class Mainstem extends Reader {
    * const POST = mainstem.webhook("mailer", (order, { key }) => show([key, order]))
    * ```
    *
-   * Create the route once, and not for each request, because it remembers what the cluster supports.
+   * Create the route once, and not for each request, because its requests share `concurrency`, unless you set
+   * `timeoutSeconds`. A request that finds no free slot gets status 503, and Mainstem retries it.
    */
   webhook<T = unknown>(
     name: string,
-    handler: (message: T, info: Required<MessageInfo>) => unknown,
+    handler: Handler<T>,
+    options?: WebhookOptions,
+  ): (request: WebhookRequest) => Promise<Response>
+  webhook<T = unknown>(
+    name: string,
+    handler: Handler<T>,
     options: WebhookOptions = {},
   ): (request: WebhookRequest) => Promise<Response> {
     return webhook(consumerOf(this.#consumers, name, handler, options), this.#webhooks, options)

@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { Ack, Grant } from "../src/consumer/batch.ts"
-import { Mainstem, type MessageInfo } from "../src/index.ts"
+import { Mainstem, type MessageInfo, RetryAfterError } from "../src/index.ts"
 import { setTimes } from "./times.ts"
 
 type Fetch = { seq: number; acks: Ack[]; max_streams: number; wait_ms: number; stop: boolean }
@@ -144,5 +144,34 @@ for (const shared of [false, true]) {
   it(`a turn ends after ${shared ? "a message with" : "an append without"} shared`, { timeout: 30_000 }, async () => {
     setTimes({ beatMs: 1, momentMs: 1 })
     assert.equal((await callsOf(["a"], true, shared)).length, shared ? 1 : 3)
+  })
+}
+
+const finalAck = (requests: Fetch[]) => requests.flatMap(({ acks }) => acks).find(({ keep }) => !keep)!
+
+const refused = new AggregateError([new Error("connect ECONNREFUSED")])
+for (const [thrown, stored] of [
+  [new TypeError("fetch failed", { cause: refused }), /^fetch failed: .*connect ECONNREFUSED$/],
+  [new Error("é".repeat(999), { cause: "deadlock!" }), /^é{63}…é{57}: deadlock!$/],
+  [{ code: 42 }, /^\{"code":42\}$/],
+  [undefined, /^The handler failed/],
+] as const) {
+  it(`a stored error matches ${stored}`, async () => {
+    const { requests } = await run(
+      ({ seq }) => ({ streams: seq === 1 ? [grant] : [] }),
+      () => Promise.reject(thrown),
+    )
+    assert.match(finalAck(requests).error!, stored)
+  })
+}
+
+for (const [seconds, max_retry_after_ms, sent] of [[1.5, 9000, 1500], [Infinity, 9000, 9000], [NaN, 9000], [1]]) {
+  it(`a retry delay of ${seconds} s with the limit ${max_retry_after_ms} is sent as ${sent}`, async () => {
+    const { requests } = await run(
+      ({ seq }) => ({ streams: seq === 1 ? [grant] : [], max_retry_after_ms }),
+      () => Promise.reject(new RetryAfterError(seconds!)),
+    )
+    assert.equal(finalAck(requests).retry_after_ms, sent)
+    assert.equal("whole_appends" in requests[1]!, !!max_retry_after_ms)
   })
 }

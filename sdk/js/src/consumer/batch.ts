@@ -7,10 +7,13 @@ import {
   NotFoundError,
   PermissionError,
 } from "../errors.ts"
-import { escapeName } from "../names.ts"
-import { sleep } from "../streams.ts"
-import { consumerTimes, times } from "../times.ts"
-import { cancelCall, type Consumer, type MessageInfo, messageInfo, report, usesSignal } from "./handler.ts"
+import { sleep, within } from "../streams.ts"
+import { times } from "../times.ts"
+import { type Failure, failureOf, RetryAfterError } from "./failure.ts"
+import { type CallInfo, cancelCall, type Consumer, messageInfo, report, usesSignal } from "./handler.ts"
+import type { Policy } from "./policy.ts"
+import { endOfAppend, readGrant } from "./reads.ts"
+import type { Slots } from "./slots.ts"
 
 /** One stream of a fetch response. It has either `messages` or the `offset` at which to read them. */
 export interface Grant {
@@ -19,6 +22,7 @@ export interface Grant {
   index: number
   next_index: number
   attempt: number
+  crashes?: number
   key_prefix: string
   messages?: unknown[]
   offset?: string
@@ -32,13 +36,16 @@ export interface Ack {
   lease: number
   next_index: number
   error: string | undefined
+  retry_after_ms: number | undefined
   keep: true | undefined
 }
 
 /** What a batch needs from its worker. All times are those of `performance.now`. */
 export interface Owner {
-  readonly isShared: boolean
-  readonly isStopping: boolean
+  readonly policy: Policy
+  readonly slots: Slots
+  /** Whether batches must end early, for a stop or a pause. */
+  readonly isWindingDown: boolean
   /** Whether other streams are waiting for a slot. */
   readonly hasBacklog: boolean
   readonly leaseMs: number
@@ -46,28 +53,28 @@ export interface Owner {
   readonly callDeadline: number
   nextResponse(): Promise<void>
   /** Receives a call that has outlasted its grace period. */
-  onAbandon(call: Promise<void>): void
+  onAbandon(batch: LeasedBatch, call: Promise<void>): void
   onProgress(now: number): void
   onEnd(batch: LeasedBatch): void
   stop(error: Error): void
 }
 
-const errorLengthMax = 256
-// The largest `limit` of a request with view=appends.
-const describedMax = 1000
-
 export class LeasedBatch {
   readonly grant: Grant
+  readonly owner: Owner
   /** The index of the first message that is not done. */
   next: number
   startedAt = Infinity
   hasEnded = false
   isCancelled = false
   isRevoked = false
+  isSkipped = false
   readonly #consumer: Consumer
-  readonly #owner: Owner
-  #error: string | undefined
-  #call: MessageInfo | undefined
+  #failure: Failure | undefined
+  // The messages of the running call.
+  #call: CallInfo[] | undefined
+  // A message before `end` has failed, so calls get at most `size` messages until there.
+  #suspects: { end: number; size: number } | undefined
   #handling: Promise<void> | undefined
   // The timeout of the running call, or its grace period after a cancellation.
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -75,15 +82,17 @@ export class LeasedBatch {
 
   constructor(consumer: Consumer, owner: Owner, grant: Grant) {
     this.#consumer = consumer
-    this.#owner = owner
+    this.owner = owner
     this.grant = grant
     this.next = grant.index
+    if (grant.attempt > 1) this.#suspects = { end: grant.index + 1, size: 1 }
   }
 
   ack(): Ack {
     const { stream, lease } = this.grant
-    const error = this.hasEnded ? this.#error : undefined
-    return { stream, lease, next_index: this.next, error, keep: !this.hasEnded || undefined }
+    const { text, delayMs = 0 } = (this.hasEnded && this.#failure) || {}
+    const retry_after_ms = Math.min(delayMs, this.#consumer.retryAfterMsMax) || undefined
+    return { stream, lease, next_index: this.next, error: text, retry_after_ms, keep: !this.hasEnded || undefined }
   }
 
   /** Reports the problems that the grant names. An empty batch needs no slot, and ends at once. */
@@ -104,6 +113,8 @@ export class LeasedBatch {
     } catch (error) {
       if (!this.isCancelled) this.#fail(error)
     }
+    const turns = this.#failure ? 1 : (performance.now() - this.startedAt) / times.beatMs
+    this.#consumer.pace.record(this.next - this.grant.index, turns)
     this.end()
   }
 
@@ -113,7 +124,7 @@ export class LeasedBatch {
     this.isCancelled = true
     if (!this.#call) return this.end()
     clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => this.#abandon(), Math.min(times.patienceMs, this.#owner.leaseMs))
+    this.#timer = setTimeout(() => this.#abandon(), this.#graceMs)
     cancelCall(this.#call, reason)
   }
 
@@ -123,27 +134,38 @@ export class LeasedBatch {
     this.hasEnded = true
     clearTimeout(this.#timer)
     this.#reads?.abort()
-    this.#owner.onEnd(this)
+    this.owner.onEnd(this)
+  }
+
+  get #graceMs(): number {
+    return Math.min(times.patienceMs, this.owner.leaseMs)
+  }
+
+  get #readSignal(): AbortSignal {
+    return (this.#reads ??= new AbortController()).signal
   }
 
   async #handle(): Promise<void> {
-    const { grant } = this
+    const { grant, owner } = this
     const { stream, index: first } = grant
-    const { handler, timeoutMs } = this.#consumer
-    const owner = this.#owner
+    const { connection, handler, timeoutMs } = this.#consumer
+    const { turnMs, finishesAppends } = owner.policy
+    while (owner.slots.hasStray(stream)) {
+      await sleep(times.momentMs)
+      if (this.isCancelled || owner.isWindingDown) return
+    }
     // Awaiting inline messages too lets the batches that were already waiting go first.
     const messages = await (grant.messages ?? this.#read())
     let end = Math.min(first + messages.length, grant.next_index)
-    const turnMs = owner.isShared ? consumerTimes.turnMs : Infinity
     let isFinishing = false
     let pausedAt = first
     for (let now = performance.now(); this.next < end && !this.isCancelled;) {
       const index = this.next
       const isTurnOver = index > first && now - this.startedAt > (owner.hasBacklog ? times.beatMs : turnMs)
-      if ((owner.isStopping || isTurnOver) && !isFinishing) {
-        if (owner.isShared || index === first) return
+      if ((owner.isWindingDown || isTurnOver) && !isFinishing) {
+        if (!finishesAppends || index === first) return
         isFinishing = true
-        end = await this.#endOfAppend(end).catch(() => index)
+        end = await endOfAppend(connection, stream, index, end, this.#readSignal).catch(() => index)
         now = performance.now()
         continue
       }
@@ -155,92 +177,96 @@ export class LeasedBatch {
         continue
       }
 
-      const upToDate = !!grant.up_to_date && index === grant.next_index - 1
-      const info = messageInfo(stream, index, grant.key_prefix, upToDate, index === first ? grant.attempt : 1)
-      this.#call = info
-      if (timeoutMs) this.#timer = setTimeout(() => this.#timeOut(), timeoutMs)
-      const result = handler(messages[index - first], info)
-      if (result !== undefined) await (result as Promise<unknown>)
-      if (timeoutMs) clearTimeout(this.#timer)
+      const call = (this.#call = this.#nextCall(end))
+      let isDone = true
+      if (call.length > 1) {
+        isDone = await this.#callWithSeveral(messages.slice(index - first, index - first + call.length), call)
+      } else {
+        if (timeoutMs) this.#timer = setTimeout(() => this.#timeOut(timeoutMs), timeoutMs)
+        const result = handler(messages[index - first], call[0]!)
+        if (result !== undefined) await (result as Promise<unknown>)
+        if (timeoutMs) clearTimeout(this.#timer)
+      }
       // A handler that watches its signal may have returned without doing its work.
-      if (this.isCancelled && (this.hasEnded || this.#error || usesSignal(info))) return
+      if (this.isCancelled && (this.hasEnded || this.#failure || call.some(usesSignal))) return
       this.#call = undefined
-      this.next++
       now = performance.now()
+      if (!isDone) continue
+      this.next += call.length
       owner.onProgress(now)
     }
   }
 
+  #nextCall(end: number): CallInfo[] {
+    const { next } = this
+    const suspects = this.#suspects
+    end = Math.min(end, next + this.#consumer.callSize)
+    if (suspects && next < suspects.end) end = Math.min(end, suspects.end, next + suspects.size)
+    const call = [this.#infoAt(next)]
+    for (let index = next + 1; index < end; index++) call.push(this.#infoAt(index))
+    return call
+  }
+
+  #infoAt(index: number): CallInfo {
+    const { stream, index: first, next_index, key_prefix, up_to_date, attempt, crashes } = this.grant
+    const upToDate = !!up_to_date && index === next_index - 1
+    if (index > first) return messageInfo(stream, index, key_prefix, upToDate, 1)
+    return messageInfo(stream, index, key_prefix, upToDate, attempt, crashes)
+  }
+
+  /** Reports whether the call succeeded. Its failure identifies no message, so it only halves the next calls. */
+  async #callWithSeveral(messages: unknown[], call: CallInfo[]): Promise<boolean> {
+    const { batchHandler, timeoutMs } = this.#consumer
+    try {
+      const result = Promise.resolve(batchHandler!(messages, [...call]))
+      if (timeoutMs && !(await within(timeoutMs, result))) {
+        const error = timeoutError(timeoutMs)
+        cancelCall(call, error)
+        await within(this.#graceMs, result)
+        throw error
+      }
+      await result
+      return true
+    } catch (error) {
+      if (this.isCancelled || error instanceof RetryAfterError) throw error
+      report(this.#consumer, error)
+      this.#suspects = { end: this.next + call.length, size: Math.ceil(call.length / 2) }
+      return false
+    }
+  }
+
   #abandon(): void {
-    this.#owner.onAbandon(this.#handling!)
+    this.owner.onAbandon(this, this.#handling!)
     this.end()
   }
 
-  #timeOut(): void {
-    const seconds = this.#consumer.timeoutMs! / 1000
-    const error = new MainstemError(`The handler timed out after ${seconds} s. Speed it up, or raise timeoutSeconds.`)
+  #timeOut(timeoutMs: number): void {
+    const error = timeoutError(timeoutMs)
     this.#fail(error)
     this.cancel(error)
   }
 
   #fail(error: unknown): void {
-    this.#error = textOf(error).slice(0, errorLengthMax) || "The handler failed."
-    report(this.#consumer, error, this.#call)
+    this.#failure = failureOf(error)
+    report(this.#consumer, error, this.#call?.[0])
   }
 
   /** Returns messages from the start of the batch, or none to give the stream back without a failed attempt. */
   async #read(): Promise<unknown[]> {
-    const { stream, offset, index: first } = this.grant
-    this.#reads ??= new AbortController()
-    const { signal } = this.#reads
+    const signal = this.#readSignal
     try {
-      const pages = this.#consumer.reader.read(stream, { from: { offset: offset! }, live: false, signal })
-      for await (const { messages, index } of pages) {
-        if (index === undefined) {
-          throw new InvalidRequestError(`${stream} is compacted, so it has no indexes. Exclude it from the pattern.`)
-        }
-        if (index > first) break
-        if (index + messages.length > first) return messages.slice(first - index)
-      }
+      const messages = await readGrant(this.#consumer.connection, this.grant, signal)
+      if (messages.length) return messages
     } catch (error) {
       if (error instanceof InvalidRequestError || signal.aborted) throw error
-      if (error instanceof AuthenticationError || error instanceof PermissionError) this.#owner.stop(error)
+      if (error instanceof AuthenticationError || error instanceof PermissionError) this.owner.stop(error)
       else if (!(error instanceof NotFoundError || error instanceof GoneError)) report(this.#consumer, error)
     }
-    if (!this.#owner.isStopping) await sleep(times.beatMs, signal) // The next fetch can return the same batch.
+    if (!this.owner.isWindingDown) await sleep(times.beatMs, signal) // The next fetch can return the same batch.
     return []
-  }
-
-  /** Returns the first boundary between appends at or after the next message, but at most `end`. */
-  async #endOfAppend(end: number): Promise<number> {
-    const { connection } = this.#consumer
-    const path = connection.basePath + escapeName(this.grant.stream)
-    this.#reads ??= new AbortController()
-    const { signal } = this.#reads
-    // The server rounds `before` down to the start of its append, so a long append appears in a later page.
-    for (let from = this.next; from < end;) {
-      const limit = Math.min(end - from, describedMax)
-      const query = `?before=index:${from + limit}&limit=${limit}&view=appends`
-      const appends = await connection.json<{ index: number; messages: number }[]>(path + query, { signal })
-      const found = appends.find(({ index, messages }) => index + messages >= this.next)
-      if (!found) from += describedMax
-      else if (found.index === this.next) return this.next
-      else if (found.index < this.next) return found.index + found.messages
-      else {
-        // The size limit has cut off the start of the page.
-        from = this.next
-        end = found.index
-      }
-    }
-    return end
   }
 }
 
-// A handler can throw any value, even one that has no string form.
-function textOf(error: unknown): string {
-  try {
-    return String(error instanceof Error ? error.message : error)
-  } catch {
-    return ""
-  }
+function timeoutError(timeoutMs: number): Error {
+  return new MainstemError(`The handler timed out after ${timeoutMs / 1000} s. Speed it up, or raise timeoutSeconds.`)
 }

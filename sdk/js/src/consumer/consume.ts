@@ -5,17 +5,22 @@ import { sleep } from "../streams.ts"
 import { consumerTimes, times } from "../times.ts"
 import { WebhookError, type WebhookRequest, type WebhookVerifier } from "../webhooks.ts"
 import { Fallback } from "./compat/fallback.ts"
-import { type Consumer, type MessageInfo, report } from "./handler.ts"
-import type { ConsumeOptions, HandlerOptions, WebhookOptions } from "./options.ts"
+import { type CallInfo, type Consumer, report } from "./handler.ts"
+import type { BatchOptions, ConsumeOptions, HandlerOptions, WebhookOptions } from "./options.ts"
+import { Pace } from "./pace.ts"
+import { exclusivePolicy, sharedPolicy, webhookPolicy } from "./policy.ts"
+import { Slots } from "./slots.ts"
 import { createWakeStream, subscribe } from "./subscription.ts"
 import { FetchSupport } from "./support.ts"
 import { Worker } from "./worker.ts"
 
+type Client = Pick<Consumer, "reader" | "connection" | "acknowledger">
+
 /** Checks the arguments of `mainstem.consume` or `mainstem.webhook`. */
 export function consumerOf<T>(
-  client: Pick<Consumer, "reader" | "connection" | "acknowledger">,
+  client: Client,
   name: string,
-  handler: (message: T, info: Required<MessageInfo>) => unknown,
+  handler: (message: T, info: CallInfo) => unknown,
   { concurrency = 16, timeoutSeconds = Infinity, onError }: HandlerOptions,
 ): Consumer {
   if (typeof name !== "string" || typeof handler !== "function") {
@@ -30,13 +35,31 @@ export function consumerOf<T>(
   // A longer timer would overflow and fire at once.
   const timeoutMs = timeoutSeconds * 1000 < 2 ** 31 ? timeoutSeconds * 1000 : undefined
   const path = `${client.connection.basePath}__ds/subscriptions/${escapeName(encodeURIComponent(name))}`
-  return { ...client, name, path, handler: handler as Consumer["handler"], concurrency, onError, timeoutMs }
+  const settings = { name, path, handler: handler as Consumer["handler"], concurrency, onError, timeoutMs }
+  return { ...client, ...settings, callSize: 1, pace: new Pace(), retryAfterMsMax: 0 }
+}
+
+/** Checks the arguments of `mainstem.consumeBatches`. */
+export function batchConsumerOf<T>(
+  client: Client,
+  name: string,
+  handler: (messages: T[], infos: CallInfo[]) => unknown,
+  { batchSize = 100, ...options }: BatchOptions,
+): Consumer {
+  if (typeof handler !== "function" || !Number.isInteger(batchSize) || batchSize < 1) {
+    throw new InvalidRequestError(
+      "The handler is not a function, or batchSize is not a positive whole number. Check the arguments.",
+    )
+  }
+  const consumer = consumerOf<T>(client, name, (message, info) => handler([message], [info]), options)
+  return { ...consumer, callSize: batchSize, batchHandler: (messages, infos) => handler(messages as T[], infos) }
 }
 
 /** Handles the messages of a subscription until the signal is aborted. */
 export async function consume(consumer: Consumer, pattern: string, options: ConsumeOptions): Promise<void> {
   const { connection } = consumer
   const { shared = false, signal } = options
+  const policy = shared ? sharedPolicy() : exclusivePolicy(consumer)
   const support = new FetchSupport(consumer, shared)
   const fallback = new Fallback(consumer)
   let wakeStream: string | null | undefined
@@ -46,7 +69,7 @@ export async function consume(consumer: Consumer, pattern: string, options: Cons
       if (wakeStream === undefined) wakeStream = await subscribe(consumer, pattern, options)
       if (!wakeStream || (await support.mayWork(signal))) {
         if (wakeStream) await createWakeStream(connection, wakeStream, signal).catch(ignore(PermissionError))
-        const refusal = await new Worker(consumer, { shared }).run(signal)
+        const refusal = await new Worker(consumer, policy).run(signal)
         if (!refusal) return
         if (!wakeStream) throw refusal
         support.onRefusal(refusal)
@@ -73,6 +96,7 @@ export function webhook(
   const durationMs = Math.min(seconds * 1000, consumerTimes.wakeMsMax)
   const support = new FetchSupport(consumer, false)
   const fallback = new Fallback(consumer)
+  const workers = new RouteWorkers(consumer, durationMs)
   return async (request) => {
     try {
       const wake = await verifier.verify(request)
@@ -81,9 +105,8 @@ export function webhook(
         throw new WebhookError(`The webhook is for ${subscription_id}, not for ${consumer.name}. Check its URL.`)
       }
       if (await support.mayWork()) {
-        const worker = new Worker(consumer, { token: callback_token })
-        const timer = setTimeout(() => worker.stop(), durationMs)
-        const refusal = await worker.run().finally(() => clearTimeout(timer))
+        const refusal = await workers.run(callback_token)
+        if (refusal === "busy") return new Response(null, { status: 503 })
         if (!refusal) return new Response(null, { status: 204 })
         support.onRefusal(refusal)
       }
@@ -91,6 +114,46 @@ export function webhook(
     } catch (error) {
       report(consumer, error)
       return new Response(null, { status: error instanceof WebhookError ? 401 : 503 })
+    }
+  }
+}
+
+/** Runs a worker for each request of a webhook, so that a call that hangs in one delays only its own stream. */
+class RouteWorkers {
+  readonly #consumer: Consumer
+  readonly #durationMs: number
+  readonly #slots: Slots
+  // A serverless host can drop a request with its timers and promises. Its slots must not stay taken.
+  readonly #heartbeats = new Map<Worker, number>()
+
+  constructor(consumer: Consumer, durationMs: number) {
+    this.#consumer = consumer
+    this.#durationMs = durationMs
+    this.#slots = new Slots(consumer.concurrency)
+  }
+
+  /** Returns the result of `Worker.run`, or "busy" if earlier requests use all slots. */
+  async run(token: string): Promise<Error | "busy" | undefined> {
+    if (this.#heartbeats.size) await sleep(0) // After a blocked event loop, overdue heartbeats go first.
+    for (const [worker, seenAt] of this.#heartbeats) {
+      if (performance.now() - seenAt < times.silenceMs) continue
+      this.#slots.evict(worker)
+      this.#heartbeats.delete(worker)
+    }
+    if (this.#slots.isFull) return "busy"
+
+    const policy = webhookPolicy(this.#consumer, token)
+    const worker = new Worker(this.#consumer, policy, policy.awaitsStrays ? this.#slots : undefined)
+    const beat = () => this.#heartbeats.set(worker, performance.now())
+    beat()
+    const heartbeat = setInterval(beat, times.beatMs)
+    const limit = setTimeout(() => worker.stop(), this.#durationMs)
+    try {
+      return await worker.run()
+    } finally {
+      clearInterval(heartbeat)
+      clearTimeout(limit)
+      this.#heartbeats.delete(worker)
     }
   }
 }

@@ -1,15 +1,16 @@
 // What a handler receives, and where its errors go.
 import type { Connection } from "../connection.ts"
 import type { Reader } from "../reader.ts"
+import type { Pace } from "./pace.ts"
 
-/** What a handler learns about its message. */
+/** The metadata that a handler receives with its message. */
 export interface MessageInfo {
   /** The name of the stream. */
   stream: string
   /** The index of the message in its stream. */
   index: number
   /**
-   * A text that is the same in each repetition of this message, and differs for each other message of the
+   * A string that stays the same when this message is redelivered, and is unique within the
    * cluster. Use it as a primary key or as an idempotency key.
    */
   key: string
@@ -24,8 +25,28 @@ export interface MessageInfo {
   readonly signal?: AbortSignal
 }
 
+// This is not in MessageInfo, because programs build values of the type Required<MessageInfo>.
+export interface CrashCount {
+  /**
+   * How many earlier attempts ended with an expired lease, usually because the process died. Errors and timeouts
+   * do not count. It is always set, but not enumerable, and is 0 below feature level 13.
+   */
+  readonly crashes?: number
+}
+
+export type CallInfo = Required<MessageInfo & CrashCount>
+
+// The second member turns off TypeScript's strict check of callbacks, so an override may take a MessageHandler.
+export type Handler<T> = ((message: T, info: Required<MessageInfo> & CrashCount) => unknown) & {
+  readonly name?: string
+}
+
+// An implementation of overloads gets the union of their parameter types, which is then `any`.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any, @typescript-eslint/no-redundant-type-constituents
+export type UncheckedHandler<T> = Handler<T> | any
+
 /** Processes one message. The message counts as done when the function returns, or when its promise resolves. */
-export type MessageHandler<T = unknown> = (message: T, info: MessageInfo) => unknown
+export type MessageHandler<T = unknown> = (message: T, info: MessageInfo & CrashCount) => unknown
 
 export interface Consumer {
   reader: Reader
@@ -35,7 +56,14 @@ export interface Consumer {
   name: string
   /** The path of the subscription in a URL. */
   path: string
-  handler: (message: unknown, info: Required<MessageInfo>) => unknown
+  handler: (message: unknown, info: CallInfo) => unknown
+  /** Takes the calls with more than one message. */
+  batchHandler?: (messages: unknown[], infos: CallInfo[]) => unknown
+  /** The most messages in a call. */
+  callSize: number
+  pace: Pace
+  /** The cluster's limit for retry delays. While it is 0, a node may reject `retry_after_ms` and `whole_appends`. */
+  retryAfterMsMax: number
   timeoutMs: number | undefined
   concurrency: number
   onError: ((error: unknown, info: MessageInfo | undefined) => unknown) | undefined
@@ -54,17 +82,28 @@ const lazySignal = hidden("signal", function () {
 })
 // A shared accessor is cheaper to define than a value.
 const firstAttempt = hidden("attempt", () => 1)
+const noCrashes = hidden("crashes", () => 0)
 
 /** Returns a plain object with four enumerable fields, because programs compare, extend and serialise it. */
-export function messageInfo(stream: string, index: number, keyPrefix: string, upToDate: boolean, attempt: number) {
+export function messageInfo(
+  stream: string,
+  index: number,
+  keyPrefix: string,
+  upToDate: boolean,
+  attempt: number,
+  crashes = 0,
+) {
   const info: MessageInfo = { stream, index, key: keyPrefix + index, upToDate }
   Object.defineProperty(info, "attempt", attempt === 1 ? firstAttempt : hidden("attempt", () => attempt))
-  return Object.defineProperty(info, "signal", lazySignal) as Required<MessageInfo>
+  Object.defineProperty(info, "crashes", crashes ? hidden("crashes", () => crashes) : noCrashes)
+  return Object.defineProperty(info, "signal", lazySignal) as CallInfo
 }
 
-export function cancelCall(info: MessageInfo, reason: unknown): void {
-  cancellations.set(info, reason)
-  controllers.get(info)?.abort(reason)
+export function cancelCall(call: MessageInfo[], reason: unknown): void {
+  for (const info of call) {
+    cancellations.set(info, reason)
+    controllers.get(info)?.abort(reason)
+  }
 }
 
 export function usesSignal(info: MessageInfo): boolean {

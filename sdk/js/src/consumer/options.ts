@@ -66,6 +66,15 @@ export interface ConsumeOptions extends HandlerOptions {
   signal?: AbortSignal | undefined
 }
 
+export interface BatchOptions extends ConsumeOptions {
+  /**
+   * The most messages in one call.
+   *
+   * @defaultValue `100`.
+   */
+  batchSize?: number
+}
+
 /** The options of `mainstem.webhook`. */
 export interface WebhookOptions extends HandlerOptions {
   /**

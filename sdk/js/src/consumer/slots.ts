@@ -1,61 +1,66 @@
-// Runs the batches of a worker within its concurrency, and decides how many more to fetch.
-import { times } from "../times.ts"
-import type { LeasedBatch } from "./batch.ts"
+// Limits the calls that run at once: `concurrency` in all, and one for each stream.
+import type { Grant, LeasedBatch } from "./batch.ts"
 
-/** The most leases that a worker can hold, and the most acks in a request. */
-export const leasesMax = 1000
-/** The most messages in a batch. A worker that has queued as many stops prefetching. */
-export const messagesMax = 100_000
-
+/** The requests of a webhook share this. It has no promises, which Cloudflare Workers tie to one request. */
 export class Slots {
-  /** The batches that wait for a slot, oldest first, with their arrival times. */
-  readonly queued = new Map<LeasedBatch, number>()
-  /** The running batch of each stream. */
-  readonly running = new Map<string, LeasedBatch>()
   readonly #concurrency: number
-  // When the recent fast, successful batches ended.
-  #successes: number[] = []
+  readonly #running = new Map<string, LeasedBatch>()
+  // A stray is a batch that has ended although its call still runs. It keeps its slot unless its message was skipped.
+  readonly #strays = new Map<string, LeasedBatch>()
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency
   }
 
-  get size(): number {
-    return this.queued.size + this.running.size
+  get free(): number {
+    let free = this.#concurrency - this.#running.size
+    for (const [stream, stray] of this.#strays) if (!stray.isSkipped && !this.#running.has(stream)) free--
+    return free
   }
 
-  /** Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. */
-  demand(now: number): number {
-    this.#successes = this.#successes.filter((at) => now - at < times.momentMs)
-    let messages = 0
-    for (const { grant } of this.queued.keys()) messages += grant.messages?.length ?? 0
-    const prefetch = messages < messagesMax ? 2 * this.#successes.length : 0
-    return Math.max(0, Math.min(this.#concurrency + prefetch, leasesMax) - this.size)
+  /** Whether no batch can start, not even in the slot of a stray. */
+  get isFull(): boolean {
+    return this.#running.size >= this.#concurrency
   }
 
-  fill(): void {
-    for (const batch of this.queued.keys()) {
-      if (this.running.size >= this.#concurrency) return
-      if (this.running.has(batch.grant.stream)) continue // A cancelled call is still running.
-      this.queued.delete(batch)
-      this.running.set(batch.grant.stream, batch)
-      void batch.run()
-    }
+  /** Reports whether a batch got a slot. It shares that of its stream's stray, for which it must then wait. */
+  take(batch: LeasedBatch): boolean {
+    const { stream } = batch.grant
+    const stray = this.#strays.get(stream)
+    const hasRoom = this.free > 0 || (stray && !stray.isSkipped)
+    if (!hasRoom || this.#running.has(stream)) return false
+    this.#running.set(stream, batch)
+    return true
   }
 
-  remove(batch: LeasedBatch, now: number): void {
-    if (batch.next === batch.grant.next_index && now - batch.startedAt < times.momentMs) this.#successes.push(now)
-    if (this.queued.delete(batch)) return
-    this.running.delete(batch.grant.stream)
-    // Cancellations come in groups, and the next batch may be among them. The next response fills the slot.
-    if (!batch.isCancelled) this.fill()
+  release(batch: LeasedBatch): void {
+    const { stream } = batch.grant
+    if (this.#running.get(stream) === batch) this.#running.delete(stream)
+    const stray = this.#strays.get(stream)
+    if (stray) stray.isSkipped ||= batch.isSkipped
   }
 
-  /** Gives back the queued batches that arrived before a time. */
-  release(before: number): void {
-    for (const [batch, arrivedAt] of this.queued) {
-      if (arrivedAt >= before) return
-      batch.end()
+  addStray(batch: LeasedBatch): void {
+    this.#strays.set(batch.grant.stream, batch)
+  }
+
+  removeStray(batch: LeasedBatch): void {
+    if (this.#strays.get(batch.grant.stream) === batch) this.#strays.delete(batch.grant.stream)
+  }
+
+  hasStray(stream: string): boolean {
+    return this.#strays.has(stream)
+  }
+
+  /** Forgets a stray whose message the cursor has passed. */
+  onGrant({ stream, index }: Grant): void {
+    if (index > (this.#strays.get(stream)?.next ?? Infinity)) this.#strays.delete(stream)
+  }
+
+  /** Forgets the calls of a worker that its host has terminated. */
+  evict(owner: LeasedBatch["owner"]): void {
+    for (const batches of [this.#running, this.#strays]) {
+      for (const [stream, batch] of batches) if (batch.owner === owner) batches.delete(stream)
     }
   }
 }

@@ -31,6 +31,7 @@ export async function subscribe(consumer: Consumer, pattern: string, options: Co
     wake_on: [wakeOn],
     lease_ttl_ms: Math.round(leaseSeconds * 1000),
     from,
+    require_subscribe: true,
   }
   // An old node would ignore `from`. A new cluster needs a moment to reach its feature level.
   for (let tries = 0; await clusterLacks(consumer, "consumers", signal); tries++) {

@@ -7,7 +7,17 @@ import { noop, within } from "../streams.ts"
 import { backoffMs, consumerTimes, times } from "../times.ts"
 import { type Ack, type Grant, LeasedBatch, type Owner } from "./batch.ts"
 import { type Consumer, json, report } from "./handler.ts"
-import { leasesMax, messagesMax, Slots } from "./slots.ts"
+import { messagesMax } from "./pace.ts"
+import type { Policy } from "./policy.ts"
+import { leasesMax, Scheduler } from "./scheduler.ts"
+import { Slots } from "./slots.ts"
+
+type State =
+  | "idle" // It has no batch, and waits for work.
+  | "busy" // Batches are running or queued.
+  | "expired" // Its leases have run out, and it waits for the cancelled calls.
+  | "stopping" // Its last batches are finishing.
+  | "leaving" // Only the final request remains.
 
 interface FetchRequest {
   worker: string
@@ -15,30 +25,34 @@ interface FetchRequest {
   acks: Ack[]
   max_streams: number
   max_messages: number
+  whole_appends?: true
   wait_ms: number
   exclusive: boolean
   stop: boolean
-  token: string | undefined
+  token?: string
 }
 
 interface FetchResponse {
   streams: Grant[]
   revoked: number[]
+  /** The revoked leases whose message was not skipped. */
+  rewound?: number[]
   more: boolean
+  paused?: boolean
+  max_retry_after_ms?: number
   lease_ttl_ms: number
   /** The time from the arrival of the request to the start or last renewal of the leases. */
   waited_ms: number
 }
 
 export class Worker implements Owner {
-  readonly isShared: boolean
-  isStopping = false
+  readonly policy: Policy
+  readonly slots: Slots
   /** 0 until the first response. */
   leaseMs = 0
   readonly #consumer: Consumer
-  readonly #token: string | undefined
   readonly #name = workerName()
-  readonly #slots: Slots
+  readonly #batches: Scheduler
   // The batches by lease, each until the server has confirmed its final ack.
   readonly #held = new Map<number, LeasedBatch>()
   readonly #requests = new AbortController()
@@ -46,6 +60,8 @@ export class Worker implements Owner {
   #abandoned: Promise<unknown> | undefined
   #seq = 0
   #more = false
+  #isPaused = false
+  #isStopRequested = false
   // The time of the stop or the last completed call, whichever is later.
   #advancedAt = 0
   #error: Error | undefined
@@ -61,16 +77,25 @@ export class Worker implements Owner {
   #notify: () => void = noop
   readonly #waiters: (() => void)[] = []
 
-  /** With the `token` of a webhook's wake, the worker stops when it runs out of work. */
-  constructor(consumer: Consumer, { shared = false, token }: { shared?: boolean; token?: string }) {
+  constructor(consumer: Consumer, policy: Policy, slots = new Slots(consumer.concurrency)) {
     this.#consumer = consumer
-    this.isShared = shared
-    this.#token = token
-    this.#slots = new Slots(consumer.concurrency)
+    this.policy = policy
+    this.slots = slots
+    this.#batches = new Scheduler(slots)
+  }
+
+  get #state(): State {
+    if (this.#isStopRequested) return this.#batches.size ? "stopping" : "leaving"
+    if (!this.#batches.size) return "idle"
+    return this.#leaseEnd ? "busy" : "expired"
+  }
+
+  get isWindingDown(): boolean {
+    return this.#isStopRequested || this.#isPaused
   }
 
   get hasBacklog(): boolean {
-    return this.#more || this.#slots.queued.size > 0
+    return this.#more || this.#batches.queued.size > 0
   }
 
   get callDeadline(): number {
@@ -87,7 +112,7 @@ export class Worker implements Owner {
     } catch (cause) {
       if (!this.leaseMs && isRefusal(cause)) return cause as Error
       for (const batch of this.#held.values()) batch.cancel(cause)
-      await this.#waitUntil(() => (this.#slots.size ? Infinity : 0))
+      await this.#waitUntil(() => (this.#batches.size ? Infinity : 0))
       // Only an administrator gets 404.
       if (!(cause instanceof NotFoundError || cause instanceof PermissionError)) throw cause
       const { status, reason } = cause
@@ -104,11 +129,11 @@ export class Worker implements Owner {
   /** Begins a clean stop. With an error, `run` throws it at the end. */
   stop(error?: Error): void {
     this.#error ??= error
-    if (this.isStopping) return
-    this.isStopping = true
+    if (this.#isStopRequested) return
+    this.#isStopRequested = true
     this.#advancedAt = performance.now()
     this.#unsent.stop = this.#advancedAt
-    this.#slots.release(Infinity)
+    this.#batches.release(Infinity)
     this.#notify()
   }
 
@@ -123,23 +148,29 @@ export class Worker implements Owner {
     this.#notify()
   }
 
-  onAbandon(call: Promise<void>): void {
-    if (this.isShared || this.#consumer.timeoutMs) return
-    this.#abandoned = Promise.allSettled([this.#abandoned, call]).then(noop)
+  onAbandon(batch: LeasedBatch, call: Promise<void>): void {
+    if (!this.policy.awaitsStrays) return
+    this.slots.addStray(batch)
+    const ended = call.finally(() => {
+      this.slots.removeStray(batch)
+      this.#unsent.end = Math.min(this.#unsent.end, performance.now())
+      this.#notify()
+    })
+    this.#abandoned = Promise.allSettled([this.#abandoned, ended]).then(noop)
   }
 
   onEnd(batch: LeasedBatch): void {
     const now = performance.now()
     this.#unsent.end = Math.min(this.#unsent.end, now)
-    this.#slots.remove(batch, now)
-    if (!this.#slots.queued.size) this.#notify()
+    this.#batches.remove(batch, now)
+    if (!this.#batches.queued.size) this.#notify()
   }
 
   async #loop(): Promise<void> {
     for (let failures = 0, mayWait = false; ;) {
       const request = this.#nextRequest(mayWait)
-      const isLast = this.isStopping && !this.#slots.size
-      let response: FetchResponse | undefined
+      const isLast = this.#state === "leaving"
+      let response: FetchResponse | "replaced"
       try {
         response = await this.#send(request, isLast)
       } catch (error) {
@@ -147,24 +178,25 @@ export class Worker implements Owner {
         // A proxy can respond with 404 while it has no node.
         const isOutage = error instanceof UnavailableError || error instanceof WrongUrlError
         if (!isOutage || (!this.leaseMs && isRefusal(error))) throw error
-        if ((isLast || this.#token) && performance.now() >= this.#leaseEnd) throw error
+        if ((isLast || !this.policy.isPersistent) && performance.now() >= this.#leaseEnd) throw error
         // A brief failover is not worth a report. The connection itself can have retried for a long time.
         if (failures % 60 === 6 || performance.now() - this.#sentAt > consumerTimes.waitMs)
           report(this.#consumer, error)
         const retryAt = performance.now() + backoffMs(failures++)
         await this.#waitUntil(() => retryAt)
         mayWait = false
+        continue
       }
-      if (!response) continue
+      if (response === "replaced") continue
       failures = 0
       this.#accept(request, response)
       if (isLast) return
-      if (this.#token && !this.#held.size) this.stop()
+      if (!this.policy.isPersistent && !this.#held.size) this.stop()
 
       const isEmpty = !response.streams.length
       mayWait = isEmpty || !response.more
       // Fast handlers get time to finish. A wait that ends early and empty must not cause a busy loop.
-      let idleAt = this.#slots.size ? performance.now() + consumerTimes.lingerMs : 0
+      let idleAt = this.#batches.size ? performance.now() + consumerTimes.lingerMs : 0
       if (isEmpty && request.wait_ms) idleAt = this.#sentAt + times.momentMs
       await this.#waitUntil(() => (this.#dueAt() < Infinity ? this.#dueAt() : idleAt))
     }
@@ -178,41 +210,54 @@ export class Worker implements Owner {
     this.#unconfirmedAt = Math.min(this.#unconfirmedAt, this.#unsent.progress)
     this.#unsent = { progress: Infinity, end: Infinity, stop: Infinity }
 
-    let waitMs = this.#token || this.isStopping ? 0 : consumerTimes.waitMs
-    if (this.#slots.size) {
-      // Running batches need their progress confirmed, and could replace one waiting request after another.
-      const hasResults = this.#unconfirmedAt < Infinity || acks.some(({ keep }) => !keep)
-      // The lease must outlast the previous wait, this one at a silent node, and its retry.
-      waitMs = hasResults ? 0 : Math.min(Math.floor(this.leaseMs / 6), consumerTimes.waitMs)
-    }
-    // A new lease on the same stream would void the final ack of an expired one, so that ack goes first.
-    const isDraining = this.isStopping || (this.#slots.size > 0 && this.#leaseEnd === 0)
+    const isHung = now - this.#advancedAt >= this.leaseMs
+    const condition = { isBusy: this.#state === "stopping", isHung, isDenied: !!this.#error }
+    const max_streams = this.#demand(now)
     return {
       worker: this.#name,
       seq: ++this.#seq,
       acks: acks.slice(0, leasesMax),
-      max_streams: isDraining ? 0 : this.#slots.demand(now),
-      max_messages: messagesMax,
-      wait_ms: mayWait ? waitMs : 0,
-      exclusive: !this.isShared,
-      stop: this.isStopping && this.#mayHandOver(),
-      token: this.#token,
+      max_streams,
+      ...this.#batchLimit(),
+      wait_ms: mayWait ? this.#waitMs(acks, max_streams) : 0,
+      stop: this.#isStopRequested && this.policy.mayHandOver(condition),
+      ...this.policy.fields,
     }
   }
 
-  #mayHandOver(): boolean {
-    // After a refused read, ending a webhook's wake would cause the next one at once.
-    if (this.#token) return !this.#error
-    if (this.isShared || !this.#slots.size) return true
-    // An exclusive worker keeps its role while calls run. After a lease without progress, they count as hung.
-    return this.#consumer.concurrency > 1 && this.#sentAt - this.#advancedAt >= this.leaseMs
+  #demand(now: number): number {
+    switch (this.#state) {
+      case "idle": // Even if strays fill all slots, it needs a lease to learn of a skip.
+        return Math.max(this.#batches.demand(now), this.#held.size ? 0 : 1)
+      case "busy":
+        return this.#batches.demand(now)
+      case "expired": // A new lease on the same stream would void the final ack of the expired one.
+      case "stopping":
+      case "leaving":
+        return 0
+    }
   }
 
-  /** Returns the response, or `undefined` if the next request replaces this one. */
-  async #send(request: FetchRequest, isLast: boolean): Promise<FetchResponse | undefined> {
+  #batchLimit(): Pick<FetchRequest, "max_messages" | "whole_appends"> {
+    const { pace, callSize, retryAfterMsMax } = this.#consumer
+    const max_messages = pace.limit(callSize)
+    if (!this.policy.finishesAppends) return { max_messages }
+    return retryAfterMsMax ? { max_messages, whole_appends: true } : { max_messages: messagesMax }
+  }
+
+  #waitMs(acks: Ack[], demand: number): number {
+    if (!this.#batches.size) return this.policy.isPersistent && demand ? consumerTimes.waitMs : 0
+    // Running batches need their progress confirmed, and could replace one waiting request after another.
+    if (this.#unconfirmedAt < Infinity || acks.some(({ keep }) => !keep)) return 0
+    // The lease must outlast the previous wait, this one at a silent node, and its retry.
+    return Math.min(Math.floor(this.leaseMs / 6), consumerTimes.waitMs)
+  }
+
+  /** Returns the response, unless the next request is due first. */
+  async #send(request: FetchRequest, isLast: boolean): Promise<FetchResponse | "replaced"> {
     const { connection, path } = this.#consumer
     // Leave a silent node while there is still time to renew the leases at another.
-    const patienceMs = this.#slots.size ? Math.max(this.leaseMs / 4, times.patienceMs) : Infinity
+    const patienceMs = this.#batches.size ? Math.max(this.leaseMs / 4, times.patienceMs) : Infinity
     const response = connection.json<FetchResponse>(`${path}/fetch`, {
       method: "POST",
       headers: json,
@@ -230,41 +275,48 @@ export class Worker implements Owner {
       if (isSettled) return 0
       // An outage delays the stop only while it has something to acknowledge.
       if (isLast) return Math.max(this.#sentAt + times.patienceMs, this.#held.size ? this.#leaseEnd : 0)
-      if (this.isStopping && !this.#slots.size) return 0
+      if (this.#state === "leaving") return 0
       return request.wait_ms ? this.#dueAt() : Infinity
     })
     if (isSettled) return response
     if (isLast) throw new UnavailableError("No node confirmed the last acks, so messages may be redelivered.")
+    return "replaced"
   }
 
   #accept({ acks }: FetchRequest, response: FetchResponse): void {
     const now = performance.now()
     this.leaseMs = response.lease_ttl_ms
     this.#more = response.more
+    this.#isPaused = !!response.paused
+    this.#consumer.retryAfterMsMax = response.max_retry_after_ms ?? 0
     this.#unconfirmedAt = Infinity
-    if (this.#leaseEnd || !this.#slots.size) this.#leaseEnd = this.#sentAt + response.waited_ms + this.leaseMs
+    if (this.#leaseEnd || !this.#batches.size) this.#leaseEnd = this.#sentAt + response.waited_ms + this.leaseMs
 
     for (const { lease, keep } of acks) if (!keep) this.#held.delete(lease)
     const revoked = response.revoked.flatMap((lease) => this.#held.get(lease) ?? [])
-    for (const batch of revoked) batch.isRevoked = true
+    for (const batch of revoked) {
+      batch.isRevoked = true
+      batch.isSkipped = !response.rewound?.includes(batch.grant.lease)
+    }
     this.#lose(revoked, "It expired, or the stream was skipped or rewound.")
     for (const grant of response.streams) {
       if (this.#held.has(grant.lease)) continue
       const batch = new LeasedBatch(this.#consumer, this, grant)
       this.#held.set(grant.lease, batch)
-      this.#slots.queued.set(batch, now)
+      this.#batches.queued.set(batch, now)
+      this.slots.onGrant(grant)
       batch.receive()
     }
-    if (this.isStopping || now >= this.#leaseEnd) this.#slots.release(Infinity)
+    if (this.isWindingDown || now >= this.#leaseEnd) this.#batches.release(Infinity)
     for (const resume of this.#waiters.splice(0)) resume()
-    this.#slots.fill()
+    this.#batches.fill()
   }
 
   /** Returns when the unsent events must be sent, or `Infinity` if there are none. */
   #dueAt(): number {
     const { progress, end, stop } = this.#unsent
     if (stop < Infinity) return stop
-    if (end < Infinity && !this.#slots.queued.size) return this.#slots.size ? end + consumerTimes.lingerMs : end
+    if (end < Infinity && !this.#batches.queued.size) return this.#batches.size ? end + consumerTimes.lingerMs : end
     return Math.min(progress, end) < Infinity ? this.#sentAt + times.momentMs : Infinity
   }
 
@@ -272,14 +324,15 @@ export class Worker implements Owner {
   async #waitUntil(time: () => number): Promise<void> {
     for (;;) {
       const now = performance.now()
-      if (this.#slots.size && now >= this.#leaseEnd) {
+      if (this.#batches.size && now >= this.#leaseEnd) {
         this.#leaseEnd = 0
         this.#lose([...this.#held.values()], "No node responded in time, or the event loop was blocked.")
       }
-      this.#slots.release(now - times.beatMs)
+      this.#batches.release(now - times.beatMs)
+      this.#batches.fill()
       let ms = time() - performance.now()
       if (ms <= 0) return
-      if (this.#slots.size) ms = Math.min(ms, times.momentMs, (this.#leaseEnd || Infinity) - now)
+      if (this.#batches.size) ms = Math.min(ms, times.momentMs, (this.#leaseEnd || Infinity) - now)
       const event = new Promise<void>((resolve) => (this.#notify = resolve))
       await (ms < Infinity ? within(Math.ceil(ms), event) : event)
     }

@@ -1,0 +1,65 @@
+// What the server stores about a failed call.
+import { MainstemError } from "../errors.ts"
+
+/**
+ * Throw this from a consumer's handler to choose when its message is retried. Only that stream waits, and it
+ * occupies no slot meanwhile.
+ *
+ * ```ts
+ * function checkRateLimit({ status, headers }: Response) {
+ *   if (status === 429) throw new RetryAfterError(Number(headers.get("Retry-After")))
+ * }
+ * ```
+ *
+ * The delay is limited to ten minutes, and the call counts as an attempt. If `seconds` is not a positive
+ * number, or the cluster is below feature level 13, the normal backoff applies.
+ */
+export class RetryAfterError extends MainstemError {
+  override name = "RetryAfterError"
+  /** The requested delay. */
+  readonly seconds: number
+
+  constructor(seconds: number, options: { cause?: unknown } = {}) {
+    super(`The handler asked for a retry${seconds > 0 ? ` in ${seconds} s` : ""}`, options)
+    this.seconds = seconds
+  }
+}
+
+export interface Failure {
+  text: string
+  /** 0 selects the normal backoff. */
+  delayMs: number
+}
+
+const textBytesMax = 256
+const causesMax = 8
+
+export function failureOf(error: unknown): Failure {
+  const delayMs = error instanceof RetryAfterError && error.seconds > 0 ? Math.ceil(error.seconds * 1000) : 0
+  return { text: shorten(describe(error)) || "The handler failed.", delayMs }
+}
+
+/** Joins an error and its causes. */
+function describe(error: unknown): string {
+  let text = ""
+  try {
+    for (let depth = 0; depth < causesMax && error !== undefined && error !== null; depth++) {
+      const { message, name, cause, errors } = error as Partial<AggregateError>
+      const part = message || name || (typeof error === "string" ? error : JSON.stringify(error))
+      if (part && !text.includes(part)) text += text ? `: ${part}` : part
+      error = cause ?? errors?.[0]
+    }
+  } catch {
+    // A handler can throw any value, even one that has no string form.
+  }
+  return text
+}
+
+/** Cuts out the middle, because the root cause comes last. */
+function shorten(text: string): string {
+  const bytes = new TextEncoder().encode(text)
+  if (bytes.length <= textBytesMax) return text
+  const half = textBytesMax / 2 - 2
+  const ends = [bytes.subarray(0, half), bytes.subarray(-half)]
+  return ends.map((end) => new TextDecoder().decode(end).replaceAll("\ufffd", "")).join("…")
+}

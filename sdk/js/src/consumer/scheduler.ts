@@ -1,0 +1,61 @@
+// Starts the batches of a worker as slots become free, and decides how many more to fetch.
+import { times } from "../times.ts"
+import type { LeasedBatch } from "./batch.ts"
+import { messagesMax } from "./pace.ts"
+import type { Slots } from "./slots.ts"
+
+/** The most leases that a worker can hold, and the most acks in a request. */
+export const leasesMax = 1000
+
+export class Scheduler {
+  /** The batches that wait for a slot, oldest first, with their arrival times. */
+  readonly queued = new Map<LeasedBatch, number>()
+  readonly #slots: Slots
+  #running = 0
+  // When the recent fast, successful batches ended.
+  #successes: number[] = []
+
+  constructor(slots: Slots) {
+    this.#slots = slots
+  }
+
+  get size(): number {
+    return this.queued.size + this.#running
+  }
+
+  /** Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. */
+  demand(now: number): number {
+    this.#successes = this.#successes.filter((at) => now - at < times.momentMs)
+    let messages = 0
+    for (const { grant } of this.queued.keys()) messages += grant.messages?.length ?? 0
+    const prefetch = messages < messagesMax ? 2 * this.#successes.length : 0
+    return Math.max(0, Math.min(this.#slots.free + prefetch - this.queued.size, leasesMax - this.size))
+  }
+
+  fill(): void {
+    for (const batch of this.queued.keys()) {
+      if (this.#slots.isFull) return
+      if (!this.#slots.take(batch)) continue
+      this.queued.delete(batch)
+      this.#running++
+      void batch.run()
+    }
+  }
+
+  remove(batch: LeasedBatch, now: number): void {
+    if (batch.next === batch.grant.next_index && now - batch.startedAt < times.momentMs) this.#successes.push(now)
+    if (this.queued.delete(batch)) return
+    this.#running--
+    this.#slots.release(batch)
+    // Cancellations come in groups, and the next batch may be among them. The worker fills the slot afterwards.
+    if (!batch.isCancelled) this.fill()
+  }
+
+  /** Gives back the queued batches that arrived before a time. */
+  release(before: number): void {
+    for (const [batch, arrivedAt] of this.queued) {
+      if (arrivedAt >= before) return
+      batch.end()
+    }
+  }
+}
