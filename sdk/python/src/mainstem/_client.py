@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 from . import _reader, _times
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, is_known_to_lack
 from ._consumer.consume import Webhook, consume
-from ._consumer.handler import Consumer, Handler, OnError
+from ._consumer.handler import BatchHandler, Consumer, Handler, OnError
 from ._consumer.stopping import until
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
@@ -760,12 +760,13 @@ class Mainstem:
         [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), it gets the same message
         again.
 
-        The call returns after `stop` is set, and outlasts each outage. It raises an error if the token is refused, if
+        The call returns after `stop` is set, and survives outages. It raises an error if the token is refused, if
         the subscription exists with another pattern, type or `wake_on`, or if the subscription is deleted.
 
         With `shared` or `timeout_seconds`, an async handler is cancelled if it times out or its lease is lost. The
         blocking client calls the handler in threads, which cannot be cancelled. If a call is still running five seconds
-        after a timeout or a lost lease, the consumer continues without it, so it can overlap with its retry.
+        later, the consumer continues without it, so it can overlap with its retry. Without these options, the stream
+        waits for the call in this process, unless the cursor has passed its message, as after a skip.
 
         Args:
             start: Where a new subscription begins in the streams that already exist. With `"now"`, it omits their
@@ -791,11 +792,61 @@ class Mainstem:
                 A cancellation of the task stops the consumer in the same way, and a second one also cancels the
                 handler. The blocking client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
         """
-        if not isinstance(stop, asyncio.Event | None):
-            raise InvalidRequestError("stop is no asyncio.Event. Pass one, or cancel the task.")
         consumer = Consumer(name, handler, concurrency, on_error, timeout_seconds, shared)
-        work = consume(consumer, self._connection, pattern, start, wake_on, lease_seconds)
-        await (until(stop, work) if stop else work)
+        await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
+
+    async def consume_batches(
+        self,
+        name: str,
+        pattern: str,
+        handler: BatchHandler,
+        *,
+        batch_size: int = 100,
+        start: Literal["start", "now"] = "start",
+        wake_on: Literal["append", "close"] = "append",
+        concurrency: int = 16,
+        shared: bool = False,
+        timeout_seconds: float | None = None,
+        lease_seconds: float = 30,
+        on_error: OnError | None = None,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Works like `consume`, but passes the handler the next messages of one stream in a single call.
+
+        Use it for bulk inserts. It never waits to fill a batch. `infos[i]` describes `messages[i]`.
+
+        ```python
+        async def store(orders, infos):
+            print([info.key for info in infos], orders)
+
+        await mainstem.consume_batches("totals", "orders/*", store)
+        ```
+
+        If a call fails or times out, `on_error` gets the error without an info, and the worker retries with half as
+        many messages until one fails alone. Only that failure counts as an attempt, and that message is then retried
+        alone. A `RetryAfterError` delays the stream without this search.
+
+        Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
+        one message.
+
+        Args:
+            batch_size: The most messages in one call.
+            start: As in [`Mainstem.consume`](#mainstemconsume).
+            wake_on: As in [`Mainstem.consume`](#mainstemconsume).
+            concurrency: As in [`Mainstem.consume`](#mainstemconsume).
+            shared: As in [`Mainstem.consume`](#mainstemconsume).
+            timeout_seconds: As in [`Mainstem.consume`](#mainstemconsume).
+            lease_seconds: As in [`Mainstem.consume`](#mainstemconsume).
+            on_error: As in [`Mainstem.consume`](#mainstemconsume).
+            stop: As in [`Mainstem.consume`](#mainstemconsume).
+        """
+        if not (callable(handler) and isinstance(batch_size, int) and batch_size > 0):
+            raise InvalidRequestError("The handler is not callable, or batch_size is not a positive int. Check both.")
+        consumer = Consumer(
+            name, lambda one, info: handler([one], [info]), concurrency, on_error, timeout_seconds, shared
+        )
+        consumer.batch_handler, consumer.call_size = handler, batch_size
+        await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
 
     def webhook(
         self,
@@ -821,7 +872,8 @@ class Mainstem:
             return Response(status_code=await receive(await request.body(), signature))
         ```
 
-        Create the function once, and not for each request, because it remembers what the cluster supports.
+        Create the function once, and not for each request, because its requests share `concurrency`, unless you set
+        `timeout_seconds`. A request that finds no free slot gets status 503, and Mainstem retries it.
 
         Args:
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).

@@ -12,6 +12,7 @@ import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
+from functools import partial
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
@@ -30,7 +31,7 @@ from ._chats.run.databases import call_and_close, close_databases
 from ._chats.run.declared import DeclaredFormat
 from ._chats.run.model_call import Model, ModelCall
 from ._connection import impatiently
-from ._consumer.handler import Handler, OnError
+from ._consumer.handler import BatchHandler, Handler, OnError
 from ._consumer.threads import ThreadedHandler, in_a_thread, run_until
 from ._credentials import Token
 from ._labels import Labels, label_headers
@@ -194,13 +195,10 @@ class Mainstem:
         stop: threading.Event | None = None,
     ) -> None:
         """Like `mainstem.Mainstem.consume`."""
-        if not isinstance(stop, threading.Event | None):
-            raise InvalidRequestError("stop is no threading.Event. Pass one, or omit it.")
-        threaded, thread, inner_stop = ThreadedHandler(handler), self._thread, asyncio.Event()
-        work = self._client.consume(
+        work = partial(
+            self._client.consume,
             name,
             pattern,
-            threaded,
             start=start,
             wake_on=wake_on,
             concurrency=concurrency,
@@ -208,10 +206,40 @@ class Mainstem:
             timeout_seconds=timeout_seconds,
             lease_seconds=lease_seconds,
             on_error=in_a_thread(on_error),
-            stop=inner_stop,
         )
-        with threaded.serving(thread):
-            run_until(thread, work, stop or threading.Event(), inner_stop)
+        run_until(self._thread, work, handler, stop)
+
+    def consume_batches(
+        self,
+        name: str,
+        pattern: str,
+        handler: BatchHandler,
+        *,
+        batch_size: int = 100,
+        start: Literal["start", "now"] = "start",
+        wake_on: Literal["append", "close"] = "append",
+        concurrency: int = 16,
+        shared: bool = False,
+        timeout_seconds: float | None = None,
+        lease_seconds: float = 30,
+        on_error: OnError | None = None,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Like `mainstem.Mainstem.consume_batches`."""
+        work = partial(
+            self._client.consume_batches,
+            name,
+            pattern,
+            batch_size=batch_size,
+            start=start,
+            wake_on=wake_on,
+            concurrency=concurrency,
+            shared=shared,
+            timeout_seconds=timeout_seconds,
+            lease_seconds=lease_seconds,
+            on_error=in_a_thread(on_error),
+        )
+        run_until(self._thread, work, handler, stop)
 
     def webhook(
         self,

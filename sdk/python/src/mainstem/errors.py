@@ -1,6 +1,7 @@
 """The errors of this package. Each message states the cause and the remedy."""
 
 import json
+from contextlib import suppress
 
 
 class MainstemError(Exception):
@@ -88,6 +89,22 @@ class ConflictError(MainstemError):
 
 class InvalidRequestError(MainstemError):
     """An argument or a request is invalid, or exceeds a limit."""
+
+
+class RetryAfterError(MainstemError):
+    """Raise this in a consumer's handler to choose when its message is retried.
+
+    Only that stream waits, and it occupies no slot meanwhile. The delay is limited to ten minutes, and the call counts
+    as an attempt. `seconds` can be the text of a `Retry-After` header. If it is not a positive number, or the cluster
+    is below feature level 13, the normal backoff applies.
+    """
+
+    def __init__(self, seconds: float | str | None) -> None:
+        self.seconds: float = 0
+        """The requested delay, or 0 for the normal backoff."""
+        with suppress(ValueError):
+            self.seconds = max(0, float(seconds or 0))
+        super().__init__("The handler asked for a retry" + (f" in {self.seconds:g} s" if self.seconds else ""))
 
 
 class WebhookError(MainstemError):

@@ -10,6 +10,7 @@ import pytest
 from mainstem import _times
 from mainstem._connection import Request, Response
 from mainstem._consumer.handler import Consumer, MessageInfo
+from mainstem._consumer.policy import consume_policy
 from mainstem._consumer.worker import Worker
 
 
@@ -41,7 +42,8 @@ async def calls_of(names: str, *, more: bool, shared: bool) -> list[str]:
 
     connection = Mock(loop=asyncio.get_running_loop(), start=asyncio.create_task, request=respond)
     connection.cluster.silence.return_value = 100
-    worker = Worker(Consumer("c", handle, 16, None, None, shared), connection)
+    consumer = Consumer("c", handle, 16, None, None, shared)
+    worker = Worker(consumer, connection, consume_policy(consumer))
     await worker.run()
     return calls
 

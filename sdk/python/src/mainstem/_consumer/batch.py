@@ -4,19 +4,19 @@ import asyncio
 import inspect
 import math
 import time
-from contextlib import aclosing, suppress
+from collections.abc import Awaitable
 from typing import Any, Protocol
 
-from .. import _reader, _times
-from .._connection import Connection, Request
-from .._messages import decode
-from ..errors import AuthenticationError, GoneError, InvalidRequestError, MainstemError, NotFoundError
+from .. import _times
+from .._connection import Connection
+from ..errors import AuthenticationError, GoneError, InvalidRequestError, MainstemError, NotFoundError, RetryAfterError
 from ..errors import PermissionError as DeniedError
-from .handler import BlockingHandler, Consumer, MessageInfo
-
-_ERROR_LENGTH_MAX = 256
-# The largest `limit` of a request with view=appends.
-_DESCRIBED_MAX = 1000
+from .failure import Failure, failure_of
+from .handler import Consumer, MessageInfo
+from .policy import Policy
+from .reads import end_of_append, read_grant
+from .response import decode_messages
+from .slots import Slots
 
 
 class Owner(Protocol):
@@ -24,16 +24,18 @@ class Owner(Protocol):
 
     consumer: Consumer
     connection: Connection
-    is_stopping: bool
+    policy: Policy
+    slots: Slots
+    # Batches must end early, for a stop or a pause.
+    is_winding_down: bool
     lease_seconds: float
     # No handler call may start at or after this time. A response moves it forward, and pulses the event.
     call_deadline: float
     responded: asyncio.Event
-    # The calls that have outlasted their batch, and must run to their end.
-    abandoned: set[asyncio.Task[None]]
 
     def has_backlog(self) -> bool: ...
     def on_progress(self, now: float) -> None: ...
+    def on_stray(self, batch: "LeasedBatch", call: asyncio.Task[None]) -> None: ...
     def on_end(self, batch: "LeasedBatch") -> None: ...
     def stop(self, error: Exception) -> None: ...
 
@@ -45,9 +47,12 @@ class LeasedBatch:
         # The index of the first message that is not done.
         self.next: int = grant["index"]
         self.started_at = math.inf
-        self.has_ended = self.is_cancelled = self.is_revoked = False
+        self.has_ended = self.is_cancelled = self.is_revoked = self.is_skipped = False
         self._owner = owner
-        self._error: str | None = None
+        self._failure: Failure | None = None
+        # A message before this index has failed, so calls are limited to this size until there.
+        self._suspects_end, self._suspects_size = self.next + (grant["attempt"] > 1), 1
+        # The first message of the running call.
         self._call: MessageInfo | None = None
         # None before the start, and once the task is cancelled or abandoned.
         self._task: asyncio.Task[None] | None = None
@@ -58,8 +63,10 @@ class LeasedBatch:
         ack = {"stream": self.stream, "lease": self.grant["lease"], "next_index": self.next}
         if not self.has_ended:
             ack["keep"] = True
-        elif self._error:
-            ack["error"] = self._error
+        elif self._failure:
+            ack["error"] = self._failure.text
+            if delay := min(self._failure.delay_seconds * 1000, self._owner.consumer.retry_after_ms_max):
+                ack["retry_after_ms"] = math.ceil(delay)
         return ack
 
     def receive(self) -> None:
@@ -88,11 +95,11 @@ class LeasedBatch:
             self._timer.cancel()
         owner = self._owner
         self._timer = owner.connection.loop.call_later(min(_times.GRACE_SECONDS, owner.lease_seconds), self._abandon)
-        if owner.consumer.cancels_calls and not may_finish:
+        if not (owner.policy.awaits_strays or may_finish):
             self.cancel_call()
 
     def cancel_call(self) -> None:
-        if not isinstance(self._owner.consumer.handler, BlockingHandler):
+        if not self._owner.consumer.is_blocking:
             self._interrupt()
 
     def end(self) -> None:
@@ -106,9 +113,8 @@ class LeasedBatch:
         self._owner.on_end(self)
 
     def _abandon(self) -> None:
-        if self._task and not self._owner.consumer.cancels_calls:
-            self._owner.abandoned.add(self._task)
-            self._task.add_done_callback(self._owner.abandoned.discard)
+        if self._task and self._owner.policy.awaits_strays:
+            self._owner.on_stray(self, self._task)
             self._task = None
         self.end()
 
@@ -119,30 +125,41 @@ class LeasedBatch:
 
     async def _run(self) -> None:
         try:
-            messages = self.grant.get("messages") or await self._read()
-            await self._handle(decode(messages) if isinstance(messages, bytes) else messages)
+            if await self._await_stray():
+                messages = self.grant.get("messages") or await self._read()
+                await self._handle(decode_messages(messages) if isinstance(messages, bytes) else messages)
         # A handler also gets CancelledError if it waits for another task that is cancelled.
         except (Exception, asyncio.CancelledError) as error:
             if not self.is_cancelled:
                 self._fail(error)
-            elif isinstance(error, Exception) and not self._owner.consumer.cancels_calls:
+            elif isinstance(error, Exception) and self._owner.policy.awaits_strays:
                 self._owner.consumer.report(error, self._call)
+        turns = 1 if self._failure else (time.monotonic() - self.started_at) / _times.CONSUMER_SECONDS
+        self._owner.consumer.pace.record(self.next - self.grant["index"], turns)
         self._task = None
         self.end()
+
+    async def _await_stray(self) -> bool:
+        """Waits until no earlier call for the stream runs. The result is false if the batch must end first."""
+        while self._owner.slots.has_stray(self.stream):
+            if self._owner.is_winding_down:
+                return False
+            await asyncio.sleep(_times.ACK_SECONDS)
+        return True
 
     async def _handle(self, messages: list[Any]) -> None:
         owner, consumer, grant, first = self._owner, self._owner.consumer, self.grant, self.next
         end = min(first + len(messages), grant["next_index"])
         prefix, last = grant["key_prefix"], grant["next_index"] - 1 if grant.get("up_to_date") else None
         is_finishing, paused_at, yield_at = False, first, self.started_at + _times.CONSUMER_SECONDS
-        share_at = self.started_at + _times.SHARED_TURN_SECONDS if consumer.is_shared else math.inf
+        share_at = self.started_at + owner.policy.turn_seconds
         while (index := self.next) < end and not self.is_cancelled:
             now = time.monotonic()
             is_turn_over = now > yield_at and index > first and (owner.has_backlog() or now > share_at)
-            if (owner.is_stopping or is_turn_over) and not is_finishing:
-                if consumer.is_shared or index == first:
+            if (owner.is_winding_down or is_turn_over) and not is_finishing:
+                if not owner.policy.finishes_appends or index == first:
                     return
-                is_finishing, end = True, await self._end_of_append(end)
+                is_finishing, end = True, await end_of_append(owner.connection, self.stream, index, end)
                 continue
             if now >= owner.call_deadline:
                 # A batch that has just run lets the others queue first, or a handler that never yields starves them.
@@ -155,40 +172,77 @@ class LeasedBatch:
 
             info = self._call = MessageInfo(self.stream, index, f"{prefix}{index}", index == last)
             if index == first:
-                info.attempt = grant["attempt"]
-            if consumer.timeout:
-                self._timer = owner.connection.loop.call_later(consumer.timeout, self._time_out)
-            result = consumer.handler(messages[index - first], info)
-            if result is not None and inspect.isawaitable(result):
-                await result
+                info.attempt, info.crashes = grant["attempt"], grant.get("crashes", 0)
+            count = self._call_size(end) if consumer.batch_handler else 1
+            if count > 1:
+                infos = [MessageInfo(self.stream, i, f"{prefix}{i}", i == last) for i in range(index, index + count)]
+                if not await self._call_with_several(messages[index - first : index - first + count], infos):
+                    self._call = None
+                    continue
+            else:
+                if consumer.timeout:
+                    self._timer = owner.connection.loop.call_later(consumer.timeout, self._time_out)
+                result = consumer.handler(messages[index - first], info)
+                if result is not None and inspect.isawaitable(result):
+                    await result
             if self._timer:
                 self._timer.cancel()
-            if self._error or not self._task:  # A handler that swallows its cancellation has not done its work.
+            if self._failure or not self._task:  # A handler that swallows its cancellation has not done its work.
                 return
-            self._call, self.next = None, index + 1
+            self._call, self.next = None, index + count
             owner.on_progress(time.monotonic())
 
+    def _call_size(self, end: int) -> int:
+        size = min(end - self.next, self._owner.consumer.call_size)
+        suspects: int = self._suspects_end - self.next
+        return min(size, suspects, self._suspects_size) if suspects > 0 else size
+
+    async def _call_with_several(self, messages: list[Any], infos: list[MessageInfo]) -> bool:
+        """Reports whether the call succeeded. Its failure identifies no message, so it only halves the next calls."""
+        consumer, count = self._owner.consumer, len(messages)
+        assert consumer.batch_handler
+        try:
+            if inspect.isawaitable(result := consumer.batch_handler(messages, infos)):
+                await (self._within_timeout(result) if consumer.timeout else result)
+        except (Exception, asyncio.CancelledError) as error:
+            if self.is_cancelled or not self._task or isinstance(error, RetryAfterError):
+                raise
+            consumer.report(error)
+            self._suspects_end, self._suspects_size = self.next + count, (count + 1) // 2
+            return False
+        return True
+
+    async def _within_timeout(self, work: Awaitable[object]) -> None:
+        """Unlike `_time_out`, this keeps the lease, so it abandons a hung call itself."""
+        consumer, call = self._owner.consumer, asyncio.ensure_future(work)
+        try:
+            if not (await asyncio.wait([call], timeout=consumer.timeout))[0]:
+                raise self._timeout_error()
+            call.result()
+        finally:
+            if not call.done():
+                if not consumer.is_blocking:
+                    call.cancel()
+                await asyncio.wait([asyncio.gather(call, return_exceptions=True)], timeout=_times.GRACE_SECONDS)
+
     def _time_out(self) -> None:
-        seconds = self._owner.consumer.timeout
-        self._fail(MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds."))
+        self._fail(self._timeout_error())
         self.cancel()
 
+    def _timeout_error(self) -> MainstemError:
+        seconds = self._owner.consumer.timeout
+        return MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds.")
+
     def _fail(self, error: BaseException) -> None:
-        self._error = type(error).__name__
-        with suppress(Exception):  # The application defines __str__.
-            self._error = str(error)[:_ERROR_LENGTH_MAX] or self._error
+        self._failure = failure_of(error)
         self._owner.consumer.report(error, self._call)
 
     async def _read(self) -> list[Any]:
         """Returns messages from the start of the batch, or none to give the stream back without a failed attempt."""
-        owner, offset = self._owner, self.grant["offset"]
+        owner = self._owner
         try:
-            async with aclosing(_reader.batches(owner.connection, self.stream, {"offset": offset}, False)) as pages:
-                async for page in pages:
-                    if page.index is None or page.index > self.next:
-                        break
-                    if messages := page.messages[self.next - page.index :]:
-                        return messages
+            if messages := await read_grant(owner.connection, self.grant):
+                return messages
         except InvalidRequestError:
             raise
         except (AuthenticationError, DeniedError) as error:
@@ -197,26 +251,6 @@ class LeasedBatch:
             pass
         except Exception as error:
             owner.consumer.report(error)
-        if not owner.is_stopping:
+        if not owner.is_winding_down:
             await asyncio.sleep(_times.CONSUMER_SECONDS)  # The next fetch can return the same batch.
         return []
-
-    async def _end_of_append(self, end: int) -> int:
-        """Returns the first boundary between appends at or after the next message, but at most `end`."""
-        connection, start = self._owner.connection, self.next
-        # The server rounds `before` down to the start of its append, so a long append appears in a later page.
-        while start < end:
-            limit = min(end - start, _DESCRIBED_MAX)
-            path = f"{connection.path_of(self.stream)}?before=index:{start + limit}&limit={limit}&view=appends"
-            try:
-                appends = (await connection.request(Request("GET", path))).json()
-            except MainstemError:
-                return self.next
-            found = next((one for one in appends if one["index"] + one["messages"] >= self.next), None)
-            if not found:
-                start += _DESCRIBED_MAX
-            elif found["index"] > self.next:  # The size limit has cut off the start of the page.
-                start, end = self.next, found["index"]
-            else:
-                return self.next if found["index"] == self.next else int(found["index"] + found["messages"])
-        return end

@@ -10,6 +10,8 @@ from ..errors import InvalidRequestError, UnavailableError, WebhookError, WrongU
 from ..errors import PermissionError as DeniedError
 from .compat.fallback import Fallback
 from .handler import Consumer
+from .policy import consume_policy, webhook_policy
+from .slots import Slots
 from .stopping import to_its_end
 from .subscription import create_wake_stream, subscribe
 from .support import FetchSupport
@@ -30,7 +32,7 @@ async def consume(
                 if wake_stream:
                     with suppress(DeniedError):
                         await create_wake_stream(connection, wake_stream)
-                worker = Worker(consumer, connection)
+                worker = Worker(consumer, connection, consume_policy(consumer))
                 refusal = await to_its_end(consumer, worker.stop, worker.run())
                 assert refusal  # Each other end raises an exception.
                 if not wake_stream:
@@ -53,6 +55,7 @@ class Webhook:
             raise InvalidRequestError("seconds is not a positive number. Pass a time such as 20.")
         self._consumer = consumer
         self._seconds = min(seconds, _times.WAKE_SECONDS_MAX)
+        self._slots = Slots(consumer.concurrency)
         self._support = FetchSupport(consumer)
         self._fallback = Fallback(consumer)
 
@@ -66,7 +69,10 @@ class Webhook:
             if wake.subscription_id != name:
                 raise WebhookError(f"The webhook is for {wake.subscription_id}, not for {name}. Check its URL.")
             if await self._support.may_work(connection):
-                worker = Worker(self._consumer, connection, wake.callback_token)
+                if self._slots.is_full():
+                    return 503
+                policy = webhook_policy(self._consumer, wake.callback_token)
+                worker = Worker(self._consumer, connection, policy, self._slots if policy.awaits_strays else None)
                 timer = connection.loop.call_later(self._seconds, worker.stop)
                 try:
                     refusal = await to_its_end(self._consumer, worker.stop, worker.run())

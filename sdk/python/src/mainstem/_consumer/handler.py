@@ -4,27 +4,28 @@ import asyncio
 import inspect
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 from .._tasks import keep
 from ..errors import InvalidRequestError
+from .pace import Pace
 
 _logger = logging.getLogger("mainstem.consumer")
 
 
 @dataclass
 class MessageInfo:
-    """What a handler learns about its message."""
+    """The metadata that a handler receives with its message."""
 
-    __slots__ = ("_attempt", "index", "key", "stream", "up_to_date")
+    __slots__ = ("_attempt", "_crashes", "index", "key", "stream", "up_to_date")
 
     stream: str
     """The name of the stream."""
     index: int
     """The index of the message in its stream."""
     key: str
-    """A text that is the same in each repetition of this message, and differs for each other message of the cluster.
+    """A string that stays the same when this message is redelivered, and is unique within the cluster.
     Use it as a primary key or as an idempotency key.
     """
     up_to_date: bool
@@ -41,12 +42,24 @@ class MessageInfo:
     def attempt(self, value: int) -> None:
         self._attempt = value
 
+    @property
+    def crashes(self) -> int:
+        """How many earlier attempts ended with an expired lease, usually because the process died. Errors and
+        timeouts do not count. It is 0 below feature level 13. A unit test can assign both this and `attempt`.
+        """
+        return getattr(self, "_crashes", 0)
+
+    @crashes.setter
+    def crashes(self, value: int) -> None:
+        self._crashes = value
+
     # Version 0.5.0 could not load a pickle with the attempt.
     def __getstate__(self) -> object:
         return getattr(self, "__dict__", None), {one.name: getattr(self, one.name) for one in fields(self)}
 
 
 Handler = Callable[[Any, MessageInfo], object]
+BatchHandler = Callable[[list[Any], list[MessageInfo]], object]
 OnError = Callable[[BaseException, MessageInfo | None], object]
 
 
@@ -62,6 +75,12 @@ class Consumer:
     on_error: OnError | None
     timeout: float | None
     is_shared: bool = False
+    # Takes the calls with 2 to `call_size` messages.
+    batch_handler: BatchHandler | None = None
+    call_size: int = 1
+    pace: Pace = field(default_factory=Pace)
+    # The cluster's limit for retry delays. While it is 0, a node may reject `retry_after_ms` and `whole_appends`.
+    retry_after_ms_max: int = 0
 
     def __post_init__(self) -> None:
         if not (isinstance(self.name, str) and self.name and callable(self.handler)):
@@ -72,9 +91,8 @@ class Consumer:
             raise InvalidRequestError("timeout_seconds is not positive. Pass a time such as 60, or omit it.")
 
     @property
-    def cancels_calls(self) -> bool:
-        """Without one of these options, a call runs to its end even after its lease is lost."""
-        return self.is_shared or self.timeout is not None
+    def is_blocking(self) -> bool:
+        return isinstance(self.batch_handler or self.handler, BlockingHandler)
 
     def report(self, error: BaseException, info: MessageInfo | None = None) -> None:
         """Passes an error to `on_error`, whose own failure must not end the consumer."""

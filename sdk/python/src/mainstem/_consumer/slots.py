@@ -1,53 +1,66 @@
-"""Runs the batches of a worker within its concurrency, and decides how many more to fetch."""
+"""Limits the calls that run at once: `concurrency` in all, and one for each stream."""
 
-from itertools import takewhile
+import threading
+from typing import Protocol
 
-from .. import _times
-from .batch import LeasedBatch
 
-# The most leases that a worker can hold, and the most acks in a request.
-LEASES_MAX = 1000
-# The most messages in a batch. A worker that has queued as many stops prefetching.
-MESSAGES_MAX = 100_000
+class Occupant(Protocol):
+    stream: str
+    next: int
+    is_skipped: bool
 
 
 class Slots:
+    """The requests of a webhook share this, and a framework can give each its own thread and event loop."""
+
     def __init__(self, concurrency: int) -> None:
-        # The batches that wait for a slot, oldest first, with their arrival times.
-        self.queued: dict[LeasedBatch, float] = {}
-        self._running: set[str] = set()
         self._concurrency = concurrency
-        # When the recent fast, successful batches ended.
-        self._successes: list[float] = []
+        self._lock = threading.RLock()
+        self._running: set[str] = set()
+        # A stray is a batch that has ended although its call still runs. It keeps its slot unless it was skipped.
+        self._strays: dict[str, Occupant] = {}
 
-    def __len__(self) -> int:
-        return len(self.queued) + len(self._running)
+    def free(self) -> int:
+        with self._lock:
+            free = self._concurrency - len(self._running)
+            for stray in self._strays.values():
+                free -= not (stray.is_skipped or stray.stream in self._running)
+            return free
 
-    def demand(self, now: float) -> int:
-        """Returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput."""
-        self._successes = [at for at in self._successes if now - at < _times.ACK_SECONDS]
-        messages = sum(len(batch.grant.get("messages", ())) for batch in self.queued)
-        prefetch = 2 * len(self._successes) if messages < MESSAGES_MAX else 0
-        return max(0, min(self._concurrency + prefetch, LEASES_MAX) - len(self))
+    def is_full(self) -> bool:
+        """Reports whether no batch can start, not even in the slot of a stray."""
+        return len(self._running) >= self._concurrency
 
-    def fill(self) -> None:
-        while len(self._running) < self._concurrency:
-            # A call for an earlier lease on the stream can still be running.
-            batch = next((one for one in self.queued if one.stream not in self._running), None)
-            if not batch:
-                return
-            del self.queued[batch]
+    def take(self, batch: Occupant) -> bool:
+        """Reports whether a batch got a slot. It shares that of its stream's stray, for which it must then wait."""
+        with self._lock:
+            stray = self._strays.get(batch.stream)
+            has_room = self.free() > 0 or (stray and not stray.is_skipped)
+            if not has_room or batch.stream in self._running:
+                return False
             self._running.add(batch.stream)
-            batch.start()
+            return True
 
-    def remove(self, batch: LeasedBatch, now: float) -> None:
-        if batch.next == batch.grant["next_index"] and now - batch.started_at < _times.ACK_SECONDS:
-            self._successes.append(now)
-        if self.queued.pop(batch, None) is None:
+    def release(self, batch: Occupant) -> None:
+        with self._lock:
             self._running.remove(batch.stream)
-            self.fill()
+            if stray := self._strays.get(batch.stream):
+                stray.is_skipped |= batch.is_skipped
 
-    def release(self, before: float) -> None:
-        """Gives back the queued batches that arrived before a time."""
-        for batch in list(takewhile(lambda one: self.queued[one] < before, self.queued)):
-            batch.end()
+    def add_stray(self, batch: Occupant) -> None:
+        with self._lock:
+            self._strays[batch.stream] = batch
+
+    def remove_stray(self, batch: Occupant) -> None:
+        with self._lock:
+            if self._strays.get(batch.stream) is batch:
+                del self._strays[batch.stream]
+
+    def has_stray(self, stream: str) -> bool:
+        return stream in self._strays
+
+    def on_grant(self, batch: Occupant) -> None:
+        """Forgets a stray whose message the cursor has passed."""
+        stray = self._strays.get(batch.stream)
+        if stray and batch.next > stray.next:
+            self.remove_stray(stray)

@@ -4,13 +4,20 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
+from ..errors import InvalidRequestError
 from .handler import Consumer
 
 T = TypeVar("T")
 
 
-async def until(stop: asyncio.Event, work: Coroutine[Any, Any, None]) -> None:
+async def until(stop: object, work: Coroutine[Any, Any, None]) -> None:
     """Cancels the work when the event is set, and waits for its end."""
+    if stop is None:
+        await work
+        return
+    if not isinstance(stop, asyncio.Event):
+        work.close()
+        raise InvalidRequestError("stop is no asyncio.Event. Pass one, or cancel the task.")
     task, stopped = asyncio.create_task(work), asyncio.create_task(stop.wait())
     try:
         await asyncio.wait([task, stopped], return_when=asyncio.FIRST_COMPLETED)

@@ -33,6 +33,7 @@ async def subscribe(
         "wake_on": [wake_on],
         "lease_ttl_ms": round(lease_seconds * 1000),
         "from": start,
+        "require_subscribe": True,
     }
     # An old node would ignore `from`. A new cluster needs a moment to reach its feature level.
     tries = itertools.count()

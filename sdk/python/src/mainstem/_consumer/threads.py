@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import queue
 import threading
-from collections.abc import Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator
 from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
@@ -13,10 +13,10 @@ from typing import Any
 from .. import _times
 from .._threads import LoopThread, result_of
 from ..errors import InvalidRequestError
-from .handler import BlockingHandler, Handler, MessageInfo, OnError
+from .handler import BlockingHandler, OnError
 
 # The arguments of the handler, and the future for its error.
-_Call = tuple[object, MessageInfo, asyncio.Future[Exception | None]]
+_Call = tuple[object, object, asyncio.Future[Exception | None]]
 
 _NOT_BLOCKING = "The handler is async, or is no function. Pass a function that blocks."
 
@@ -27,7 +27,7 @@ class ThreadedHandler(BlockingHandler):
     A call that finds no idle thread starts a daemon thread, so an abandoned call blocks neither others nor the exit.
     """
 
-    def __init__(self, handler: Handler) -> None:
+    def __init__(self, handler: Callable[[Any, Any], object]) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise InvalidRequestError(_NOT_BLOCKING)
         self._handler = handler
@@ -49,7 +49,7 @@ class ThreadedHandler(BlockingHandler):
                 while self._idle and not self._users:
                     self._idle.pop().put(None)
 
-    async def __call__(self, message: object, info: MessageInfo) -> None:
+    async def __call__(self, message: object, info: object) -> None:
         ended: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
         self._loop.callers.call(partial(self._dispatch, (message, info, ended)))
         if error := await ended:
@@ -86,15 +86,24 @@ def in_a_thread(on_error: OnError | None) -> OnError | None:
     return (lambda error, info: asyncio.to_thread(on_error, error, info)) if on_error else None
 
 
-def run_until(loop: LoopThread, work: Coroutine[Any, Any, None], stop: threading.Event, inner: asyncio.Event) -> None:
-    """Sets the event of the work after `stop` or an exception such as KeyboardInterrupt, and waits for its end."""
-    future = loop.start(work)
-    try:
-        while not future.done() and not stop.wait(_times.ACK_SECONDS):
-            pass
-    finally:
-        loop.call(inner.set)
-        result_of(future)
+def run_until(
+    loop: LoopThread,
+    consume: Callable[..., Coroutine[Any, Any, None]],
+    handler: Callable[[Any, Any], object],
+    stop: threading.Event | None,
+) -> None:
+    """Runs an async consumer until `stop` or an exception such as KeyboardInterrupt, and waits for its end."""
+    if not isinstance(stop, threading.Event | None):
+        raise InvalidRequestError("stop is no threading.Event. Pass one, or omit it.")
+    threaded, stop, inner = ThreadedHandler(handler), stop or threading.Event(), asyncio.Event()
+    with threaded.serving(loop):
+        future = loop.start(consume(threaded, stop=inner))
+        try:
+            while not future.done() and not stop.wait(_times.ACK_SECONDS):
+                pass
+        finally:
+            loop.call(inner.set)
+            result_of(future)
 
 
 def _settle(ended: asyncio.Future[Exception | None], error: Exception | None) -> None:

@@ -10,6 +10,7 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Iterable
+from enum import Enum, auto
 from math import inf
 from typing import Any
 
@@ -19,26 +20,36 @@ from ..errors import MainstemError, NotFoundError, UnavailableError, WrongUrlErr
 from ..errors import PermissionError as DeniedError
 from .batch import LeasedBatch
 from .handler import Consumer
+from .pace import MESSAGES_MAX
+from .policy import Policy, StopCondition
 from .response import decode_fetch
-from .slots import LEASES_MAX, MESSAGES_MAX, Slots
+from .scheduler import LEASES_MAX, Scheduler
+from .slots import Slots
 from .subscription import subscription_path
 
 
-class Worker:
-    """With the `token` of a webhook's wake, the worker stops when it runs out of work."""
+class State(Enum):
+    IDLE = auto()  # It has no batch, and waits for work.
+    BUSY = auto()  # Batches are running or queued.
+    EXPIRED = auto()  # Its leases have run out, and it waits for the cancelled calls.
+    STOPPING = auto()  # Its last batches are finishing.
+    LEAVING = auto()  # Only the final request remains.
 
-    def __init__(self, consumer: Consumer, connection: Connection, token: str = "") -> None:
+
+class Worker:
+    def __init__(self, consumer: Consumer, connection: Connection, policy: Policy, slots: Slots | None = None) -> None:
         self.consumer = consumer
         self.connection = connection
-        self.is_stopping = False
+        self.policy = policy
+        self.slots = slots or Slots(consumer.concurrency)
+        self._is_stop_requested = self.is_winding_down = False
         self._advanced_at = 0.0  # The time of the stop or the last completed call, whichever is later.
         # Both are 0 until the first response.
         self.lease_seconds = self.call_deadline = 0.0
         self.responded = asyncio.Event()
-        self.abandoned: set[asyncio.Task[None]] = set()
-        self._token = token
+        self._strays: set[asyncio.Task[None]] = set()
         self._name = f"{socket.gethostname()[:64]}/{secrets.token_hex(6)}"
-        self._slots = Slots(consumer.concurrency)
+        self._batches = Scheduler(self.slots)
         # The batches by lease, each until the server has confirmed its final ack.
         self._held: dict[int, LeasedBatch] = {}
         self._requests: set[asyncio.Task[Response]] = set()
@@ -64,11 +75,11 @@ class Worker:
             try:
                 await self._cancel_all()
             finally:
-                for task in self.abandoned:
+                for task in self._strays:
                     task.cancel()
             raise
         finally:
-            await asyncio.gather(*self.abandoned, return_exceptions=True)  # The caller may exit.
+            await asyncio.gather(*self._strays, return_exceptions=True)  # The caller may exit.
 
     async def _work(self) -> Exception | None:
         try:
@@ -92,15 +103,15 @@ class Worker:
     def stop(self, error: Exception | None = None) -> None:
         """Begins a clean stop. With an error, `run` raises it at the end."""
         self._error = self._error or error
-        if not self.is_stopping:
-            self.is_stopping = True
+        if not self._is_stop_requested:
+            self._is_stop_requested = self.is_winding_down = True
             self._advanced_at = self._stop_at = time.monotonic()
-            self._slots.release(inf)
+            self._batches.release(inf)
             self._changed.set()
 
     def has_backlog(self) -> bool:
         """Reports whether other streams are waiting for a slot."""
-        return self._more or bool(self._slots.queued)
+        return self._more or bool(self._batches.queued)
 
     def on_progress(self, now: float) -> None:
         self._advanced_at = now
@@ -112,14 +123,32 @@ class Worker:
     def on_end(self, batch: LeasedBatch) -> None:
         now = time.monotonic()
         self._end_at = min(self._end_at, now)
-        self._slots.remove(batch, now)
-        if not self._slots.queued:
+        self._batches.remove(batch, now)
+        if not self._batches.queued:
             self._changed.set()
+
+    def on_stray(self, batch: LeasedBatch, call: asyncio.Task[None]) -> None:
+        def on_return(_: object) -> None:
+            self._strays.remove(call)
+            self.slots.remove_stray(batch)
+            self._end_at = min(self._end_at, time.monotonic())
+            self._changed.set()
+
+        self._strays.add(call)
+        self.slots.add_stray(batch)
+        call.add_done_callback(on_return)
+
+    def _state(self) -> State:
+        if self._is_stop_requested:
+            return State.STOPPING if self._batches else State.LEAVING
+        if not self._batches:
+            return State.IDLE
+        return State.BUSY if self._lease_end else State.EXPIRED
 
     async def _loop(self) -> None:
         failures, may_wait = 0, False
         while True:
-            request, is_last = self._next_request(may_wait), self.is_stopping and not self._slots
+            request, is_last = self._next_request(may_wait), self._state() is State.LEAVING
             try:
                 response = await self._send(request, is_last)
             except MainstemError as error:
@@ -127,7 +156,7 @@ class Worker:
                     return
                 # A proxy can respond with 404 while it has no node.
                 is_outage = isinstance(error, UnavailableError | WrongUrlError) and not self.connection.is_closed
-                is_too_late = (is_last or self._token) and time.monotonic() >= self._lease_end
+                is_too_late = (is_last or not self.policy.is_persistent) and time.monotonic() >= self._lease_end
                 if not is_outage or is_too_late or self._is_refusal(error):
                     raise
                 # A brief failover is not worth a report.
@@ -142,14 +171,14 @@ class Worker:
             self._accept(request, response)
             if is_last:
                 return
-            if self._token and not self._held:
+            if not (self.policy.is_persistent or self._held):
                 self.stop()
 
             failures, may_wait = 0, not (response["streams"] and response["more"])
             # Fast handlers get time to finish. A wait that ends early and empty must not cause a busy loop.
             if request["wait_ms"] and not response["streams"]:
                 await self._pause(self._sent_at + _times.ACK_SECONDS)
-            elif self._slots:
+            elif self._batches:
                 await self._pause(time.monotonic() + _times.LINGER_SECONDS)
 
     def _next_request(self, may_wait: bool) -> dict[str, Any]:
@@ -158,39 +187,50 @@ class Worker:
         self._has_unconfirmed_progress |= self._progress_at < inf
         self._progress_at = self._end_at = self._stop_at = inf
 
-        wait = 0 if self._token or self.is_stopping else _times.FETCH_WAIT_SECONDS
-        if self._slots:
-            # Running batches need their progress confirmed, and could replace one waiting request after another.
-            has_results = self._has_unconfirmed_progress or any("keep" not in ack for ack in acks)
-            # The lease must outlast the previous wait, this one at a silent node, and its retry.
-            wait = 0 if has_results else min(self.lease_seconds / 6, self.connection.cluster.silence() / 2)
-        # A new lease on the same stream would void the final ack of an expired one, so that ack goes first.
-        is_draining = self.is_stopping or (self._slots and not self._lease_end)
+        demand, is_hung = self._demand(), self._sent_at - self._advanced_at >= self.lease_seconds
+        condition = StopCondition(self._state() is State.STOPPING, is_hung, is_denied=self._error is not None)
         return {
             "worker": self._name,
             "seq": self._seq,
             "acks": acks[:LEASES_MAX],
-            "max_streams": 0 if is_draining else self._slots.demand(self._sent_at),
-            "max_messages": MESSAGES_MAX,
-            "wait_ms": int(wait * 1000) if may_wait else 0,
-            "exclusive": not self.consumer.is_shared,
-            "stop": self.is_stopping and self._may_hand_over(),
-            "token": self._token,
+            "max_streams": demand,
+            **self._batch_limit(),
+            "wait_ms": int(self._wait_seconds(acks, demand) * 1000) if may_wait else 0,
+            "exclusive": self.policy.is_exclusive,
+            "stop": self._is_stop_requested and self.policy.may_hand_over(condition),
+            "token": self.policy.token,
         }
 
-    def _may_hand_over(self) -> bool:
-        if self._token:  # After a refused read, ending a webhook's wake would cause the next one at once.
-            return not self._error
-        if self.consumer.is_shared or not self._slots:
-            return True
-        # An exclusive worker keeps its role while calls run. After a lease without progress, they count as hung.
-        return self.consumer.concurrency > 1 and self._sent_at - self._advanced_at >= self.lease_seconds
+    def _demand(self) -> int:
+        match self._state():
+            case State.IDLE:  # Even if strays fill all slots, it needs a lease to learn of a skip.
+                return max(self._batches.demand(self._sent_at), 0 if self._held else 1)
+            case State.BUSY:
+                return self._batches.demand(self._sent_at)
+            # A new lease on the same stream would void the final ack of an expired one.
+            case State.EXPIRED | State.STOPPING | State.LEAVING:
+                return 0
+
+    def _batch_limit(self) -> dict[str, Any]:
+        limit = {"max_messages": self.consumer.pace.limit(self.consumer.call_size)}
+        if not self.policy.finishes_appends:
+            return limit
+        return limit | {"whole_appends": True} if self.consumer.retry_after_ms_max else {"max_messages": MESSAGES_MAX}
+
+    def _wait_seconds(self, acks: list[dict[str, Any]], demand: int) -> float:
+        if not self._batches:
+            return _times.FETCH_WAIT_SECONDS if self.policy.is_persistent and demand else 0
+        # Running batches need their progress confirmed, and could replace one waiting request after another.
+        if self._has_unconfirmed_progress or any("keep" not in ack for ack in acks):
+            return 0
+        # The lease must outlast the previous wait, this one at a silent node, and its retry.
+        return min(self.lease_seconds / 6, self.connection.cluster.silence() / 2)
 
     async def _send(self, body: dict[str, Any], is_last: bool) -> Any:
         """Returns the response, or None if the next request replaces this one."""
         path, wait = f"{subscription_path(self.connection, self.consumer.name)}/fetch", body["wait_ms"] / 1000
-        request = Request("POST", path, JSON, json.dumps(body).encode(), is_long_poll=wait > 0 and not self._slots)
-        if self._slots:  # Leave a silent node while there is still time to renew the leases at another.
+        request = Request("POST", path, JSON, json.dumps(body).encode(), is_long_poll=wait > 0 and not self._batches)
+        if self._batches:  # Leave a silent node while there is still time to renew the leases at another.
             request.silence_seconds = wait + max(self.lease_seconds / 4, _times.GRACE_SECONDS)
         task = self.connection.start(self.connection.request(request))
         self._requests.add(task)
@@ -202,7 +242,7 @@ class Worker:
                 return 0
             if is_last:  # An outage delays the stop only while it has something to acknowledge.
                 return max(self._sent_at + _times.GRACE_SECONDS, self._lease_end if self._held else 0)
-            if self.is_stopping and not self._slots:
+            if self._state() is State.LEAVING:
                 return 0
             return self._due_at(inf) if wait else inf
 
@@ -216,7 +256,9 @@ class Worker:
     def _accept(self, request: dict[str, Any], response: dict[str, Any]) -> None:
         now = time.monotonic()
         self.lease_seconds, self._more = response["lease_ttl_ms"] / 1000, response["more"]
-        if self._lease_end or not self._slots:
+        self.is_winding_down = self._is_stop_requested or response.get("paused", False)
+        self.consumer.retry_after_ms_max = response.get("max_retry_after_ms", 0)
+        if self._lease_end or not self._batches:
             self._lease_end = self._sent_at + response["waited_ms"] / 1000 + self.lease_seconds
         self._has_unconfirmed_progress = False
         self.call_deadline = min(self._lease_end, self._progress_at + _times.CONSUMER_SECONDS)
@@ -226,25 +268,26 @@ class Worker:
                 del self._held[ack["lease"]]
         revoked = [self._held[lease] for lease in response["revoked"]]
         for batch in revoked:
-            batch.is_revoked = True
+            batch.is_revoked, batch.is_skipped = True, batch.grant["lease"] not in response.get("rewound", ())
         self._lose(revoked, "It expired, or the stream was skipped or rewound.")
         for grant in response["streams"]:
             if grant["lease"] not in self._held:
                 batch = self._held[grant["lease"]] = LeasedBatch(self, grant)
-                self._slots.queued[batch] = now
+                self._batches.queued[batch] = now
+                self.slots.on_grant(batch)
                 batch.receive()
-        if self.is_stopping or now >= self._lease_end:
-            self._slots.release(inf)
+        if self.is_winding_down or now >= self._lease_end:
+            self._batches.release(inf)
         self.responded.set()
         self.responded.clear()
-        self._slots.fill()
+        self._batches.fill()
 
     def _due_at(self, otherwise: float) -> float:
         """Returns when the unsent events must be sent, if there are any."""
         if self._stop_at < inf:
             return self._stop_at
-        if self._end_at < inf and not self._slots.queued:
-            return self._end_at + (_times.LINGER_SECONDS if self._slots else 0)
+        if self._end_at < inf and not self._batches.queued:
+            return self._end_at + (_times.LINGER_SECONDS if self._batches else 0)
         return self._sent_at + _times.ACK_SECONDS if min(self._progress_at, self._end_at) < inf else otherwise
 
     async def _pause(self, until: float) -> None:
@@ -255,16 +298,17 @@ class Worker:
         now = time.monotonic()
         while True:
             before, now = now, time.monotonic()
-            if self._slots and now >= self._lease_end:
+            if self._batches and now >= self._lease_end:
                 self._lease_end = 0
                 # A handler that always blocks the loop for so long would otherwise never get past its next await.
-                may_finish = now - before > self.lease_seconds / 2 and not self.consumer.is_shared
+                may_finish = now - before > self.lease_seconds / 2 and self.policy.is_exclusive
                 self._lose(self._held.values(), "No node responded in time, or the event loop was blocked.", may_finish)
-            self._slots.release(now - _times.CONSUMER_SECONDS)
+            self._batches.release(now - _times.CONSUMER_SECONDS)
+            self._batches.fill()
             seconds = min(deadline() - time.monotonic(), _times.FETCH_WAIT_SECONDS)
             if seconds <= 0:
                 return
-            if self._slots:
+            if self._batches:
                 seconds = min(seconds, _times.ACK_SECONDS, (self._lease_end or inf) - now)
             self._changed.clear()
             timer = self.connection.loop.call_later(seconds, self._changed.set)
@@ -285,7 +329,7 @@ class Worker:
     async def _cancel_all(self) -> None:
         for batch in self._held.values():
             batch.cancel()
-        await self._wait_until(lambda: inf if self._slots else 0)
+        await self._wait_until(lambda: inf if self._batches else 0)
 
     def _is_refusal(self, error: Exception) -> bool:
         """Reports whether an error can come from a node, proxy or authorisation service that only knows wakes."""

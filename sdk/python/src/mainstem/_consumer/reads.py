@@ -1,0 +1,46 @@
+"""The stream reads that a batch needs beside the fetch request."""
+
+from typing import Any
+
+from .._connection import Connection, Request
+from .._messages import is_json
+from ..errors import InvalidRequestError, MainstemError
+from .response import decode_messages
+
+# The largest `limit` of a request with view=appends.
+_DESCRIBED_MAX = 1000
+
+
+async def read_grant(connection: Connection, grant: dict[str, Any]) -> list[Any]:
+    """Returns the first messages of a grant that has only their offset."""
+    stream, index = grant["stream"], grant["index"]
+    query = f"offset={grant['offset']}&indexes={index}-{grant['next_index']}"
+    response = await connection.stream(Request("GET", f"{connection.path_of(stream)}?{query}"))
+    if not is_json(response.headers.get("Content-Type", "")):
+        raise InvalidRequestError(
+            f"{stream} is not a JSON stream, so consumers cannot read it. Delete it and keep such streams outside the "
+            "pattern, or run `mainstem subscription skip ID STREAM --offset now` after each write."
+        )
+    first = response.headers.get("Stream-Index")  # An older node ignores `indexes`.
+    return decode_messages(response.body, index - int(first)) if first and int(first) <= index else []
+
+
+async def end_of_append(connection: Connection, stream: str, index: int, end: int) -> int:
+    """Returns the first boundary between appends at or after `index`, but at most `end`."""
+    start = index
+    # The server rounds `before` down to the start of its append, so a long append appears in a later page.
+    while start < end:
+        limit = min(end - start, _DESCRIBED_MAX)
+        path = f"{connection.path_of(stream)}?before=index:{start + limit}&limit={limit}&view=appends"
+        try:
+            appends = (await connection.request(Request("GET", path))).json()
+        except MainstemError:
+            return index
+        found = next((one for one in appends if one["index"] + one["messages"] >= index), None)
+        if not found:
+            start += _DESCRIBED_MAX
+        elif found["index"] > index:  # The size limit has cut off the start of the page.
+            start, end = index, found["index"]
+        else:
+            return index if found["index"] == index else int(found["index"] + found["messages"])
+    return end
