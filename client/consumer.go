@@ -20,6 +20,7 @@ import (
 
 const (
 	defaultConcurrency   = 16
+	defaultBatchSize     = 100
 	defaultConsumerLease = 30 * time.Second
 	// wakeStreamBytes is the retention of a wake stream. A consumer needs only its newest event.
 	wakeStreamBytes = 64 << 10
@@ -43,16 +44,7 @@ type MessageInfo struct {
 	UpToDate bool // This was the last message of the stream when the consumer read it.
 }
 
-type attemptKey struct{}
-
-// Attempt returns the attempt number of the message whose handler received ctx, counting from 1. Errors, timeouts and
-// expired leases count, across all workers. For any other context, it returns 0.
-func Attempt(ctx context.Context) int {
-	attempt, _ := ctx.Value(attemptKey{}).(int)
-	return attempt
-}
-
-// ConsumeOptions configures Consume. The zero value is a good default.
+// ConsumeOptions configures Consume and ConsumeBatches. The zero value is a good default.
 type ConsumeOptions struct {
 	// FromNow lets a new subscription omit the stored messages of the streams that already exist. An existing
 	// subscription always continues where it was.
@@ -84,6 +76,16 @@ type consumer struct {
 	handle        func(ctx context.Context, message []byte, info MessageInfo) error
 	options       ConsumeOptions
 	refusalReport sync.Once
+	// handleSeveral takes the calls with 2 to callSize messages.
+	handleSeveral func(ctx context.Context, messages [][]byte, infos []MessageInfo) error
+	callSize      int
+
+	// mu guards the remaining fields, the workers and their batches. A worker's loop holds it except while it waits.
+	mu          sync.Mutex
+	sharedSlots *slots
+	pace        pace
+	// retryAfterMax is the cluster's limit for retry delays. While it is 0, a node may reject the fields of level 13.
+	retryAfterMax time.Duration
 }
 
 // subscription has the fields of a request and of a response.
@@ -94,6 +96,8 @@ type subscription struct {
 	WakeOn     []string `json:"wake_on"`
 	LeaseTTL   int64    `json:"lease_ttl_ms"`
 	From       string   `json:"from"`
+
+	RequireSubscribe bool `json:"require_subscribe"`
 }
 
 // Consume calls a handler for each message of all JSON streams that match a pattern, at least once and in the order of
@@ -101,9 +105,10 @@ type subscription struct {
 // one works at a time, unless they set Shared. Only Mainstem servers support it.
 //
 // If the handler returns an error or panics, or if a message is not a T, that message is retried with backoff; see
-// Attempt. The other streams continue. The handler's context ends only if the lease is lost or the call times out. If
-// the call is still running five seconds later, Consume continues without it, so it can overlap with its retry.
-// Without Shared or Timeout, Consume still waits for such a call before it returns.
+// Attempt, Crashes and RetryAfterError. The other streams continue. The handler's context ends only if the lease is
+// lost or the call times out. With Shared or Timeout, a call that is still running five seconds later is abandoned, so
+// it can overlap with its retry. Otherwise, this process waits for the call before it continues with that stream,
+// unless the cursor has passed the message, as after a skip. It also waits for the call before Consume returns.
 //
 // When ctx ends, running calls finish. Without Shared, the handler also gets the remaining messages of the current
 // append in each stream. Consume then acknowledges its work, and returns nil. It survives outages. It returns an error
@@ -116,17 +121,43 @@ func Consume[T any](
 	if err != nil {
 		return err
 	}
-	wanted := subscription{
-		Type: "pull-wake", Pattern: pattern, WakeStream: k.wakeStream(), WakeOn: []string{"append"},
-		LeaseTTL: cmp.Or(options.Lease, defaultConsumerLease).Milliseconds(), From: "start",
+	return k.run(ctx, k.subscriptionFor(pattern))
+}
+
+// ConsumeBatches is like Consume, but passes the handler up to batchSize consecutive messages of one stream in a single
+// call, for example for a bulk insert. It never waits to fill a batch. infos[i] describes messages[i]. A batchSize of 0
+// selects 100.
+//
+// If a call fails or times out, OnError gets the error without info, and the worker retries with half as many messages
+// until one fails alone. Only that failure counts as an attempt, and that message is then retried alone. A
+// RetryAfterError delays the stream without this search.
+//
+// Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets one message.
+func ConsumeBatches[T any](
+	ctx context.Context, c *Client, name, pattern string, batchSize int,
+	handler func(ctx context.Context, messages []T, infos []MessageInfo) error, options ConsumeOptions,
+) error {
+	if handler == nil || batchSize < 0 {
+		return errors.New("the handler is nil, or batchSize is negative; check the arguments")
 	}
-	if options.FromNow {
-		wanted.From = "now"
+	k, err := newConsumer(c, name, func(ctx context.Context, message T, info MessageInfo) error {
+		return handler(ctx, []T{message}, []MessageInfo{info})
+	}, options)
+	if err != nil {
+		return err
 	}
-	if options.WakeOnClose {
-		wanted.WakeOn = []string{"close"}
+	k.callSize = cmp.Or(batchSize, defaultBatchSize)
+	k.handleSeveral = func(ctx context.Context, texts [][]byte, infos []MessageInfo) (err error) {
+		defer recoverHandler(&err)
+		messages := make([]T, len(texts))
+		for i, text := range texts {
+			if err := json.Unmarshal(text, &messages[i]); err != nil {
+				return fmt.Errorf("decode message %d of %s: %w", infos[i].Index, infos[i].Stream, err)
+			}
+		}
+		return handler(ctx, messages, infos)
 	}
-	return k.run(ctx, wanted)
+	return k.run(ctx, k.subscriptionFor(pattern))
 }
 
 func newConsumer[T any](
@@ -136,11 +167,7 @@ func newConsumer[T any](
 		return nil, errors.New("the name is empty, the handler is nil, or Concurrency or Timeout is negative; check the arguments")
 	}
 	handle := func(ctx context.Context, text []byte, info MessageInfo) (err error) {
-		defer func() {
-			if cause := recover(); cause != nil {
-				err = fmt.Errorf("the handler has panicked: %v\n%s", cause, debug.Stack())
-			}
-		}()
+		defer recoverHandler(&err)
 		var message T
 		if err := json.Unmarshal(text, &message); err != nil {
 			return fmt.Errorf("decode the message: %w", err)
@@ -148,7 +175,30 @@ func newConsumer[T any](
 		return handler(ctx, message, info)
 	}
 	options.Concurrency = cmp.Or(options.Concurrency, defaultConcurrency)
-	return &consumer{client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle, options: options}, nil
+	return &consumer{
+		client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle, options: options,
+		callSize: 1, sharedSlots: newSlots(options.Concurrency),
+	}, nil
+}
+
+func recoverHandler(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("the handler has panicked: %v\n%s", cause, debug.Stack())
+	}
+}
+
+func (k *consumer) subscriptionFor(pattern string) subscription {
+	wanted := subscription{
+		Type: "pull-wake", Pattern: pattern, WakeStream: k.wakeStream(), WakeOn: []string{"append"},
+		LeaseTTL: cmp.Or(k.options.Lease, defaultConsumerLease).Milliseconds(), From: "start", RequireSubscribe: true,
+	}
+	if k.options.FromNow {
+		wanted.From = "now"
+	}
+	if k.options.WakeOnClose {
+		wanted.WakeOn = []string{"close"}
+	}
+	return wanted
 }
 
 // run subscribes and works until ctx ends. It starts over after an outage.
@@ -179,7 +229,7 @@ func (k *consumer) run(ctx context.Context, wanted subscription) error {
 
 func (k *consumer) fetchOrFallBack(ctx context.Context, wakeStream string, wakes *fallback) error {
 	if wakeStream == "" {
-		return runWorker(ctx, k, "")
+		return runWorker(ctx, k, consumePolicy(k.options))
 	}
 	isMissing, err := k.probe(ctx, "fetch")
 	if err != nil {
@@ -191,7 +241,7 @@ func (k *consumer) fetchOrFallBack(ctx context.Context, wakeStream string, wakes
 	if err := k.createWakeStream(ctx, wakeStream); err != nil && !errors.Is(err, ErrPermission) {
 		return err
 	}
-	if err := runWorker(ctx, k, ""); !k.fallsBack(err) {
+	if err := runWorker(ctx, k, consumePolicy(k.options)); !k.fallsBack(err) {
 		return err
 	}
 	return wakes.consume(ctx, wakeStream, refusalProbes)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -14,41 +13,72 @@ import (
 
 var errHandlerTimeout = fmt.Errorf("the handler timed out; speed it up, or raise Timeout (%w)", context.DeadlineExceeded)
 
-// batch calls the handler for the messages of one lease, in order. The methods in this file take worker.mu as needed.
+// batch calls the handler for the messages of one lease, in order. The methods in this file take consumer.mu as needed.
 type batch struct {
 	grant
 	worker    *worker
 	start     func()
 	interrupt context.CancelCauseFunc
+	suspects  suspects
 
-	// worker.mu guards these fields.
+	// consumer.mu guards these fields.
 	next                             uint64        // index of the first message that is not done
-	failure                          string        // of that message
+	failure                          callFailure   // of that message
 	since                            time.Duration // when the batch was queued, or started
 	hasEnded, isCancelled, isRevoked bool
+	isSkipped                        bool
 }
+
+// suspects are the messages before end, one of which has failed. A call gets at most size of them.
+type suspects struct{ end, size uint64 }
 
 func (b *batch) run(ctx context.Context) {
 	defer b.finish()
 	w, messages := b.worker, b.messages
+	if !b.awaitStray(ctx) {
+		return
+	}
+	if b.Attempt > 1 {
+		b.suspects = suspects{end: b.Index + 1, size: 1}
+	}
 	if b.Offset != "" {
 		messages = b.read(ctx)
 	}
 	end, isFinishing := min(b.Index+uint64(len(messages)), b.NextIndex), false
 	for index := b.Index; b.advance(index, end); {
-		if !isFinishing && (w.isStopping() || b.isTurnOver()) {
-			if w.options.Shared || index == b.Index {
+		if !isFinishing && b.mustYield() {
+			if !w.policy.finishesAppends || index == b.Index {
 				return
 			}
 			end, isFinishing = b.endOfAppend(ctx, index, end), true
 			continue
 		}
-		info := MessageInfo{b.Stream, index, b.KeyPrefix + strconv.FormatUint(index, 10), b.UpToDate && index == b.NextIndex-1}
-		if err := b.call(ctx, messages[index-b.Index], info); err != nil {
-			b.fail(err, new(info))
-			return
+		count := min(end-index, uint64(w.callSize))
+		if index < b.suspects.end {
+			count = min(count, b.suspects.end-index, b.suspects.size)
 		}
-		index++
+		switch err := b.call(ctx, index, messages[index-b.Index:][:count]); {
+		case err == nil:
+			index += count
+		case count == 1, ctx.Err() != nil, errors.As(err, new(*RetryAfterError)):
+			b.fail(err, new(b.infoAt(index)))
+			return
+		default: // This failure identifies no message, so it only halves the next calls.
+			w.report(fmt.Errorf("messages %d to %d of %s: %w", index, index+count-1, b.Stream, err), nil)
+			b.suspects = suspects{end: index + count, size: (count + 1) / 2}
+		}
+	}
+}
+
+// awaitStray waits until no earlier call for the stream runs. It reports false if the batch must end first.
+func (b *batch) awaitStray(ctx context.Context) bool {
+	for w := b.worker; ; {
+		w.mu.Lock()
+		isFree, mustEnd := w.slots.strays[b.Stream] == nil, w.isWindingDown()
+		w.mu.Unlock()
+		if isFree || mustEnd || tasks.Sleep(ctx, ackInterval) != nil {
+			return isFree
+		}
 	}
 }
 
@@ -79,19 +109,26 @@ func (b *batch) advance(index, end uint64) bool {
 	return !b.isCancelled
 }
 
-// isTurnOver reports whether the batch must make room for a waiting stream, or give other workers a chance.
-func (b *batch) isTurnOver() bool {
+// mustYield reports whether the batch must end early: for a stop, a pause, a waiting stream, or other workers.
+func (b *batch) mustYield() bool {
 	w := b.worker
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	age, hasBacklog := w.now()-b.since, w.hasMore || len(w.queue) > 0
-	return b.next > b.Index && (hasBacklog && age > consumerBeat || w.options.Shared && age > sharedTurn)
+	return w.isWindingDown() || b.next > b.Index && (hasBacklog && age > consumerBeat || age > w.policy.turn)
 }
 
-func (b *batch) call(ctx context.Context, message []byte, info MessageInfo) error {
-	w := b.worker
-	if info.Index == b.Index && b.Attempt > 1 {
-		ctx = context.WithValue(ctx, attemptKey{}, b.Attempt)
+func (b *batch) infoAt(index uint64) MessageInfo {
+	return MessageInfo{b.Stream, index, b.KeyPrefix + strconv.FormatUint(index, 10), b.UpToDate && index == b.NextIndex-1}
+}
+
+func (b *batch) call(ctx context.Context, index uint64, messages [][]byte) error {
+	if len(messages) > 1 {
+		return b.callWithSeveral(ctx, index, messages)
+	}
+	w, message, info := b.worker, messages[0], b.infoAt(index)
+	if index == b.Index && b.Attempt > 1 {
+		ctx = WithCounts(ctx, b.Attempt, b.Crashes)
 	}
 	if w.options.Timeout == 0 {
 		return w.handle(ctx, message, info)
@@ -104,13 +141,38 @@ func (b *batch) call(ctx context.Context, message []byte, info MessageInfo) erro
 	return cmp.Or(context.Cause(limited), err)
 }
 
+// callWithSeveral keeps the lease after a timeout, so it abandons a hung call itself.
+func (b *batch) callWithSeveral(ctx context.Context, index uint64, messages [][]byte) error {
+	w, infos := b.worker, make([]MessageInfo, len(messages))
+	for i := range infos {
+		infos[i] = b.infoAt(index + uint64(i))
+	}
+	if w.options.Timeout == 0 {
+		return w.handleSeveral(ctx, messages, infos)
+	}
+	limited, cancel := context.WithTimeoutCause(ctx, w.options.Timeout, errHandlerTimeout)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- w.handleSeveral(limited, messages, infos) }()
+	select {
+	case err := <-done:
+		return cmp.Or(context.Cause(limited), err)
+	case <-limited.Done():
+	}
+	select {
+	case <-done:
+	case <-time.After(graceTime):
+	}
+	return context.Cause(limited)
+}
+
 // fail records and reports the first failure. An error after a cancellation is not the fault of the message.
 func (b *batch) fail(err error, info *MessageInfo) {
-	w, text := b.worker, cmp.Or(fmt.Sprint(err), "the handler failed") // Sprint survives a nil pointer in err.
+	w, f := b.worker, failureOf(err)
 	w.mu.Lock()
 	counts := !b.isCancelled
 	if counts {
-		b.failure = text[:min(len(text), failureBytesMax)]
+		b.failure = f
 	}
 	if counts && errors.Is(err, errHandlerTimeout) {
 		b.cancel(err)
@@ -126,6 +188,15 @@ func (b *batch) finish() {
 	w := b.worker
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.slots.strays[b.Stream] == b {
+		delete(w.slots.strays, b.Stream)
+		w.endAt = min(w.endAt, w.now()) // The next request asks for the free slot.
+	}
+	elapsed := w.now() - b.since
+	if b.failure.text != "" {
+		elapsed = consumerBeat
+	}
+	w.pace.record(b.next-b.Index, elapsed)
 	b.end()
 	w.dispatch(w.now())
 	if len(w.queue) == 0 {
@@ -133,78 +204,14 @@ func (b *batch) finish() {
 	}
 }
 
-// read returns messages from the start of the batch, or none to give the stream back.
-func (b *batch) read(ctx context.Context) [][]byte {
-	for chunk, err := range b.worker.client.Read(ctx, b.Stream, b.Offset) {
-		if err != nil {
-			b.readFailed(ctx, err)
-			break
-		}
-		messages, first, err := indexedMessages(chunk)
-		if err != nil {
-			b.fail(fmt.Errorf("read %s: %w", b.Stream, err), nil)
-			return nil
-		}
-		if first > b.Index {
-			break
-		}
-		if b.Index-first < uint64(len(messages)) {
-			return messages[b.Index-first:]
-		}
+// abandon ends a batch whose call has outlasted its grace period.
+func (b *batch) abandon() {
+	w := b.worker
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !b.hasEnded && w.policy.awaitsStrays && w.slots.strays[b.Stream] == nil {
+		w.slots.strays[b.Stream] = b
 	}
-	_ = tasks.Sleep(ctx, ackInterval) // The next fetch can return the same batch.
-	return nil
-}
-
-// readFailed counts no attempt, so that an outage sends no message to a dead-letter stream.
-func (b *batch) readFailed(ctx context.Context, err error) {
-	switch w := b.worker; {
-	case ctx.Err() != nil, errors.Is(err, ErrNotFound), errors.Is(err, ErrGone):
-	case isDenied(err):
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.denial = err
-		w.stop()
-	default:
-		w.report(fmt.Errorf("read %s: %w", b.Stream, err), nil)
-	}
-}
-
-// endOfAppend returns the first boundary between appends at or after index, but at most end.
-func (b *batch) endOfAppend(ctx context.Context, index, end uint64) uint64 {
-	for from := index; from < end; {
-		limit := min(end-from, describedMax)
-		appends, err := b.worker.client.PageAppends(ctx, b.Stream, AtIndex(from+limit), int(limit))
-		if err != nil {
-			return index // The next worker continues here.
-		}
-		switch i := slices.IndexFunc(appends, func(a AppendInfo) bool { return a.Index+a.Messages >= index }); {
-		case i < 0: // A long append appears in a later page.
-			from += describedMax
-		case appends[i].Index > index: // The size limit has cut off the start of the page.
-			from, end = index, appends[i].Index
-		case appends[i].Index == index:
-			return index
-		default:
-			return min(appends[i].Index+appends[i].Messages, end)
-		}
-	}
-	return end
-}
-
-// indexedMessages returns the messages of a chunk, and the index of the first one.
-func indexedMessages(chunk Chunk) (messages [][]byte, first uint64, err error) {
-	if !isJSON(chunk.ContentType) {
-		return nil, 0, errors.New("it is not a JSON stream; exclude it from the pattern")
-	}
-	if chunk.NextIndex == nil {
-		return nil, 0, errors.New("the stream is compacted, so it has no indexes; exclude it from the pattern")
-	}
-	for text, err := range chunk.Messages() {
-		if err != nil {
-			return nil, 0, err
-		}
-		messages = append(messages, text)
-	}
-	return messages, *chunk.NextIndex - uint64(len(messages)), nil
+	b.end()
+	w.changed.Request()
 }

@@ -18,31 +18,36 @@ const (
 )
 
 type fetchRequest struct {
-	Worker      string     `json:"worker"`
-	Seq         uint64     `json:"seq"`
-	Acks        []leaseAck `json:"acks,omitempty"`
-	MaxStreams  int        `json:"max_streams"`
-	MaxMessages int        `json:"max_messages"`
-	Wait        int64      `json:"wait_ms"`
-	Exclusive   bool       `json:"exclusive,omitempty"`
-	Stop        bool       `json:"stop,omitempty"`
-	Token       string     `json:"token,omitempty"`
+	Worker       string     `json:"worker"`
+	Seq          uint64     `json:"seq"`
+	Acks         []leaseAck `json:"acks,omitempty"`
+	MaxStreams   int        `json:"max_streams"`
+	MaxMessages  int        `json:"max_messages"`
+	WholeAppends bool       `json:"whole_appends,omitempty"`
+	Wait         int64      `json:"wait_ms"`
+	Exclusive    bool       `json:"exclusive,omitempty"`
+	Stop         bool       `json:"stop,omitempty"`
+	Token        string     `json:"token,omitempty"`
 }
 
 type leaseAck struct {
-	Stream    string `json:"stream"`
-	Lease     uint64 `json:"lease"`
-	NextIndex uint64 `json:"next_index"`
-	Error     string `json:"error,omitempty"`
-	Keep      bool   `json:"keep,omitempty"`
+	Stream     string `json:"stream"`
+	Lease      uint64 `json:"lease"`
+	NextIndex  uint64 `json:"next_index"`
+	Error      string `json:"error,omitempty"`
+	RetryAfter int64  `json:"retry_after_ms,omitempty"`
+	Keep       bool   `json:"keep,omitempty"`
 }
 
 type fetchResponse struct {
-	Streams  []grant  `json:"streams"`
-	Revoked  []uint64 `json:"revoked"`
-	More     bool     `json:"more"`
-	LeaseTTL int64    `json:"lease_ttl_ms"`
-	Waited   int64    `json:"waited_ms"`
+	Streams       []grant  `json:"streams"`
+	Revoked       []uint64 `json:"revoked"`
+	Rewound       []uint64 `json:"rewound"` // the revoked leases whose message was not skipped
+	Paused        bool     `json:"paused"`
+	RetryAfterMax int64    `json:"max_retry_after_ms"`
+	More          bool     `json:"more"`
+	LeaseTTL      int64    `json:"lease_ttl_ms"`
+	Waited        int64    `json:"waited_ms"`
 }
 
 // grant is one leased stream. It has either its messages or the Offset at which to read them.
@@ -52,6 +57,7 @@ type grant struct {
 	Index     uint64 `json:"index"`
 	NextIndex uint64 `json:"next_index"`
 	Attempt   int    `json:"attempt"` // of the first message
+	Crashes   int    `json:"crashes"` // of the first message
 	KeyPrefix string `json:"key_prefix"`
 	Offset    string `json:"offset"`
 	UpToDate  bool   `json:"up_to_date"`

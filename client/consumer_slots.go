@@ -1,110 +1,47 @@
 package client
 
-import (
-	"context"
-	"fmt"
-	"slices"
-	"time"
-)
-
-// slots has the batches of a worker. Everything in this file needs worker.mu.
+// slots limits the calls that run at once: Concurrency in all, and one for each stream. The requests of a webhook
+// share it. consumer.mu guards it.
 type slots struct {
-	held      map[uint64]*batch // by lease, until the server has confirmed the final ack
-	queue     []*batch          // waiting for a slot, oldest first
-	running   map[string]*batch // by stream
-	successes []time.Duration   // when the recent fast, successful batches ended
+	concurrency int
+	running     map[string]*batch // by stream
+	// A stray is a batch that has ended although its call still runs. It keeps its slot unless its message was skipped.
+	strays map[string]*batch
 }
 
-func (s *slots) active() int { return len(s.queue) + len(s.running) }
-
-// demand returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput.
-func (s *slots) demand(concurrency int, now time.Duration) int {
-	s.successes = slices.DeleteFunc(s.successes, func(at time.Duration) bool { return now-at > ackInterval })
-	prefetch, queued := 2*len(s.successes), 0
-	for _, b := range s.queue {
-		queued += len(b.messages)
-	}
-	if queued >= batchMessagesMax {
-		prefetch = 0
-	}
-	return max(0, min(concurrency, leasesMax-prefetch)+prefetch-s.active())
+func newSlots(concurrency int) *slots {
+	return &slots{concurrency: concurrency, running: map[string]*batch{}, strays: map[string]*batch{}}
 }
 
-// enqueue reports a trim at once, because giving the batch back would acknowledge it. An empty batch needs no slot.
-func (w *worker) enqueue(ctx context.Context, g grant) {
-	b := &batch{grant: g, worker: w, next: g.Index, since: w.now()}
-	ctx, b.interrupt = context.WithCancelCause(ctx)
-	b.start = func() { w.batches.Go(func() { b.run(ctx) }) }
-	w.held[g.Lease] = b
-	if g.Trimmed {
-		w.reports.Go(func() { w.reportTrimmed(g.Stream) })
-	}
-	if g.Error != "" {
-		b.failure = g.Error
-		w.reports.Go(func() { w.report(fmt.Errorf("read %s: %s", g.Stream, g.Error), nil) })
-	}
-	if g.Index < g.NextIndex {
-		w.queue = append(w.queue, b)
-	} else {
-		b.end()
-	}
-}
-
-// dispatch starts queued batches in the free slots, and gives back those that another worker could start sooner.
-func (w *worker) dispatch(now time.Duration) {
-	for len(w.queue) > 0 && (w.isStopping() || now-w.queue[0].since > consumerBeat) {
-		w.queue[0].end()
-	}
-	for len(w.running) < w.options.Concurrency {
-		// A call from an earlier lease of the same stream can still be running.
-		i := slices.IndexFunc(w.queue, func(b *batch) bool { return w.running[b.Stream] == nil })
-		if i < 0 {
-			return
+func (s *slots) free() int {
+	free := s.concurrency - len(s.running)
+	for stream, stray := range s.strays {
+		if !stray.isSkipped && s.running[stream] == nil {
+			free--
 		}
-		b := w.queue[i]
-		w.queue, w.running[b.Stream], b.since = slices.Delete(w.queue, i, i+1), b, now
-		b.start()
+	}
+	return free
+}
+
+// isFull reports whether no batch can start, not even in the slot of a stray.
+func (s *slots) isFull() bool { return len(s.running) >= s.concurrency }
+
+// hasRoomFor lets a batch share the slot of its stream's stray, for which it must then wait.
+func (s *slots) hasRoomFor(b *batch) bool {
+	stray := s.strays[b.Stream]
+	return s.running[b.Stream] == nil && (s.free() > 0 || stray != nil && !stray.isSkipped)
+}
+
+func (s *slots) release(b *batch) {
+	delete(s.running, b.Stream)
+	if stray := s.strays[b.Stream]; stray != nil && b.isSkipped {
+		stray.isSkipped = true
 	}
 }
 
-// lose cancels a batch whose lease is no longer valid.
-func (b *batch) lose(why string) {
-	if b.hasEnded || b.isCancelled {
-		return
-	}
-	err := connectionError{fmt.Errorf("the consumer has lost its lease on %s, so messages may be redelivered: %s", b.Stream, why)}
-	b.cancel(err)
-	if !b.hasEnded { // A batch that had not started repeats nothing.
-		b.worker.reports.Go(func() { b.worker.report(err, nil) })
-	}
-}
-
-// cancel ends a queued batch. A running one is interrupted, and abandoned if it outlasts a grace period.
-func (b *batch) cancel(cause error) {
-	w := b.worker
-	if w.running[b.Stream] != b {
-		b.end()
-		return
-	}
-	b.isCancelled = true
-	b.interrupt(cause)
-	w.answered.Broadcast()
-	time.AfterFunc(min(graceTime, w.leaseTTL), b.finish)
-}
-
-// end frees the slot of a batch, and makes its next ack the final one.
-func (b *batch) end() {
-	if b.hasEnded {
-		return
-	}
-	w, now := b.worker, b.worker.now()
-	b.hasEnded, w.endAt = true, min(w.endAt, now)
-	if w.running[b.Stream] == b {
-		delete(w.running, b.Stream)
-	} else if i := slices.Index(w.queue, b); i >= 0 {
-		w.queue = slices.Delete(w.queue, i, i+1)
-	}
-	if b.next == b.NextIndex && b.failure == "" && now-b.since < ackInterval {
-		w.successes = append(w.successes, now)
+// onGrant forgets a stray whose message the cursor has passed.
+func (s *slots) onGrant(g grant) {
+	if stray := s.strays[g.Stream]; stray != nil && g.Index > stray.next {
+		delete(s.strays, g.Stream)
 	}
 }

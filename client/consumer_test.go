@@ -66,7 +66,7 @@ func workWithOptions(t *testing.T, options ConsumeOptions, serve func(fetchReque
 	}, options)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	if err := runWorker(ctx, k, ""); err != nil && !isOutage(err) {
+	if err := runWorker(ctx, k, consumePolicy(k.options)); err != nil && !isOutage(err) {
 		t.Fatal(err)
 	}
 }
@@ -231,5 +231,33 @@ func TestAWorkerWaitsForAnAbandonedCallUnlessShared(t *testing.T) {
 			}
 			<-finished
 		})
+	}
+}
+
+func TestAWorkerStartsNoCallAfterAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		workWithOptions(t, ConsumeOptions{Shared: true, Concurrency: 1}, func(q fetchRequest) string {
+			if q.Seq == 1 {
+				return `"streams":[{"stream":"s","lease":1,"next_index":2,"messages":[0,1]},{"stream":"t","lease":2,"next_index":1,"messages":[0]}]`
+			}
+			return `"paused":true`
+		}, func() {
+			calls.Add(1)
+			time.Sleep(100 * time.Millisecond)
+		})
+		if got := calls.Load(); got != 1 {
+			t.Errorf("got %d calls, want 1", got)
+		}
+	})
+}
+
+func TestAFailureKeepsItsRootCauseAndDelay(t *testing.T) {
+	got := failureOf(fmt.Errorf("x%s: %w", strings.Repeat("é", 999), &RetryAfterError{Delay: time.Minute, Err: errors.New("status 429")}))
+	if len(got.text) > failureBytesMax || !strings.HasSuffix(got.text, "in 1m0s: status 429") || got.delay != time.Minute {
+		t.Errorf("got %+v", got)
+	}
+	if got := failureOf((*RetryAfterError)(nil)); got.text == "" || got.delay != 0 {
+		t.Errorf("got %+v for a nil pointer", got)
 	}
 }

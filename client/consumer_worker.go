@@ -22,13 +22,23 @@ const (
 	lingerTime = 5 * time.Millisecond
 	// graceTime is how long a worker waits for a cancelled handler, and at least for a silent node.
 	graceTime = 5 * time.Second
-	// sharedTurn is the time after which a shared worker gives a stream back, so that a new worker can get it.
-	sharedTurn = 5 * time.Second
 	// never is the time of an event that has not happened. Adding a lease to it does not overflow.
 	never time.Duration = 1 << 62
 )
 
-var errFetchRefused = errors.New("the fetch request was refused")
+var (
+	errFetchRefused = errors.New("the fetch request was refused")
+	errReplaced     = errors.New("the next request is due")
+)
+
+type workerState int
+
+const (
+	workerIdle     workerState = iota // It has no batch, and waits for work.
+	workerBusy                        // Batches are running or queued.
+	workerStopping                    // Its last batches are finishing.
+	workerLeaving                     // Only the final request remains.
+)
 
 // worker runs the fetch loop. Each request acknowledges progress, renews the leases, and asks for more batches.
 //
@@ -36,20 +46,20 @@ var errFetchRefused = errors.New("the fetch request was refused")
 // worker can therefore ignore any response, and replace a waiting request as soon as it has something to report.
 type worker struct {
 	*consumer
-	id, token string
-	began     time.Time       // All times of the worker count from here.
-	stop      func()          // begins a clean stop
-	stopping  <-chan struct{} // is closed by stop
-	changed   tasks.Trigger   // wakes the loop
+	policy   policy
+	id       string
+	began    time.Time       // All times of the worker count from here.
+	stop     func()          // begins a clean stop
+	stopping <-chan struct{} // is closed by stop
+	changed  tasks.Trigger   // wakes the loop
 	// reports runs the callbacks for the loop's errors, so that a slow one delays no renewal or cancellation.
 	reports sync.WaitGroup
 	batches sync.WaitGroup // includes the abandoned ones
 
-	// mu guards the remaining fields and the batches. The loop holds it except while it waits.
-	mu       sync.Mutex
+	// consumer.mu guards the remaining fields.
 	answered sync.Cond // announces a response or a cancellation to the batches
 	denial   error     // of a read; it ends the worker
-	slots
+	scheduler
 	exchange
 }
 
@@ -64,31 +74,36 @@ type exchange struct {
 
 	hasResponse bool
 	hasMore     bool // Other streams are waiting for a worker.
+	isPaused    bool
 	leaseTTL    time.Duration
 	leaseEnd    time.Duration // The server ends the leases no earlier.
 }
 
-// runWorker works until ctx ends. With the token of a webhook's wake, it also stops when it runs out of work. The error
-// matches errFetchRefused if wakes may work instead.
-func runWorker(ctx context.Context, k *consumer, token string) error {
+// runWorker works until ctx ends or, for a webhook, until it runs out of work. The error matches errFetchRefused if wakes
+// may work instead, and errBusy if earlier requests of the webhook use all slots.
+func runWorker(ctx context.Context, k *consumer, p policy) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	host, _ := os.Hostname() // The name is only for operators.
 	w := &worker{
-		consumer: k, id: fmt.Sprintf("%.60s/%.12s", cmp.Or(host, "go"), rand.Text()), token: token, began: time.Now(),
+		consumer: k, id: fmt.Sprintf("%.60s/%.12s", cmp.Or(host, "go"), rand.Text()), policy: p, began: time.Now(),
 		stop: stop, stopping: ctx.Done(), changed: tasks.NewTrigger(),
-		slots:    slots{held: map[uint64]*batch{}, running: map[string]*batch{}},
-		exchange: exchange{progressAt: never, endAt: never, unconfirmedAt: never, leaseTTL: defaultConsumerLease},
+		scheduler: scheduler{held: map[uint64]*batch{}, slots: newSlots(k.options.Concurrency)},
+		exchange:  exchange{progressAt: never, endAt: never, unconfirmedAt: never, leaseTTL: defaultConsumerLease},
 	}
 	w.answered.L = &w.mu
 	context.AfterFunc(ctx, w.changed.Request)
 	defer w.reports.Wait()
-	if !k.options.Shared && k.options.Timeout == 0 {
+	if p.awaitsStrays {
+		w.slots = k.sharedSlots
 		defer w.batches.Wait() // The caller may exit, which would cut a call short.
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := w.loop(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, 1))
+	if w.slots.isFull() {
+		return errBusy
+	}
+	err := w.loop(WithCounts(context.WithoutCancel(ctx), 1, 0))
 	for _, b := range w.held {
 		b.cancel(err)
 	}
@@ -107,22 +122,22 @@ func (w *worker) loop(ctx context.Context) error {
 	defer abort()
 	for mayWait, retries := false, (patience{}); ; {
 		q := w.nextRequest(mayWait)
-		isLast := w.hasSentStop && w.active() == 0
+		isLast := w.state() == workerLeaving
 		res, err := w.send(requests, q, retries.failures)
 		switch {
 		case isLast && (err == nil || len(w.held) == 0):
 			return nil
+		case errors.Is(err, errReplaced):
+			continue
 		case err != nil:
-			if !w.backOff(err, &retries, isLast || w.token != "") {
+			if !w.backOff(err, &retries, isLast || !w.policy.isPersistent) {
 				return err
 			}
 			mayWait = false
 			continue
-		case res == nil:
-			continue
 		}
 		w.accept(ctx, q, res)
-		if w.token != "" && len(w.held) == 0 {
+		if !w.policy.isPersistent && len(w.held) == 0 {
 			w.stop()
 		}
 		isEmpty, idleAt := len(res.Streams) == 0, time.Duration(0)
@@ -144,43 +159,57 @@ func (w *worker) loop(ctx context.Context) error {
 func (w *worker) nextRequest(mayWait bool) fetchRequest {
 	w.seq++
 	w.sentAt = w.now()
-	if !w.hasSentStop && w.isStopping() {
+	if w.isStopDue() {
 		w.hasSentStop, w.advancedAt = true, w.sentAt
 	}
 	w.unconfirmedAt, w.progressAt, w.endAt = min(w.unconfirmedAt, w.progressAt), never, never
-	q := fetchRequest{Worker: w.id, Seq: w.seq, MaxMessages: batchMessagesMax, Exclusive: !w.options.Shared, Token: w.token}
-	hasResults := w.unconfirmedAt < never
+	q := fetchRequest{Worker: w.id, Seq: w.seq, Exclusive: w.policy.isExclusive, Token: w.policy.token}
+	q.MaxMessages, q.WholeAppends = w.pace.limit(w.callSize), w.policy.finishesAppends
+	if q.WholeAppends && w.retryAfterMax == 0 {
+		q.MaxMessages, q.WholeAppends = batchMessagesMax, false
+	}
 	// The order of the acks is the order in which their streams return to the queue.
 	for _, lease := range slices.Sorted(maps.Keys(w.held)) {
-		if b := w.held[lease]; b.hasEnded {
-			q.Acks, hasResults = append(q.Acks, leaseAck{b.Stream, lease, b.next, b.failure, false}), true
-		} else if !b.isRevoked {
-			q.Acks = append(q.Acks, leaseAck{b.Stream, lease, b.next, "", true})
+		if b := w.held[lease]; b.hasEnded || !b.isRevoked {
+			q.Acks = append(q.Acks, b.ack())
 		}
 	}
-	switch {
-	case !w.hasSentStop:
-		q.MaxStreams = w.demand(w.options.Concurrency, w.sentAt)
-	case w.token != "":
-		q.Stop = w.denial == nil // After a denied read, ending a webhook's wake would cause the next one at once.
-	case w.options.Shared || w.active() == 0:
-		q.Stop = true
-	default: // An exclusive worker keeps its role while calls run. After a lease without progress, they count as hung.
-		q.Stop = w.options.Concurrency > 1 && w.sentAt-w.advancedAt >= w.leaseTTL
+	switch state := w.state(); state {
+	case workerIdle, workerBusy:
+		q.MaxStreams = w.demand(w.sentAt)
+		if len(w.held) == 0 { // Even if strays fill all slots, it needs a lease to learn of a skip.
+			q.MaxStreams = max(q.MaxStreams, 1)
+		}
+	case workerStopping, workerLeaving:
+		q.Stop = w.policy.mayHandOver(stopCondition{
+			isBusy: state == workerStopping, isHung: w.sentAt-w.advancedAt >= w.leaseTTL, isDenied: w.denial != nil,
+		})
 	}
-	switch {
-	case !mayWait:
-	// Running batches need their results confirmed, and could replace one waiting request after another.
-	case w.active() > 0 && !hasResults:
-		// The lease must outlast the previous wait, this one at a silent node, and its retry.
-		q.Wait = min(w.leaseTTL/6, fetchWaitMax).Milliseconds()
-	case w.active() == 0 && w.token == "" && !w.hasSentStop:
-		q.Wait = fetchWaitMax.Milliseconds()
+	if mayWait {
+		q.Wait = w.waitOf(q).Milliseconds()
 	}
 	return q
 }
 
-// send returns neither a response nor an error if the next request is due, or if a stop can do without the response.
+// waitOf returns how long a request may wait for work.
+func (w *worker) waitOf(q fetchRequest) time.Duration {
+	switch w.state() {
+	case workerIdle:
+		if w.policy.isPersistent && q.MaxStreams > 0 {
+			return fetchWaitMax
+		}
+	case workerBusy, workerStopping:
+		// Running batches need their results confirmed, and could replace one waiting request after another.
+		hasResults := w.unconfirmedAt < never || slices.ContainsFunc(q.Acks, func(a leaseAck) bool { return !a.Keep })
+		if !hasResults {
+			// The lease must outlast the previous wait, this one at a silent node, and its retry.
+			return min(w.leaseTTL/6, fetchWaitMax)
+		}
+	}
+	return 0
+}
+
+// send returns errReplaced if the next request is due, or if a stop can do without the response.
 func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetchResponse, error) {
 	// Leave a silent node while there is still time to renew the leases at another.
 	silence := time.Duration(q.Wait)*time.Millisecond + max(w.leaseTTL/4, graceTime<<min(failures, 3))
@@ -196,7 +225,7 @@ func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetch
 	}()
 	w.waitUntil(func() time.Duration {
 		switch {
-		case len(done) > 0, w.isStopping() && !w.hasSentStop && w.active() == 0:
+		case len(done) > 0, w.isStopDue() && w.active() == 0:
 			return 0
 		case w.hasSentStop && len(w.held) == 0: // There is nothing to acknowledge.
 			return w.sentAt + graceTime
@@ -206,7 +235,7 @@ func (w *worker) send(ctx context.Context, q fetchRequest, failures int) (*fetch
 		return never
 	})
 	if len(done) == 0 {
-		return nil, nil
+		return nil, errReplaced
 	}
 	r := <-done
 	return r.res, r.err
@@ -233,7 +262,7 @@ func (w *worker) backOff(err error, p *patience, mayGiveUp bool) bool {
 		w.reports.Go(func() { w.client.retrying(err) })
 	}
 	retryAt := w.now() + min(pause, time.Minute)
-	w.waitUntil(func() time.Duration { return min(retryAt, nowIf(w.isStopping() && !w.hasSentStop)) })
+	w.waitUntil(func() time.Duration { return min(retryAt, nowIf(w.isStopDue())) })
 	return true
 }
 
@@ -246,6 +275,7 @@ func (w *worker) isRefusal(err error) bool {
 
 func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse) {
 	w.hasResponse, w.hasMore, w.unconfirmedAt = true, res.More, never
+	w.isPaused, w.retryAfterMax = res.Paused, time.Duration(res.RetryAfterMax)*time.Millisecond
 	w.leaseTTL = time.Duration(res.LeaseTTL) * time.Millisecond
 	w.leaseEnd = w.sentAt + time.Duration(res.Waited)*time.Millisecond + w.leaseTTL
 	for _, a := range q.Acks {
@@ -255,7 +285,7 @@ func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse)
 	}
 	for _, lease := range res.Revoked {
 		if b := w.held[lease]; b != nil {
-			b.isRevoked = true
+			b.isRevoked, b.isSkipped = true, !slices.Contains(res.Rewound, lease)
 			b.lose("it expired, or the stream was skipped or rewound")
 		}
 	}
@@ -270,7 +300,7 @@ func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse)
 // dueAt returns when the unsent events must be sent.
 func (w *worker) dueAt() time.Duration {
 	switch {
-	case w.isStopping() && !w.hasSentStop, w.endAt < never && w.active() == 0:
+	case w.isStopDue(), w.endAt < never && w.active() == 0:
 		return 0
 	case w.endAt < never && len(w.queue) == 0:
 		return w.endAt + lingerTime
@@ -307,7 +337,24 @@ func (w *worker) waitUntil(due func() time.Duration) {
 }
 
 func (w *worker) now() time.Duration { return time.Since(w.began) }
-func (w *worker) isStopping() bool   { return tasks.IsClosed(w.stopping) }
+
+// state counts a stop from the first request after it.
+func (w *worker) state() workerState {
+	switch isBusy := w.active() > 0; {
+	case w.hasSentStop && isBusy:
+		return workerStopping
+	case w.hasSentStop:
+		return workerLeaving
+	case isBusy:
+		return workerBusy
+	}
+	return workerIdle
+}
+
+func (w *worker) isStopDue() bool { return !w.hasSentStop && tasks.IsClosed(w.stopping) }
+
+// isWindingDown reports whether batches must end early.
+func (w *worker) isWindingDown() bool { return w.isPaused || tasks.IsClosed(w.stopping) }
 
 func nowIf(isDue bool) time.Duration {
 	if isDue {

@@ -54,7 +54,8 @@ type webhook struct {
 
 // Webhook returns a route that calls a handler as Consume does, for the webhook of the subscription with this name.
 // The route verifies the signature, and responds when its work is done. Create it once, and not for each request,
-// because it caches the cluster's signing keys. Webhook returns an error only for an invalid argument.
+// because its requests share Concurrency, unless you set Timeout. A request that finds no free slot gets status 503, and
+// Mainstem retries it. Webhook returns an error only for an invalid argument.
 func Webhook[T any](
 	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options WebhookOptions,
 ) (http.Handler, error) {
@@ -92,7 +93,7 @@ func (h *webhook) work(ctx context.Context, lease wakeLease) error {
 	if h.hasFetch.Load() || !h.client.isKnownToLack(ctx, h.client.base+h.wakeStream(), "fetch") {
 		limited, cancel := context.WithTimeout(ctx, h.timeLimit)
 		defer cancel()
-		err := runWorker(limited, h.consumer, lease.Token)
+		err := runWorker(limited, h.consumer, webhookPolicy(h.options, lease.Token))
 		isRefused := h.fallsBack(err)
 		h.hasFetch.Store(!isRefused)
 		if !isRefused {
