@@ -2,17 +2,17 @@
 import { createInterface } from "node:readline"
 
 // An argument selects the package of an earlier release.
-const { Mainstem } = await import(process.argv[2] ?? "@mainstem/sdk")
+const { Mainstem, RetryAfterError } = await import(process.argv[2] ?? "@mainstem/sdk")
 const emit = (event) => console.log(JSON.stringify(event))
 const [replies, stops, routes] = [new Map(), new Map(), new Map()]
 let calls = 0
 
 function start({ name, subscription, urls, token, pattern, fromNow, onClose, onCancel, blockSeconds, ...settings }) {
-  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds } = settings
+  const { concurrency, leaseSeconds, seconds, shared, timeoutSeconds, batchSize, retrySeconds } = settings
   const mainstem = new Mainstem({ url: urls, token: token && (() => token), retrySeconds: 60 })
-  async function handler(message, info) {
+  async function handler(message, info, batch) {
     const id = ++calls
-    emit({ kind: "call", name, id, message, ...info, attempt: info.attempt })
+    emit({ kind: "call", name, id, message, ...info, attempt: info.attempt, crashes: info.crashes, ...batch })
     const fails = await new Promise((resolve) => {
       replies.set(id, resolve)
       if (!onCancel) return
@@ -23,6 +23,7 @@ function start({ name, subscription, urls, token, pattern, fromNow, onClose, onC
     })
     replies.delete(id)
     if (blockSeconds) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, blockSeconds * 1000)
+    if (fails && retrySeconds) throw new RetryAfterError(retrySeconds, { cause: new Error("bad message") })
     if (fails) throw new Error("bad message")
   }
   const onError = (error, info) => emit({ kind: "error", name, text: error.message, ...info })
@@ -30,7 +31,13 @@ function start({ name, subscription, urls, token, pattern, fromNow, onClose, onC
   if (seconds) return routes.set(name, mainstem.webhook(subscription, handler, { ...options, seconds }))
   const { signal } = stops.set(name, new AbortController()).get(name)
   const choices = { ...(fromNow && { from: "now" }), ...(onClose && { wakeOn: "close" }) }
-  mainstem.consume(subscription, pattern, handler, { ...options, ...choices, leaseSeconds, shared, signal }).then(
+  const all = { ...options, ...choices, leaseSeconds, shared, signal }
+  const batchHandler = (messages, infos) =>
+    handler(messages[0], infos[0], { messages, indexes: infos.map(({ index }) => index) })
+  const ended = batchSize
+    ? mainstem.consumeBatches(subscription, pattern, batchHandler, { ...all, batchSize })
+    : mainstem.consume(subscription, pattern, handler, all)
+  ended.then(
     () => emit({ kind: "end", name }),
     (error) => emit({ kind: "end", name, text: error.message }),
   )

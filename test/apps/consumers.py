@@ -14,6 +14,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
+import mainstem as package  # Earlier releases lack some of its names.
 from mainstem import Mainstem, MessageInfo, blocking
 
 is_async = sys.argv[1] == "async"
@@ -43,27 +44,34 @@ def in_background(work: Callable[[], Any], kind: str, name: str, id: int = 0) ->
 
 
 def start(name: str, command: dict[str, Any]) -> None:
-    def begin(message: object, info: MessageInfo) -> tuple[int, Future[bool]]:
+    def begin(message: Any, info: Any) -> tuple[int, Future[bool]]:
         id, reply = next(calls), Future[bool]()
         replies[id] = reply
-        emit("call", name, info, id=id, message=message, attempt=info.attempt)
+        batch = {}
+        if command["batchSize"]:
+            batch = {"messages": message, "indexes": [one.index for one in info]}
+            message, info = message[0], info[0]
+        counts = {count: getattr(info, count, 0) for count in ("attempt", "crashes")}
+        emit("call", name, info, id=id, message=message, **counts, **batch)
         return id, reply
 
     def end(fails: bool) -> None:
         time.sleep(command["blockSeconds"])
+        if fails and command["retrySeconds"]:
+            raise package.RetryAfterError(command["retrySeconds"]) from ValueError("bad message")
         if fails:
             raise ValueError("bad message")
 
-    def blocking_handler(message: object, info: MessageInfo) -> None:
+    def blocking_handler(message: Any, info: Any) -> None:
         end(begin(message, info)[1].result())
 
-    async def async_handler(message: object, info: MessageInfo) -> None:
+    async def async_handler(message: Any, info: Any) -> None:
         id, reply = begin(message, info)
         while not reply.done():
             try:
                 await asyncio.shield(asyncio.wrap_future(reply))
             except asyncio.CancelledError:
-                emit("cancel", name, info, id=id)
+                emit("cancel", name, info[0] if command["batchSize"] else info, id=id)
                 if command["onCancel"] != "ignore":
                     raise
         end(reply.result())
@@ -85,7 +93,8 @@ def start(name: str, command: dict[str, Any]) -> None:
     options |= {"start": "now"} if command["fromNow"] else {}
     options |= {"wake_on": "close"} if command["onClose"] else {}
     options |= {"lease_seconds": command["leaseSeconds"], "shared": command["shared"], "stop": stop}
-    in_background(partial(mainstem.consume, subscription, command["pattern"], handler, **options), "end", name)
+    consume = partial(mainstem.consume_batches, batch_size=size) if (size := command["batchSize"]) else mainstem.consume
+    in_background(partial(consume, subscription, command["pattern"], handler, **options), "end", name)
 
 
 threading.Thread(target=loop.run_forever, daemon=True).start()

@@ -70,27 +70,14 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 		t.Fatal(err)
 	}
 	handler := func(ctx context.Context, message int, info client.MessageInfo) error {
-		id, reply := g.calls.Add(1), make(chan bool, 1)
-		g.replies.Store(id, reply)
-		emit(consumerEvent{Kind: "call", Name: s.Name, ID: id, Message: message, MessageInfo: info, Attempt: client.Attempt(ctx)})
-		if s.OnCancel != "" {
-			select {
-			case fails := <-reply:
-				reply <- fails
-			case <-ctx.Done():
-				emit(consumerEvent{Kind: "cancel", Name: s.Name, ID: id, MessageInfo: info})
-				if s.OnCancel == "end" {
-					return ctx.Err()
-				}
-			}
+		return g.call(ctx, s, consumerEvent{Message: message, MessageInfo: info})
+	}
+	batchHandler := func(ctx context.Context, messages []int, infos []client.MessageInfo) error {
+		e := consumerEvent{Message: messages[0], MessageInfo: infos[0], Messages: messages}
+		for _, info := range infos {
+			e.Indexes = append(e.Indexes, int(info.Index))
 		}
-		if !<-reply {
-			return nil
-		}
-		if id%2 == 0 {
-			panic("bad message")
-		}
-		return errors.New("bad message")
+		return g.call(ctx, s, e)
 	}
 	onError := func(err error, info *client.MessageInfo) {
 		e := consumerEvent{Kind: "error", Name: s.Name, Text: err.Error()}
@@ -112,14 +99,48 @@ func (g *goConsumers) start(t *testing.T, s consumerSettings) {
 	g.stops[s.Name] = stop
 	go func() {
 		end := consumerEvent{Kind: "end", Name: s.Name}
-		if err := client.Consume(ctx, c, s.Subscription, s.Pattern, handler, client.ConsumeOptions{
+		options := client.ConsumeOptions{
 			FromNow: s.FromNow, WakeOnClose: s.OnClose, Concurrency: s.Concurrency, OnError: onError,
 			Lease: time.Duration(s.LeaseSeconds) * time.Second, Shared: s.Shared, Timeout: timeout,
-		}); err != nil {
+		}
+		if s.BatchSize > 0 {
+			err = client.ConsumeBatches(ctx, c, s.Subscription, s.Pattern, s.BatchSize, batchHandler, options)
+		} else {
+			err = client.Consume(ctx, c, s.Subscription, s.Pattern, handler, options)
+		}
+		if err != nil {
 			end.Text = err.Error()
 		}
 		emit(end)
 	}()
+}
+
+func (g *goConsumers) call(ctx context.Context, s consumerSettings, e consumerEvent) error {
+	id, reply := g.calls.Add(1), make(chan bool, 1)
+	g.replies.Store(id, reply)
+	e.Kind, e.Name, e.ID, e.Attempt, e.Crashes = "call", s.Name, id, client.Attempt(ctx), client.Crashes(ctx)
+	emit(e)
+	if s.OnCancel != "" {
+		select {
+		case fails := <-reply:
+			reply <- fails
+		case <-ctx.Done():
+			emit(consumerEvent{Kind: "cancel", Name: s.Name, ID: id, MessageInfo: e.MessageInfo})
+			if s.OnCancel == "end" {
+				return ctx.Err()
+			}
+		}
+	}
+	if !<-reply {
+		return nil
+	}
+	if s.RetrySeconds > 0 {
+		return &client.RetryAfterError{Delay: time.Duration(s.RetrySeconds) * time.Second, Err: errors.New("bad message")}
+	}
+	if id%2 == 0 {
+		panic("bad message")
+	}
+	return errors.New("bad message")
 }
 
 func emit(e consumerEvent) {

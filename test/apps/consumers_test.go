@@ -59,22 +59,21 @@ var commonScenes = map[string]func(scene){
 }
 
 func TestConsumersOfAllLanguages(t *testing.T) {
-	playScenes(t, false)
+	scenes := maps.Clone(commonScenes)
+	maps.Copy(scenes, groupScenes)
+	playScenes(t, false, scenes)
 }
 
 func TestConsumersFallBackToWakes(t *testing.T) {
-	harness.ReleaseTier(t)
-	playScenes(t, true)
+	playScenes(t, true, commonScenes)
 }
 
-func playScenes(t *testing.T, usesWakes bool) {
+func playScenes(t *testing.T, usesWakes bool, scenes map[string]func(scene)) {
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
-	scenes, args := maps.Clone(commonScenes), []string{"--auth-jwt-key", keyPath, "--webhooks-allow-insecure"}
+	args := []string{"--auth-jwt-key", keyPath, "--webhooks-allow-insecure"}
 	if usesWakes {
 		args = append(args, "--max-feature-level", "11")
-	} else {
-		maps.Copy(scenes, groupScenes)
 	}
 	node := harness.StartCluster(t, 1, args...).Nodes[0]
 	c, err := client.New(client.Config{URL: node.URL() + "/v1/stream", Authorization: "Bearer " + token})
