@@ -193,6 +193,8 @@ func subscriptionBounds() map[string]bound {
 			return subs.RunTimers{Number: c.Number}
 		}},
 		"subs.RewindAll":  one(func(w *largeState) any { return subs.RewindAll{ID: subs.ID(fmt.Sprint("u", 1+w.IntN(many)))} }),
+		"subs.SetPaused":  one(func(*largeState) any { return subs.SetPaused{ID: "u1", IsPaused: true} }),
+		"subs.SetLease":   one(func(*largeState) any { return subs.SetLease{ID: "u1", TTL: time.Minute} }),
 		"subs.SetWebhook": one(func(w *largeState) any { return subs.SetWebhook{ID: "hook", URL: "https://h/" + string(w.newName())} }),
 		"subs.Release": one(func(w *largeState) any {
 			s := w.awake("all")

@@ -235,6 +235,8 @@ type SubscriptionStats struct {
 	// Groups has the oldest groupsMax subscriptions whose workers fetch. Neither load nor a new subscription displaces one, so an
 	// autoscaler can rely on its series.
 	Groups []*subs.Subscription
+	// Others has the oldest groupsMax other subscriptions that are paused, wait for a worker, or have lost data.
+	Others []*subs.Subscription
 }
 
 // These constants limit the subscriptions that metrics name.
@@ -275,6 +277,8 @@ func (m *Machine) SubscriptionStats() SubscriptionStats {
 		}
 		if s.Group.Version != 0 || s.Config.Kind == subs.FetchOnly {
 			stats.Groups = insertBounded(stats.Groups, s, groupsMax, compareAge)
+		} else if s.IsPaused() || s.Lost.Bytes > 0 || s.Pending > 0 && s.Config.Kind == subs.PullWake {
+			stats.Others = insertBounded(stats.Others, s, groupsMax, compareAge)
 		}
 	}
 	return stats

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -64,7 +65,7 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m := newGroupModel(t, seed, seen)
+			m := newGroupModel(t, stream.FeatureLevel, seed, seen)
 			for i := range 1000 {
 				if i == 700 || i == 850 {
 					m.now, m.isRewound = m.now-oneDay, true
@@ -83,16 +84,48 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 			m.checkRemoval()
 		})
 	}
-	for _, event := range []string{"inside an append", "retry", "single", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass"} {
+	for _, event := range []string{"inside an append", "retry", "single", "suspect", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass"} {
 		if seen[event] == 0 {
 			t.Errorf("%q is missing in %v", event, seen)
 		}
 	}
 }
 
-func newGroupModel(t *testing.T, seed uint64, seen map[string]int) *groupModel {
+// Version 0.6.0 has computed the digest. Afterwards, the current rules must continue from that state.
+func TestAGroupAtLevel12KeepsItsResults(t *testing.T) {
+	digest := sha256.New()
+	for seed := range uint64(4) {
+		m := newGroupModel(t, stream.FetchFeatureLevel, seed, map[string]int{})
+		for range 1500 {
+			m.step()
+			digest.Write(subs.AppendSubscription(nil, m.group()))
+			for _, name := range modelNames {
+				encoded, _, _ := m.engine.Link(name, m.number)
+				digest.Write(encoded)
+			}
+			m.EachWorker(m.number, func(w *subs.Worker) bool {
+				digest.Write(subs.AppendWorker(nil, w))
+				return true
+			})
+		}
+		for _, results := range m.results {
+			digest.Write(results.([]stream.Result)[0].Outcome.SubscriptionResult)
+		}
+		m.level = stream.FeatureLevel
+		for range 100 {
+			m.step()
+			m.checkGroup()
+		}
+		m.drain()
+	}
+	if got, want := fmt.Sprintf("%.8x", digest.Sum(nil)), "23a19bdfaefea772"; got != want {
+		t.Fatalf("got the digest %s, want %s", got, want)
+	}
+}
+
+func newGroupModel(t *testing.T, level byte, seed uint64, seen map[string]int) *groupModel {
 	m := &groupModel{node: newNode(t), Rand: rand.New(rand.NewPCG(seed, 12)), streams: map[stream.Name]*modelStream{}, seen: seen}
-	m.level = stream.FeatureLevel
+	m.level = level
 	m.record(createJSON("wakes", "[]"))
 	for i := range subs.ImmediateUpdatesMax + 2 {
 		m.record(subscriptionTo(i, "e/popular"))
@@ -347,6 +380,7 @@ func (m *groupModel) receive(grants []subs.Grant) (batches []*modelBatch) {
 		m.note("lease again", g.Token == s.token)
 		m.note("inside an append", g.Done > 0)
 		m.note("retry", g.Attempts > 0)
+		m.note("suspect", g.Crashes > 1)
 		m.note("single", g.IsSingle)
 		m.note("closed", g.Closed)
 		m.note("trimmed", g.Trimmed)
@@ -364,7 +398,8 @@ func (m *groupModel) checkUnleased(s *modelStream) {
 // checkGroup derives the counters and the indexes from the links and the workers.
 func (m *groupModel) checkGroup() {
 	s, keys, leases := m.group(), map[any]bool{}, map[subs.Lease]bool{}
-	want := subs.Group{Version: s.Group.Version, IsFetched: s.Group.IsFetched, Due: s.Group.Due, Revocations: s.Group.Revocations}
+	want := subs.Group{Version: s.Group.Version, IsFetched: s.Group.IsFetched, Due: s.Group.Due, Revocations: s.Group.Revocations,
+		FetchedAt: s.Group.FetchedAt}
 	count := func(counter *int, applies bool) {
 		if applies {
 			*counter++
@@ -396,6 +431,9 @@ func (m *groupModel) checkGroup() {
 		count(&want.HeldPending, l.Hold != subs.NotHeld && l.Rank != 0)
 		count(&want.Leased, l.Hold == subs.Leased || l.Hold == subs.Revoked)
 		count(&want.FailingLinks, l.Attempts > 0)
+		count(&want.StuckLinks, l.Errors+l.Crashes >= 5)
+		count(&want.ReadySuspects, l.Crashes > 0 && l.Expiries > 1 && l.QueueRank() != 0)
+		m.require(l.Errors+l.Crashes <= l.Attempts, "%+v has more faults than attempts", l)
 		keys[name] = l.Attempts > 0
 		keys[subs.QueueEntry{Rank: l.Rank, Name: name}] = l.Rank != 0 && l.Hold == subs.NotHeld
 		keys[subs.Timer{At: l.At, Kind: subs.LinkTimer, Name: string(name)}] = l.Hold == subs.Revoked || l.Hold == subs.BackingOff

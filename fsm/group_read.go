@@ -63,6 +63,22 @@ func (m *Machine) FindMessage(name stream.Name, index uint64) (o stream.Offset, 
 	return o, before, err
 }
 
+// IndexAfterAppend returns the index that follows the append with a message. Its errors are those of Resolve.
+func (m *Machine) IndexAfterAppend(name stream.Name, index uint64) (next uint64, err error) {
+	err = m.search(name, func(q *search) error {
+		pos, err := q.resolve(stream.Position{Kind: stream.IndexPosition, Number: index}, 0)
+		if err != nil || pos == q.End {
+			next = index
+			return err
+		}
+		return q.eachAppend(pos, func(a numberedAppend) bool {
+			next = a.index.Number() + a.messages
+			return a.End <= pos
+		})
+	})
+	return next, err
+}
+
 // groupWatches has the requests of workers on this node.
 type groupWatches struct {
 	mu       sync.Mutex // guards the following fields

@@ -93,3 +93,22 @@ func TestARewindFencesAClaimBesideALeaseOnADeletedStream(t *testing.T) {
 		t.Fatalf("the old worker got %v", rej)
 	}
 }
+
+func TestManySuspectsBlockNeitherOtherStreamsNorEachOther(t *testing.T) {
+	const suspects = 100
+	w := newSubscribed(t, stream.FeatureLevel, subs.FetchOnly, suspects+5)
+	w.appendToFirst(suspects + 5)
+	for range 2 {
+		w.fetch("dead", suspects)
+		w.now = w.now.Add(time.Minute)
+	}
+	grants := w.fetch("alive", 10)
+	if len(grants) != 6 || grants[0].Crashes != 2 || grants[1].Crashes != 0 {
+		t.Fatalf("got %+v, want one suspect and the five other streams", grants)
+	}
+	for range suspects - 1 {
+		if grants = w.fetch("alive", 10, grants...); len(grants) != 1 {
+			t.Fatalf("got %+v, want the next suspect", grants)
+		}
+	}
+}

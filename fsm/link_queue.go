@@ -34,16 +34,16 @@ func (c *linkChange) rank() uint64 {
 	return c.link.QueueRank()
 }
 
-// stageRank makes the stored queue follow the link.
-func (c *linkChange) stageRank(b *storage.Batch, key linkKey) {
-	rank, stored := c.rank(), c.storedLink.QueueRank()
-	if rank == stored {
-		return
+// stageQueues makes the stored queues follow the links. The deletions come first, because one link can take the rank of another.
+func (s *subscriptionState) stageQueues(b *storage.Batch) {
+	for key, c := range s.changedLinks {
+		if stored := c.storedLink.QueueRank(); stored != 0 && stored != c.rank() {
+			b.DeleteQueueEntry(key.number, stored)
+		}
 	}
-	if stored != 0 {
-		b.DeleteQueueEntry(key.number, stored)
-	}
-	if rank != 0 {
-		b.PutQueueEntry(key.number, rank, key.name)
+	for key, c := range s.changedLinks {
+		if rank := c.rank(); rank != 0 && rank != c.storedLink.QueueRank() {
+			b.PutQueueEntry(key.number, rank, key.name)
+		}
 	}
 }

@@ -230,8 +230,8 @@ func (s *subscriptionState) putFeed(c subs.FeedChange) {
 	}
 }
 
-// stage adds the changes to the batch. Their order does not matter, because no key is written
-// twice.
+// stage adds the changes to the batch. Their order does not matter, because only stageQueues
+// writes a key twice.
 func (s *subscriptionState) stage(b *storage.Batch) {
 	for number := range s.changed {
 		if sub := s.byNumber[number]; sub != nil {
@@ -249,9 +249,9 @@ func (s *subscriptionState) stage(b *storage.Batch) {
 		case change.stored:
 			b.DeleteLink(key.name, key.number)
 		}
-		change.stageRank(b, key)
 		change.stageWork(b, key)
 	}
+	s.stageQueues(b)
 	s.stageWorkers(b)
 	clear(s.changedLinks)
 	for name := range s.feedsChanged {

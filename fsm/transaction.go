@@ -248,6 +248,12 @@ func (t *transaction) updateSubscriptions(c stream.Command) {
 		if !change.Removed {
 			update.After = &change.State
 		}
+		if trim, ok := c.(stream.Trim); ok && trim.Name == change.Name {
+			update.IsTrim = true
+			if trim.To != nil {
+				update.RequestedStart = trim.To.Pos
+			}
+		}
 		_, hasFeed := t.subscriptions.feeds[change.Name]
 		unused := !hasFeed && !t.isWakeEvent && previous.stream.links.unused(t.subscriptions.epoch)
 		if unused && !update.Ended() || !update.Relevant(t.level) {

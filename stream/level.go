@@ -48,6 +48,8 @@ const (
 	QueueFeatureLevel = 11
 	// FetchFeatureLevel added consumer groups: leases for single streams, and cursors that count messages.
 	FetchFeatureLevel = 12
+	// ConsumerPolicyFeatureLevel added crash counts, chosen retry delays, pauses, lease changes, and the count of lost data.
+	ConsumerPolicyFeatureLevel = 13
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
@@ -62,6 +64,9 @@ const QueueSubscriptionVersion = 3
 
 // FetchSubscriptionVersion is the first byte of each SubscriptionCommand that needs FetchFeatureLevel.
 const FetchSubscriptionVersion = 4
+
+// PolicySubscriptionVersion is the first byte of each SubscriptionCommand that needs ConsumerPolicyFeatureLevel.
+const PolicySubscriptionVersion = 5
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
@@ -98,6 +103,9 @@ func fieldsFeatureLevel(c Command) byte {
 		}
 		if len(c.Encoded) > 0 && c.Encoded[0] == FetchSubscriptionVersion {
 			return FetchFeatureLevel
+		}
+		if len(c.Encoded) > 0 && c.Encoded[0] == PolicySubscriptionVersion {
+			return ConsumerPolicyFeatureLevel
 		}
 	case TierCommand:
 		return tierFeatureLevel

@@ -26,6 +26,10 @@ func CheckCommand(b []byte) error {
 		return checkNames(c.To.Stream)
 	case Fetch:
 		return c.check()
+	case SetLease:
+		if !isLeaseTTL(c.TTL) {
+			return errors.New("subs: the lease period is out of range")
+		}
 	case SetWebhook:
 		if rej := CheckURL(c.URL); rej != nil {
 			return rej
@@ -48,7 +52,7 @@ func (c *Fetch) check() error {
 		return errors.New("subs: a fetch has too many acknowledgements")
 	}
 	for _, a := range c.Acks {
-		if a.Token == 0 || len(a.Error) > ErrorBytesMax || a.Keep && a.Error != "" {
+		if a.Token == 0 || len(a.Error) > ErrorBytesMax || a.Keep && a.Error != "" || a.RetryAfter < 0 || a.RetryAfter > RetryAfterMax {
 			return errors.New("subs: an acknowledgement of a lease is invalid")
 		}
 		if err := checkNames(a.Stream); err != nil {

@@ -201,11 +201,13 @@ func TestOnlyExtensionsNeedTheNewFeatureLevel(t *testing.T) {
 	for i, c := range commands {
 		want := byte(stream.OldestFeatureLevel)
 		switch {
-		case i >= len(commands)-6:
+		case i >= len(commands)-4:
+			want = stream.ConsumerPolicyFeatureLevel
+		case i >= len(commands)-4-6:
 			want = stream.FetchFeatureLevel
-		case i >= len(commands)-6-5:
+		case i >= len(commands)-4-6-5:
 			want = stream.QueueFeatureLevel
-		case i >= len(commands)-6-5-4:
+		case i >= len(commands)-4-6-5-4:
 			want = stream.PositionsFeatureLevel
 		}
 		if got := stream.RequiredFeatureLevel(Wrap(c)); got != want {

@@ -40,11 +40,12 @@ func AppendCommand(b []byte, c Command) []byte {
 // versionOf returns the first byte of an encoded command, from which package stream derives its
 // feature level.
 func versionOf(c Command) byte {
-	extended, queued, fetched := false, false, false
+	var extended, queued, fetched, hasPolicy bool
 	switch c := c.(type) {
 	case Create:
 		extended = c.Config.WakeOn != OnAppend || c.Config.MinInterval != 0
 		queued, fetched = c.FromStart, c.Config.Kind == FetchOnly
+		hasPolicy = c.RequiresSubscribe
 	case Ack:
 		extended = slices.ContainsFunc(c.Acks, func(a Cursor) bool { return a.Closed })
 		queued = c.Lenient
@@ -56,10 +57,16 @@ func versionOf(c Command) byte {
 		queued, fetched = true, c.Done != 0
 	case SetWebhook:
 		queued = true
-	case Fetch, RunTimers:
+	case Fetch:
+		fetched, hasPolicy = true, slices.ContainsFunc(c.Acks, func(a LeaseAck) bool { return a.RetryAfter != 0 })
+	case RunTimers:
 		fetched = true
+	case SetPaused, SetLease:
+		hasPolicy = true
 	}
 	switch {
+	case hasPolicy:
+		return stream.PolicySubscriptionVersion
 	case fetched:
 		return stream.FetchSubscriptionVersion
 	case queued:
@@ -75,7 +82,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errMalformed
 	}
-	if b[0] < version || b[0] > stream.FetchSubscriptionVersion {
+	if b[0] < version || b[0] > stream.PolicySubscriptionVersion {
 		return nil, unknownVersion(b[0])
 	}
 	c, err := decodeKind(commandKind(b[1]), b[2:])
@@ -129,6 +136,10 @@ func decodeKind(kind commandKind, body []byte) (Command, error) {
 		return decode[Fetch](body)
 	case kindRunTimers:
 		return decode[RunTimers](body)
+	case kindSetPaused:
+		return decode[SetPaused](body)
+	case kindSetLease:
+		return decode[SetLease](body)
 	}
 	return nil, fmt.Errorf("subs: this version of mainstem does not support command kind %d; "+
 		"start the version that wrote it, or upgrade this node", kind)
@@ -227,9 +238,10 @@ const (
 	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
 	linkIgnoresAppends
 	linkHasRank // Rank, Round and Goal follow these
-	linkHasWork // the numbers of Work are the last ones
+	linkHasWork // the numbers of Work follow these
 	linkSawClose
 	linkTrimmed
+	linkHasFaults // the numbers of Faults are the last ones
 )
 
 var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
@@ -237,9 +249,9 @@ var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClos
 // AppendLink appends the encoding of l to b.
 func AppendLink(b []byte, l Link) []byte {
 	flags := linkFlags[l.WakeOn]
-	hasWork := l.Work != Work{}
+	hasWork, hasFaults := l.Work != Work{}, l.Faults != Faults{}
 	flags |= flagIf(l.Explicit, linkExplicit) | flagIf(l.Rank != 0, linkHasRank) | flagIf(hasWork, linkHasWork) |
-		flagIf(l.SawClose, linkSawClose) | flagIf(l.Trimmed, linkTrimmed)
+		flagIf(l.SawClose, linkSawClose) | flagIf(l.Trimmed, linkTrimmed) | flagIf(hasFaults, linkHasFaults)
 	b = append(b, linkVersion, flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
 	b = binary.AppendUvarint(b, l.Acked.Pos)
@@ -251,6 +263,11 @@ func AppendLink(b []byte, l Link) []byte {
 	}
 	if hasWork {
 		for _, n := range [...]uint64{l.Done, l.Attempts, l.Singles, uint64(l.Hold), l.Lease, uint64(l.At)} {
+			b = binary.AppendUvarint(b, n)
+		}
+	}
+	if hasFaults {
+		for _, n := range [...]uint64{l.Errors, l.Crashes, l.Expiries, uint64(l.TurnEnd)} {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
@@ -269,21 +286,24 @@ func DecodeLink(b []byte) (Link, error) {
 	if len(b) < 2 || b[0] != linkVersion {
 		return Link{}, errMalformed
 	}
-	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank|linkHasWork|linkSawClose|linkTrimmed))
+	wakeOn := slices.Index(linkFlags[:], b[1]&^(linkExplicit|linkHasRank|linkHasWork|linkSawClose|linkTrimmed|linkHasFaults))
 	if wakeOn < 0 {
 		return Link{}, errMalformed
 	}
 	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
-	fields := append(make([]*uint64, 0, 13), &l.Acked.Incarnation, &l.Acked.Pos)
+	fields := append(make([]*uint64, 0, 17), &l.Acked.Incarnation, &l.Acked.Pos)
 	if l.WakeOn != OnAppend {
 		fields = append(fields, &l.AckedClose, &l.ClosedDuring)
 	}
 	if b[1]&linkHasRank != 0 {
 		fields = append(fields, &l.Rank, &l.Round, &l.Goal)
 	}
-	var hold, at uint64
+	var hold, at, turnEnd uint64
 	if b[1]&linkHasWork != 0 {
 		fields = append(fields, &l.Done, &l.Attempts, &l.Singles, &hold, &l.Lease, &at)
+	}
+	if b[1]&linkHasFaults != 0 {
+		fields = append(fields, &l.Errors, &l.Crashes, &l.Expiries, &turnEnd)
 	}
 	rest := b[2:]
 	for _, field := range fields {
@@ -297,5 +317,6 @@ func DecodeLink(b []byte) (Link, error) {
 		return Link{}, errMalformed
 	}
 	l.Hold, l.At, l.SawClose, l.Trimmed = Hold(hold), stream.Time(at), b[1]&linkSawClose != 0, b[1]&linkTrimmed != 0
+	l.TurnEnd = stream.Time(turnEnd)
 	return l, nil
 }

@@ -57,8 +57,19 @@ func sampleCommands() []Command {
 		Create{ID: "f", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, FromStart: true},
 		Create{ID: "g", Config: Config{Kind: FetchOnly, Pattern: "a", LeaseTTL: time.Second}},
 		RewindAll{"s", epoch}, Skip{"s", Cursor{"a", at, false}, 2}, RunTimers{9}, Fetch{Number: 9, Worker: "w"},
-		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true},
+		Fetch{9, "w", 2, 3, []LeaseAck{{Lease{"a", 11}, at, 4, "e", false, 0}, {Lease: Lease{"b", 12}, Keep: true}}, 5, true, true, true},
+		SetPaused{"s", true}, SetLease{"s", time.Minute},
+		Fetch{Number: 9, Worker: "w", Acks: []LeaseAck{{Lease: Lease{"a", 11}, Error: "e", RetryAfter: time.Second}}},
+		Create{ID: "h", Config: Config{Kind: PullWake, Pattern: "a", WakeStream: "w", LeaseTTL: time.Second}, RequiresSubscribe: true},
 	}
+}
+
+// samplePausedSubscription adds the fields of stream.ConsumerPolicyFeatureLevel.
+func samplePausedSubscription() *Subscription {
+	s := sampleSubscription()
+	s.RequiresSubscribe, s.PausedAt, s.LeaseChange, s.OfferedSince, s.Lost = true, 1, LeaseChange{2, 3, 4}, 5, Loss{6, 7, 8}
+	s.Group.FetchedAt, s.Group.StuckLinks, s.Group.ReadySuspects = 9, 10, 11
+	return s
 }
 
 func sampleSubscription() *Subscription {
@@ -69,7 +80,7 @@ func sampleSubscription() *Subscription {
 		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true,
 		FirstURL: "https://g/", FromStart: true, Queue: Queue{State: Filling, WalkedUpTo: "a/d", Head: 5, Listed: 6, Last: 7, RewindTo: epoch},
-		Group:  Group{12, true, epoch + 7, 1, 2, 3, 4, 5, 6, 7, 8, 9},
+		Group:  Group{12, true, epoch + 7, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0},
 		Rounds: Rounds{Current: 2, Since: epoch + 5, NextSince: epoch + 6, NextLinks: 1}}
 }
 
@@ -84,9 +95,9 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1", nil, nil, 0, 0}},
+	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1", nil, nil, 0, 0, false, 0}},
 		{Outcome: Outcome{Revoked: []uint64{10}, Version: 11, Revocations: 1, Grants: []Grant{
-			{Lease{"a", 11}, stream.Offset{Incarnation: 7}, stream.Offset{Incarnation: 7, Pos: 9}, 1, 2, true, true, true}}}},
+			{Lease{"a", 11}, stream.Offset{Incarnation: 7}, stream.Offset{Incarnation: 7, Pos: 9}, 1, 2, 0, true, true, true}}}},
 		{Rejection: &Rejection{Fenced, "d", "h", 4}}, {}} {
 		b := AppendResult(nil, r)
 		if got, err := DecodeResult(b); err != nil || !reflect.DeepEqual(got, r) {
@@ -124,14 +135,17 @@ func TestEncodingsAreGolden(t *testing.T) {
 	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
 		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3},
 		{Rank: 300, Round: 4, Goal: 500}, {WakeOn: OnClose, AckedClose: 7, Rank: 2},
-		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false}}, {Work: Work{Trimmed: true}}} {
+		{Rank: 2, Work: Work{1, 2, 3, Leased, 11, epoch, true, false, Faults{}}}, {Work: Work{Trimmed: true}},
+		{Work: Work{Attempts: 3, Faults: Faults{1, 2, 4, epoch}}}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)
 		}
 		line(b)
 	}
-	worker := &Worker{"w", 2, epoch, epoch + 1, true, true, 3, epoch + 2, []Lease{{"a", 11}}}
+	line(AppendSubscription(nil, samplePausedSubscription()))
+	line(AppendWorker(nil, &Worker{Streak: Streak{1, 0, []stream.Name{"a"}, 2, 3, 4}, HasSuspect: true, RunningSince: 5}))
+	worker := &Worker{"w", 2, epoch, epoch + 1, true, true, Streak{Failures: 3, TriedAt: epoch + 2}, []Lease{{"a", 11}}, false, 0}
 	b = AppendWorker(nil, worker)
 	if got, err := DecodeWorker(b); err != nil || !reflect.DeepEqual(got, worker) {
 		t.Fatalf("got %+v, %v", got, err)
@@ -142,7 +156,7 @@ func TestEncodingsAreGolden(t *testing.T) {
 
 // The sample, and so the golden file, must contain every field.
 func TestEveryFieldIsEncoded(t *testing.T) {
-	v := reflect.ValueOf(*sampleSubscription())
+	v := reflect.ValueOf(*samplePausedSubscription())
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() {
 			t.Errorf("the sample does not set %s", v.Type().Field(i).Name)

@@ -1,6 +1,10 @@
 package subs
 
-import "mainstem/stream"
+import (
+	"time"
+
+	"mainstem/stream"
+)
 
 // Command is a requested change of subscriptions in the form that is written to the Raft log.
 // The comment of each command states a bound for its work; see stream.Command for the units.
@@ -18,6 +22,8 @@ type Create struct {
 	Quota   Quota  `json:",omitzero"`
 	// FromStart makes the data of the existing streams pending. It is not part of the configuration.
 	FromStart bool `json:",omitempty"`
+	// RequiresSubscribe is not part of the configuration either, so that older libraries can repeat their request.
+	RequiresSubscribe bool `json:",omitempty"`
 }
 
 // SetWebhook changes the URL of a webhook.
@@ -189,6 +195,8 @@ const (
 	kindSetWebhook
 	kindFetch
 	kindRunTimers
+	kindSetPaused
+	kindSetLease
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -212,6 +220,8 @@ func (Skip) kind() commandKind                { return kindSkip }
 func (SetWebhook) kind() commandKind          { return kindSetWebhook }
 func (Fetch) kind() commandKind               { return kindFetch }
 func (RunTimers) kind() commandKind           { return kindRunTimers }
+func (SetPaused) kind() commandKind           { return kindSetPaused }
+func (SetLease) kind() commandKind            { return kindSetLease }
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {
@@ -225,10 +235,12 @@ type Outcome struct {
 	Kid         string `json:",omitempty"` // ID of the active signing key
 
 	// The outcome of a Fetch.
-	Grants      []Grant  `json:",omitempty"`
-	Revoked     []uint64 `json:",omitempty"` // the tokens of kept leases that have ended
-	Version     uint64   `json:",omitempty"` // of the Group
-	Revocations uint64   `json:",omitempty"` // of the Group
+	Grants      []Grant       `json:",omitempty"`
+	Revoked     []uint64      `json:",omitempty"` // the tokens of kept leases that have ended
+	Version     uint64        `json:",omitempty"` // of the Group
+	Revocations uint64        `json:",omitempty"` // of the Group
+	IsPaused    bool          `json:",omitempty"`
+	LeaseTTL    time.Duration `json:",omitempty"` // 0 unless SetLease has changed it
 }
 
 // Result is either an Outcome or a Rejection.

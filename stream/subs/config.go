@@ -96,7 +96,7 @@ func (c *Config) Normalise() *Rejection {
 		return invalid("the request has neither a pattern nor streams; send pattern, streams, or both")
 	case len(c.Streams) > StreamsMax:
 		return invalid("the request has more than 1000 streams; add the others with POST to /streams")
-	case c.LeaseTTL < LeaseTTLMin || c.LeaseTTL > LeaseTTLMax || c.LeaseTTL%time.Millisecond != 0:
+	case !isLeaseTTL(c.LeaseTTL):
 		return invalid("lease_ttl_ms is not an integer from 1000 to 600000")
 	case c.MinInterval < 0 || c.MinInterval > MinIntervalMax || c.MinInterval%time.Millisecond != 0:
 		return invalid("min_interval_ms is not an integer from 0 to 86400000")
@@ -127,6 +127,10 @@ func (c *Config) Normalise() *Rejection {
 		return invalid(`the type is missing; use "fetch", "webhook" or "pull-wake"`)
 	}
 	return nil
+}
+
+func isLeaseTTL(d time.Duration) bool {
+	return LeaseTTLMin <= d && d <= LeaseTTLMax && d%time.Millisecond == 0
 }
 
 // CheckURL checks that the URL of a webhook can be stored.

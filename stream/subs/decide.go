@@ -156,6 +156,10 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out, rej = d.skip(cmd)
 	case SetWebhook:
 		out, rej = d.setWebhook(cmd)
+	case SetPaused:
+		out, rej = d.setPaused(cmd)
+	case SetLease:
+		out, rej = d.setLease(cmd)
 	case Fetch:
 		out, rej = d.fetch(cmd)
 	case RunTimers:
@@ -165,6 +169,7 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 	default:
 		panic(fmt.Sprintf("subs: no rule for %T", cmd))
 	}
+	d.noteOffers()
 	d.removeUnchanged()
 	return Result{Outcome: out, Rejection: rej}
 }

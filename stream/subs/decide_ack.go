@@ -32,12 +32,12 @@ func (d *decision) ack(c Ack) (Outcome, *Rejection) {
 		s.resetFailures()
 		s.Phase = Accepted
 	}
-	if !c.Done {
+	if !c.Done && !d.ignoresPause(s, &c) {
 		s.extendLease(d.now)
 		return out, nil
 	}
 	s.endWake()
-	out.Pending = s.ReadyLinks() > 0
+	out.Pending = s.ReadyLinks() > 0 && !s.IsPaused()
 	return out, nil
 }
 

@@ -31,6 +31,8 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		Owner:     c.Owner,
 		Linking:   c.Config.Pattern != "",
 		FromStart: c.Config.Pattern != "" && c.FromStart,
+
+		RequiresSubscribe: c.RequiresSubscribe,
 	}
 	d.beginQueue(s)
 	if !d.view.HasRoom(s.UsedBytes() + LinkBytes(c.Config.Streams...)) {

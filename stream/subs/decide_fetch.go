@@ -1,8 +1,8 @@
 package subs
 
 import (
-	"math"
 	"slices"
+	"time"
 
 	"mainstem/stream"
 )
@@ -10,8 +10,8 @@ import (
 // Fetch acknowledges the work of a worker, renews its leases, and leases further streams to it. Its outcome grants each lease
 // of the worker that Acks does not mention. A retry therefore gets the leases of a lost response again.
 //
-// Bound: that of RunTimers, one worker, and three times StreamsMax links with the states of their streams. It reads StreamsMax
-// entries of the queue, and the record before each cursor.
+// Bound: that of RunTimers, one worker, and four times StreamsMax links with the states of their streams. It reads twice
+// StreamsMax entries of the queue, and the record before each cursor.
 type Fetch struct {
 	Number      uint64
 	Worker      string
@@ -32,6 +32,8 @@ type LeaseAck struct {
 	Done  uint64        `json:",omitempty"`
 	Error string        `json:",omitempty"` // of the next message
 	Keep  bool          `json:",omitempty"` // the lease continues; never with Error
+	// RetryAfter replaces the backoff after an Error, which then does not count against the worker.
+	RetryAfter time.Duration `json:",omitempty"`
 }
 
 // Grant tells a node which messages a worker gets. All offsets after From and up to To have the same incarnation, which is a
@@ -41,6 +43,7 @@ type Grant struct {
 	From, To stream.Offset
 	Done     uint64 `json:",omitempty"` // finished messages after From
 	Attempts uint64 `json:",omitempty"`
+	Crashes  uint64 `json:",omitempty"`
 	IsSingle bool   `json:",omitempty"` // the worker gets only one message
 	Closed   bool   `json:",omitempty"`
 	Trimmed  bool   `json:",omitempty"`
@@ -75,16 +78,20 @@ func (d *decision) fetch(c Fetch) (Outcome, *Rejection) {
 		w = *before
 	}
 	w.Seq, w.ActiveAt, w.IsExclusive, w.IsStopping = c.Seq, d.now, c.IsExclusive, c.Stop
-	out := Outcome{Number: s.Number}
+	if !d.isLegacy() {
+		s.Group.FetchedAt = d.now
+	}
+	out := Outcome{Number: s.Number, IsPaused: s.IsPaused()}
+	if s.LeaseChange.FirstTTL != 0 {
+		out.LeaseTTL = s.Config.LeaseTTL
+	}
 	d.settleLeases(s, &w, &c, &out)
 	stored := d.putWorker(s, before, w)
 
 	limit := c.StreamsMax - len(out.Grants)
 	switch offer := s.OfferTo(stored, &c, d.now); {
 	case offer == Leftover && c.HasYielded:
-		if w.TriedAt = d.now; s.Group.Busy > 0 { // Otherwise the others had room for the streams, and are probably dead.
-			limit = min(limit, 1)
-		}
+		limit = min(limit, d.leftoverMax(s, &w))
 	case offer != AnyStreams:
 		limit = 0
 	}
@@ -111,150 +118,46 @@ func (d *decision) allocate() uint64 {
 	return d.change.Allocated
 }
 
-// settleLeases applies the acknowledgements, and leaves the worker with the leases that continue.
-func (d *decision) settleLeases(s *Subscription, w *Worker, c *Fetch, out *Outcome) {
-	held, unmentioned := w.Leases, make(map[Lease]bool, len(w.Leases))
-	for _, lease := range held {
-		unmentioned[lease] = true
-	}
-	w.Leases = nil
-	hasSucceeded, oldestKept := false, uint64(math.MaxUint64)
-	for _, a := range c.Acks {
-		if a.Keep {
-			oldestKept = min(oldestKept, a.Token)
-		}
-	}
-	for _, a := range c.Acks {
-		isOwn := unmentioned[a.Lease]
-		delete(unmentioned, a.Lease)
-		isValid, hasMoved := d.acknowledgeLease(s, a, isOwn)
-		hasSucceeded = hasSucceeded || hasMoved
-		switch {
-		case a.Keep && isValid:
-			w.Leases = append(w.Leases, a.Lease)
-		case a.Keep:
-			out.Revoked = append(out.Revoked, a.Token)
-		// While an older call runs, no other worker could take over from an exclusive one, so yielding would only stall the group.
-		case a.Error != "" && isValid && (!c.IsExclusive || a.Token < oldestKept):
-			w.Failures, w.TriedAt = w.Failures+1, d.now
-		}
-	}
-	if hasSucceeded {
-		w.Failures, w.TriedAt = 0, 0
-	}
-	for _, lease := range held {
-		if !unmentioned[lease] {
-			continue
-		}
-		switch l, _ := d.link(s.Number, lease.Stream); {
-		case l.Lease != lease.Token:
-		case l.Hold == Leased && !c.Stop && lease.Token > d.view.BranchedAt():
-			d.grant(s, w, lease.Stream, l, out)
-		default:
-			d.endLease(s, lease.Stream, l)
-		}
-	}
-}
-
-// acknowledgeLease reports whether the lease was still valid, and whether the cursor has moved.
-func (d *decision) acknowledgeLease(s *Subscription, a LeaseAck, isOwn bool) (isValid, hasMoved bool) {
-	l, _ := d.link(s.Number, a.Stream)
-	switch {
-	case l.Lease != a.Token: // The end of a stream revokes nothing, because its handler may have deleted it.
-		return isOwn, false
-	case l.Hold == Leased && !isOwn:
-		return false, false
-	// After a restore, other messages can have the indexes that the worker has seen.
-	case l.Hold == Revoked, a.Token <= d.view.BranchedAt():
-		if !a.Keep {
-			d.endLease(s, a.Stream, l)
-		} else if l.Hold == Leased {
-			d.setLink(s, a.Stream, d.moveCursor(s, l, l.Acked, l.Done))
-		}
-		return false, false
-	}
-	before, isValid := l, l.Hold == Leased
-	hasMoved = d.advanceCursor(&l, a)
-	if !isValid && (a.Keep || !hasMoved || s.Phase == Claimed) {
-		return false, false
-	}
-	l.Trimmed = false
-	switch {
-	case a.Error != "":
-		l.Lease = 0
-		d.failLink(s, a.Stream, l, Backoff(uint32(l.Attempts), scatter(a.Token, 2*JitterMax+1)-JitterMax), a.Error)
-	case !a.Keep:
-		// In an empty stream, the cursor of an explicit link can still belong to an earlier stream.
-		if state := d.view.Stream(a.Stream); l.SawClose && l.WakeOn != OnAppend && l.position(state) == state.End {
-			l.AckedClose, l.Attempts = state.Incarnation, 0
-		}
-		d.endLease(s, a.Stream, l)
-	case l != before:
-		d.setLink(s, a.Stream, l)
-	}
-	return isValid, hasMoved
-}
-
-// advanceCursor reports whether the acknowledgement moves the cursor forward.
-func (d *decision) advanceCursor(l *Link, a LeaseAck) bool {
-	state := d.view.Stream(a.Stream)
-	if !l.isBefore(state, a.To, a.Done) || d.cursorError(*l, Cursor{Stream: a.Stream, Offset: a.To}) != "" {
-		return false
-	}
-	l.Acked, l.Done, l.Attempts, l.At = a.To, a.Done, 0, d.now
-	if l.Singles = max(l.Singles, 1) - 1; a.To.Pos == state.End {
-		l.Singles = 0
-	}
-	return true
-}
-
-func (d *decision) endLease(s *Subscription, name stream.Name, l Link) {
-	l.Lease = 0
-	d.setLink(s, name, l.released())
-}
-
 // leaseStreams grants up to limit streams from the head of the queue.
 func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outcome) {
 	leases, nameBytes := w.room()
 	limit, w.Leases = min(limit, leases), slices.Clip(w.Leases)
-	bytes := uint64(0)
-	for _, e := range d.headOfQueue(s, limit) {
+	var bytes uint64
+	var passed []stream.Name
+	for _, e := range d.headOfQueue(s, limit+min(s.Group.ReadySuspects, StreamsMax)) {
 		l, _ := d.link(s.Number, e.Name)
 		if l.QueueRank() != e.Rank { // This decision has moved it.
 			continue
 		}
-		if limit == 0 || nameBytes <= 0 || bytes+BatchBytesMin > FetchBytesMax || l.isSuspect() && len(out.Grants) > 0 {
-			return
+		isFull := limit == 0 || nameBytes <= 0 || bytes+BatchBytesMin > FetchBytesMax
+		if isFull || s.hasOnlySuspectsFor(w) || d.isLegacySuspect(l) && len(out.Grants) > 0 {
+			break
+		}
+		s.Queue.Head = max(s.Queue.Head, e.Rank)
+		if l.isSuspect() && w.HasSuspect {
+			passed = append(passed, e.Name)
+			continue
 		}
 		l.Hold, l.Lease, l.At = Leased, d.allocate(), d.now
-		s.Queue.Head, s.Group.Version, s.Group.IsFetched = max(s.Queue.Head, e.Rank), l.Lease, true
+		if l.Expiries > 0 && l.TurnEnd == 0 {
+			l.TurnEnd = d.now.Add(recoveryTurn)
+		}
+		s.Group.Version, s.Group.IsFetched = l.Lease, true
 		bytes += min(d.grant(s, w, e.Name, l, out).Bytes(), BatchBytesMin)
-		if limit, nameBytes = limit-1, nameBytes-len(e.Name); l.isSuspect() {
-			return
+		limit, nameBytes = limit-1, nameBytes-len(e.Name)
+		if d.isLegacySuspect(l) {
+			break
 		}
 	}
-}
-
-// headOfQueue returns up to limit stored entries. If these are all, those that this decision has added follow.
-func (d *decision) headOfQueue(s *Subscription, limit int) []QueueEntry {
-	last := d.view.SubscriptionByNumber(s.Number).Queue.Last
-	entries := d.view.Queue(s.Number, s.Queue.Head, last, limit)
-	if len(entries) == limit {
-		return entries
-	}
-	for _, c := range d.change.Links {
-		if rank := c.Link.QueueRank(); rank > last {
-			entries, last = append(entries, QueueEntry{rank, c.Name}), rank
-		}
-	}
-	return entries
+	d.returnSuspects(s, passed)
 }
 
 // grant stores a leased link, and adds it to the worker and the outcome. It moves the cursor past data that was removed.
 func (d *decision) grant(s *Subscription, w *Worker, name stream.Name, l Link, out *Outcome) *Grant {
 	state := d.view.Stream(name)
 	if state.IsTrimmed() && l.position(state) < state.Earliest {
-		l.Acked, l.Done, l.Attempts, l.Trimmed = state.EarliestOffset(), 0, 0, true
+		l.Acked, l.Done, l.Trimmed = state.EarliestOffset(), 0, true
+		l.clearAttempts()
 	}
 	lease, from := Lease{name, l.Lease}, l.position(state)
 	to := stream.EndOfIncarnation(state, from)
@@ -262,10 +165,10 @@ func (d *decision) grant(s *Subscription, w *Worker, name stream.Name, l Link, o
 		l.SawClose = state.Closed && to == state.End
 	}
 	d.setLink(s, name, l)
-	w.Leases = append(w.Leases, lease)
+	d.addLease(w, lease, l)
 	out.Grants = append(out.Grants, Grant{
 		Lease: lease, From: state.OffsetAt(from), To: state.OffsetAt(to), Done: l.Done,
-		Attempts: l.Attempts, IsSingle: l.Singles > 0, Closed: l.SawClose, Trimmed: l.Trimmed,
+		Attempts: l.Attempts, Crashes: l.Crashes, IsSingle: l.Singles > 0, Closed: l.SawClose, Trimmed: l.Trimmed,
 	})
 	return &out.Grants[len(out.Grants)-1]
 }

@@ -16,13 +16,16 @@ type StreamUpdate struct {
 	Appended  bool
 	Start     uint64
 	WakeEvent bool // the data is a wake event
+	// IsTrim reports a stream.Trim. Retention has removed the data after RequestedStart.
+	IsTrim         bool
+	RequestedStart uint64
 }
 
 // Relevant reports whether the update can affect subscriptions at a feature level.
 func (u *StreamUpdate) Relevant(level byte) bool {
 	return u.Appended || u.Before == nil || u.After == nil || u.Before.End != u.After.End ||
 		u.Before.Incarnation != u.After.Incarnation || u.Before.SoftDeleted != u.After.SoftDeleted ||
-		level >= stream.PositionsFeatureLevel && u.Closes()
+		level >= stream.PositionsFeatureLevel && u.Closes() || level >= stream.ConsumerPolicyFeatureLevel && u.onlyTrims()
 }
 
 // Ended reports whether the old stream no longer exists. There can be a new stream with the same
@@ -44,6 +47,10 @@ const ImmediateUpdatesMax = 16
 // a pattern, it is linked at the position before the append (§6.2).
 func DecideStreamUpdate(v View, now stream.Time, u StreamUpdate, c *Change) {
 	d := decision{view: v, now: now, change: c}
+	d.countLoss(&u)
+	if u.onlyTrims() {
+		return
+	}
 	ended, before := u.Ended(), v.Feed(u.Name)
 	if ended && v.IsWakeStream(u.Name) {
 		d.endLostWakes(u.Name)
@@ -61,6 +68,7 @@ func DecideStreamUpdate(v View, now stream.Time, u StreamUpdate, c *Change) {
 	if after != before {
 		c.Feeds = append(c.Feeds, FeedChange{Name: u.Name, Feed: after})
 	}
+	d.noteOffers()
 }
 
 // updateLinks updates the subscriptions of a stream, or starts a pass if there are too many, and

@@ -90,6 +90,8 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 	case s.Holder != "":
 		return Outcome{}, &Rejection{Code: AlreadyClaimed, Holder: s.Holder, Generation: s.Generation,
 			Detail: "worker " + quote(s.Holder) + " has claimed the subscription; wait until its lease ends"}
+	case s.IsPaused():
+		return Outcome{}, &Rejection{Code: NoPendingWork, Detail: "the subscription is paused; wait for the next wake"}
 	case s.Queue.State == Rewinding:
 		return Outcome{}, &Rejection{Code: NoPendingWork, Detail: "the subscription is being rewound; wait for the next wake"}
 	case s.ReadyLinks() == 0:
@@ -153,6 +155,10 @@ func (d *decision) retryDelivery(c RetryDelivery) (Outcome, *Rejection) {
 	case rej != nil:
 		return Outcome{}, rej
 	case s.Phase == Retrying && s.NextAttempt > d.now, s.Phase != Retrying && s.Phase != Sending:
+		return Outcome{}, &Rejection{Code: Fenced, Generation: s.Generation}
+	case s.IsPaused():
+		s.endWake()
+		s.resetFailures()
 		return Outcome{}, &Rejection{Code: Fenced, Generation: s.Generation}
 	}
 	s.Phase, s.NextAttempt = Sending, 0

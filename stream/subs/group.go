@@ -1,6 +1,8 @@
 package subs
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"mainstem/stream"
@@ -13,6 +15,7 @@ type Group struct {
 	// IsFetched is true if the last work went to a Fetch, and not to a wake.
 	IsFetched bool        `json:",omitempty"`
 	Due       stream.Time `json:",omitempty"` // no Timer is earlier; 0 without timers
+	FetchedAt stream.Time `json:",omitempty"`
 
 	// These omit the workers that are stopping.
 	Workers        int `json:",omitempty"`
@@ -25,6 +28,9 @@ type Group struct {
 	Leased       int    `json:",omitempty"` // those of Held on which a handler can run
 	FailingLinks int    `json:",omitempty"`
 	Revocations  uint64 `json:",omitempty"` // tells waiting workers to check their leases
+
+	StuckLinks    int `json:",omitempty"` // those of FailingLinks with stuckFaults
+	ReadySuspects int `json:",omitempty"` // suspects in the Queue
 }
 
 // Worker is a process that uses Fetch. A stored Worker is never changed, only replaced.
@@ -35,10 +41,13 @@ type Worker struct {
 	TimerAt     stream.Time // A renewal leaves it, so the timer can be early.
 	IsExclusive bool        `json:",omitempty"`
 	IsStopping  bool        `json:",omitempty"`
-	Failures    uint64      `json:",omitempty"` // since its last success
-	TriedAt     stream.Time `json:",omitempty"` // its last failure, or its last lease while it had to yield
+	Streak
 	// Leases can name links that were revoked or removed since.
 	Leases []Lease `json:",omitempty"`
+
+	// These sum up the links of Leases.
+	HasSuspect   bool        `json:",omitempty"`
+	RunningSince stream.Time `json:",omitempty"` // the earliest Work.At
 }
 
 // Lease is the right of a worker to handle the next messages of a stream.
@@ -52,14 +61,9 @@ const (
 	WorkersMax = 4096
 	// leasedNameBytesMax limits the names in a Worker and in the result of a Fetch.
 	leasedNameBytesMax = 128 << 10
-	// failuresMax is the number of failures in a row after which a worker yields to the others.
-	failuresMax = 3
 	// idleWorkerTTL is how long a worker without leases is remembered at least.
 	idleWorkerTTL = 2 * time.Minute
 )
-
-// IsFailing reports whether all recent messages of the worker have failed.
-func (w *Worker) IsFailing() bool { return w.Failures >= failuresMax }
 
 // room returns how many more leases the worker can hold, and how many bytes their names can have.
 func (w *Worker) room() (leases, nameBytes int) {
@@ -70,12 +74,23 @@ func (w *Worker) room() (leases, nameBytes int) {
 	return StreamsMax - len(w.Leases), nameBytes
 }
 
+// addLease adds a lease to a worker. The link has another token if its stream has ended.
+func (d *decision) addLease(w *Worker, lease Lease, l Link) {
+	w.Leases = append(w.Leases, lease)
+	if l.Lease == lease.Token && !d.isLegacy() {
+		w.HasSuspect, w.RunningSince = w.HasSuspect || l.isSuspect(), earliest(w.RunningSince, l.At)
+	}
+}
+
 // ReadyLinks returns the number of pending links that wait for a worker.
 func (s *Subscription) ReadyLinks() uint64 { return s.Pending - uint64(s.Group.HeldPending) }
 
 // needsWake reports whether there is work for a wake that no lease excludes. The route of a webhook uses Fetch during its
 // wake, so a handler that outlasts one wake must not prevent the next.
 func (s *Subscription) needsWake() bool {
+	if s.IsPaused() {
+		return false
+	}
 	switch s.Config.Kind {
 	case Webhook:
 		return s.ReadyLinks() > 0 && s.Group.Busy == 0
@@ -102,18 +117,26 @@ func (s *Subscription) OfferTo(w *Worker, c *Fetch, now stream.Time) Offer {
 	others.countWorker(w, -1)
 	leases, nameBytes := w.room()
 	switch {
-	case s.ReadyLinks() == 0, s.Queue.State != Ready, s.Phase == Claimed,
-		c.Stop, leases == 0, nameBytes <= 0,
+	case !s.mayLease(), c.Stop, leases == 0, nameBytes <= 0, s.hasOnlySuspectsFor(w),
 		others.Exclusive > 0, c.IsExclusive && others.Busy > 0,
-		s.Config.Kind == Webhook && !s.isInWake(c.Generation),
-		s.Config.MinInterval > 0 && s.WakeID == "":
+		s.Config.Kind == Webhook && !s.isInWake(c.Generation):
 		return NoStreams
-	case !w.IsFailing() || others.Workers == others.FailingWorkers:
+	case !w.mustYield(s) || others.Workers == others.FailingWorkers:
 		return AnyStreams
-	case len(w.Leases) > 0 && now < w.TriedAt.Add(s.Config.LeaseTTL): // An exclusive worker loses its role in this time.
+	case len(w.Leases) > 0 && (now < w.DrainUntil || w.isLegacyDraining(s, now)):
 		return NoStreams
 	}
 	return Leftover
+}
+
+// mayLease reports whether a stream is ready, and nothing keeps all workers from it.
+func (s *Subscription) mayLease() bool {
+	return s.ReadyLinks() > 0 && s.Queue.State == Ready && s.Phase != Claimed && !s.IsPaused() &&
+		(s.Config.MinInterval == 0 || s.WakeID != "")
+}
+
+func (s *Subscription) hasOnlySuspectsFor(w *Worker) bool {
+	return w.HasSuspect && s.ReadyLinks() == uint64(s.Group.ReadySuspects)
 }
 
 func (s *Subscription) isInWake(generation uint64) bool {
@@ -137,6 +160,8 @@ func (g *Group) countLink(l Link, n int) {
 	addIf(&g.HeldPending, n, l.Hold != NotHeld && l.Rank != 0)
 	addIf(&g.Leased, n, l.Hold == Leased || l.Hold == Revoked)
 	addIf(&g.FailingLinks, n, l.Attempts > 0)
+	addIf(&g.StuckLinks, n, l.Errors+l.Crashes >= stuckFaults)
+	addIf(&g.ReadySuspects, n, l.isSuspect() && l.QueueRank() != 0)
 }
 
 func addIf(counter *int, n int, applies bool) {
@@ -198,7 +223,8 @@ func (d *decision) changeWorker(s *Subscription, c WorkerChange) {
 
 func (w *Worker) deadline(s *Subscription) stream.Time {
 	if len(w.Leases) > 0 {
-		return w.ActiveAt.Add(s.Config.LeaseTTL)
+		oldest := slices.MinFunc(w.Leases, func(a, b Lease) int { return cmp.Compare(a.Token, b.Token) })
+		return s.leaseEnd(oldest.Token, w.ActiveAt)
 	}
 	return w.ActiveAt.Add(idleWorkerTTL)
 }

@@ -49,15 +49,16 @@ type StreamLink struct {
 
 // LinkInfo is a link with the state of its stream.
 type LinkInfo struct {
-	Name     stream.Name
-	Explicit bool
-	Acked    stream.Offset
-	Resume   stream.Offset // where a worker reads: Acked, or the start of the data if Acked cannot be read
-	Tail     stream.Offset // the zero offset if the stream does not exist
-	Closed   bool
-	Pending  bool
-	Trimmed  bool // data after the cursor was removed
-	Work     Work
+	Name      stream.Name
+	Explicit  bool
+	Acked     stream.Offset
+	Resume    stream.Offset // where a worker reads: Acked, or the start of the data if Acked cannot be read
+	Tail      stream.Offset // the zero offset if the stream does not exist
+	TailIndex stream.Index
+	Closed    bool
+	Pending   bool
+	Trimmed   bool // data after the cursor was removed
+	Work      Work
 }
 
 // IsReady reports whether the link has work for a wake.
@@ -67,7 +68,7 @@ func (l LinkInfo) IsReady() bool { return l.Pending && l.Work.Hold == NotHeld }
 func (l Link) Info(name stream.Name, s *stream.State, f Feed) LinkInfo {
 	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s), Work: l.Work}
 	if s != nil && !s.SoftDeleted {
-		info.Resume, info.Tail, info.Closed = l.resume(s), s.Tail(), s.Closed
+		info.Resume, info.Tail, info.TailIndex, info.Closed = l.resume(s), s.Tail(), s.NextIndex, s.Closed
 		info.Trimmed = s.IsTrimmed() && l.position(s) < s.Earliest
 	}
 	return info

@@ -1,13 +1,15 @@
 package subs
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"mainstem/stream"
 )
 
 // Queue orders the pending links of a subscription, so that a wake reads no other links. Each
-// pending link has a rank, which is its place in the queue. A rank is never used twice. A link with
+// pending link has a rank, which is its place in the queue. Only putFirst reuses a rank. A link with
 // a Hold has no entry, and gets a new rank afterwards.
 type Queue struct {
 	State      QueueState
@@ -71,6 +73,30 @@ func (d *decision) requeue(s *Subscription, name stream.Name) {
 		l.Rank = 0
 		d.putLink(s, name, l, true)
 	}
+}
+
+// putFirst stores a released link at the head of the queue. Its last lease has moved the head, so a rank is free there.
+func (d *decision) putFirst(s *Subscription, name stream.Name, l Link) {
+	if q := &s.Queue; q.Head > 0 && d.isPending(s.Number, name, l) {
+		l.Rank = q.Head
+		q.Head--
+		q.Listed = min(q.Listed, q.Head) // No wake has listed it.
+	}
+	d.setLink(s, name, l)
+}
+
+// headOfQueue returns the first entries: up to limit stored ones, and those that this decision has added before the next one.
+func (d *decision) headOfQueue(s *Subscription, limit int) []QueueEntry {
+	stored := d.view.SubscriptionByNumber(s.Number).Queue
+	entries := d.view.Queue(s.Number, max(s.Queue.Head, stored.Head), stored.Last, limit)
+	isAll := len(entries) < limit
+	for _, c := range d.change.Links {
+		if rank := c.Link.QueueRank(); rank != 0 && (isAll || rank <= stored.Head) {
+			entries = append(entries, QueueEntry{rank, c.Name})
+		}
+	}
+	slices.SortFunc(entries, func(a, b QueueEntry) int { return cmp.Or(cmp.Compare(a.Rank, b.Rank), cmp.Compare(a.Name, b.Name)) })
+	return slices.Compact(entries)
 }
 
 // rotateQueue is called before a wake lists the first StreamsMax links. It moves the links to the end

@@ -32,6 +32,10 @@ type Subscription struct {
 	CreatedAt stream.Time
 	Owner     string `json:",omitempty"` // the client that created it, if a quota applied
 
+	RequiresSubscribe bool        `json:",omitempty"` // the right to read the wake stream permits no Fetch or Claim
+	PausedAt          stream.Time `json:",omitempty"`
+	LeaseChange       LeaseChange `json:",omitzero"`
+
 	Generation  uint64      // number of the last wake; lower generations are fenced
 	WakeID      string      `json:",omitempty"` // ID of the wake in flight; "" for none
 	Phase       Phase       `json:",omitempty"`
@@ -45,6 +49,8 @@ type Subscription struct {
 	Pending      uint64      `json:",omitempty"` // number of links with data after their cursor
 	PendingSince stream.Time `json:",omitempty"` // no link has waited longer; see Rounds
 	Trigger      stream.Name `json:",omitempty"` // the stream that became pending last
+	OfferedSince stream.Time `json:",omitempty"` // see offersWork
+	Lost         Loss        `json:",omitzero"`
 	Queue        Queue       `json:",omitzero"`
 	Rounds       Rounds      `json:",omitzero"`
 	Group        Group       `json:",omitzero"`
@@ -65,10 +71,13 @@ func (s *Subscription) Pattern() (p Pattern, ok bool) {
 }
 
 // hasConfig reports whether c is the configuration of the subscription. The hash cannot follow a new
-// URL, because it also covers the streams of the creation.
+// URL or lease period, because it also covers the streams of the creation. Workers repeat the first lease period at each start.
 func (s *Subscription) hasConfig(c Config) bool {
 	isSameURL := c.URL == s.Config.URL
 	c.URL = cmp.Or(s.FirstURL, c.URL)
+	if c.LeaseTTL == s.Config.LeaseTTL {
+		c.LeaseTTL = cmp.Or(s.LeaseChange.FirstTTL, c.LeaseTTL)
+	}
 	return isSameURL && c.Hash() == s.Hash
 }
 
@@ -150,12 +159,16 @@ func (s *Subscription) endWake() {
 }
 
 // extendLease starts or extends the lease.
-func (s *Subscription) extendLease(now stream.Time) { s.LeaseUntil = now.Add(s.Config.LeaseTTL) }
+func (s *Subscription) extendLease(now stream.Time) {
+	s.LeaseUntil = max(s.LeaseUntil, now.Add(s.Config.LeaseTTL))
+}
 
 // limitTimes brings forward the times that were computed before a stream.Rewind. It changes nothing
 // while the time of the log does not decrease.
 func (s *Subscription) limitTimes(now stream.Time) {
-	s.LeaseUntil = min(s.LeaseUntil, now.Add(s.Config.LeaseTTL))
+	s.LeaseChange.Until = min(s.LeaseChange.Until, now.Add(LeaseTTLMax))
+	s.LeaseUntil = min(s.LeaseUntil, max(now.Add(s.Config.LeaseTTL), s.LeaseChange.Until))
+	s.PausedAt, s.OfferedSince, s.Group.FetchedAt = min(s.PausedAt, now), min(s.OfferedSince, now), min(s.Group.FetchedAt, now)
 	s.NotBefore = min(s.NotBefore, now.Add(s.Config.MinInterval))
 	s.PendingSince, s.Rounds.Since, s.Rounds.NextSince = min(s.PendingSince, now), min(s.Rounds.Since, now), min(s.Rounds.NextSince, now)
 	if s.NextAttempt > now.Add(Backoff(math.MaxUint32, JitterMax)) {

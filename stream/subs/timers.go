@@ -85,6 +85,7 @@ func (d *decision) checkLink(s *Subscription, name stream.Name) {
 func (d *decision) checkWorker(s *Subscription, w *Worker) {
 	next := *w
 	next.ActiveAt, next.TriedAt, next.TimerAt = min(w.ActiveAt, d.now), min(w.TriedAt, d.now), 0
+	next.DrainUntil = min(w.DrainUntil, d.now.Add(s.Config.LeaseTTL))
 	if d.now < next.deadline(s) {
 		d.putWorker(s, w, next)
 		return

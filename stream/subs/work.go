@@ -19,6 +19,17 @@ type Work struct {
 
 	SawClose bool // the lease has reported the close of the stream
 	Trimmed  bool // messages were removed, and no worker has acknowledged this yet
+
+	Faults
+}
+
+// Faults tells the causes of failed attempts apart. It is zero below stream.ConsumerPolicyFeatureLevel.
+type Faults struct {
+	Errors  uint64 // of the next message, except those with a chosen delay
+	Crashes uint64 // expired leases of the next message
+	// Expiries counts the expired leases of the stream until it has recovered; see crash.go.
+	Expiries uint64
+	TurnEnd  stream.Time // Until then, a recovering stream keeps its place in the queue.
 }
 
 // Hold is the reason why a link has no entry in the Queue, although it can be pending. It is stored: only add values at the end.
@@ -34,8 +45,12 @@ const (
 const (
 	// ErrorBytesMax limits the text of a failure.
 	ErrorBytesMax = 256
-	// The values of Work.Singles after an expiry, and after an expiry of a message that had failed before.
-	singlesAfterExpiry, singlesAfterRepeatedExpiry = 100, 1000
+	// RetryAfterMin keeps a chosen retry delay from causing a busy loop.
+	RetryAfterMin = 100 * time.Millisecond
+	// RetryAfterMax must stay below timerHorizon.
+	RetryAfterMax = 10 * time.Minute
+	// stuckFaults is the number of errors and crashes from which a failure is unlikely to be transient.
+	stuckFaults = 5
 )
 
 // QueueRank returns the rank of the link's entry in the Queue, or 0 if it has none.
@@ -54,12 +69,12 @@ func (w Work) TimerAt() stream.Time {
 	return w.At
 }
 
-// isSuspect reports whether the next message may be one that kills its worker.
-func (w Work) isSuspect() bool { return w.Singles > 0 && w.Attempts > 1 }
+// clearAttempts is called when another message becomes the next one.
+func (w *Work) clearAttempts() { w.Attempts, w.Errors, w.Crashes = 0, 0, 0 }
 
 // released returns the link without its hold. If it is pending, it goes to the end of the queue.
 func (l Link) released() Link {
-	l.Hold, l.At, l.Rank, l.SawClose = NotHeld, 0, 0, false
+	l.Hold, l.At, l.Rank, l.SawClose, l.TurnEnd = NotHeld, 0, 0, false, 0
 	return l
 }
 
@@ -74,7 +89,7 @@ func (d *decision) moveCursor(s *Subscription, l Link, to stream.Offset, done ui
 	work := Work{Done: done}
 	switch l.Hold {
 	case Leased, Revoked:
-		work.Hold, work.Lease, work.At = Revoked, l.Lease, d.now.Add(s.Config.LeaseTTL)
+		work.Hold, work.Lease, work.At = Revoked, l.Lease, s.leaseEnd(l.Lease, d.now)
 	case BackingOff:
 		l = l.released()
 	}
@@ -82,30 +97,37 @@ func (d *decision) moveCursor(s *Subscription, l Link, to stream.Offset, done ui
 	return l
 }
 
-// failLink counts an attempt, and keeps the link out of the queue for a time.
+// failLink counts an attempt, and keeps the link out of the queue for a time. Without a pause, it is the next to be leased.
 func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause time.Duration, text string) {
 	l = l.released()
 	if !d.isPending(s.Number, name, l) {
+		l.Faults = Faults{}
 		d.setLink(s, name, l)
 		return
 	}
-	if l.Attempts++; pause > 0 {
+	l.Attempts++
+	if pause > 0 {
 		l.Hold, l.At = BackingOff, d.now.Add(pause)
 	}
-	d.setLink(s, name, l)
+	if pause > 0 || d.isLegacy() {
+		d.setLink(s, name, l)
+	} else {
+		d.putFirst(s, name, l)
+	}
 	d.change.Links[len(d.change.Links)-1].Error = text
 }
 
-// expireLink ends the lease of a worker that has fallen silent. Any message of any of its batches can have killed it. The next
-// messages are therefore leased one at a time, which moves the cursor and the count to the culprit. A wide jitter separates it
-// from the other streams of that worker.
-func (d *decision) expireLink(s *Subscription, name stream.Name, l Link, worker string) {
-	pause := time.Duration(0)
-	if l.Singles = singlesAfterExpiry; l.Attempts > 0 {
-		l.Singles = singlesAfterRepeatedExpiry
-		pause = Backoff(uint32(l.Attempts), 0) * time.Duration(scatter(l.Lease, 1000)) / 1000
+// retryLink ends a lease whose handler has failed.
+func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
+	pause := a.RetryAfter
+	if pause == 0 {
+		pause = Backoff(uint32(l.Attempts), scatter(a.Token, 2*JitterMax+1)-JitterMax)
+		if !d.isLegacy() {
+			l.Errors++
+		}
 	}
-	d.failLink(s, name, l, pause, "the lease of worker "+worker+" has expired")
+	l.Lease = 0
+	d.failLink(s, a.Stream, l, pause, a.Error)
 }
 
 // scatter maps consecutive numbers evenly to 0 to n-1 (Fibonacci hashing). It gives each link its own jitter.
