@@ -485,8 +485,8 @@ paths:
           schema: {type: string, pattern: '^([0-9]+|none)$'}
         - name: Stream-Earliest-Offset
           in: header
-          description: Removes the data before this offset.
-          schema: {$ref: '#/components/schemas/Offset'}
+          description: Where the remaining data begins, as an offset, `index:N` or `through:KEY`.
+          schema: {type: string}
         - name: Stream-Retention-Horizon
           in: header
           description: Older name of Stream-Earliest-Offset.
@@ -839,6 +839,7 @@ paths:
       summary: Get a subscription
       parameters:
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+        - {name: view, in: query, description: Adds each stream's position and lag in messages., schema: {type: string, enum: [lag]}}
       responses:
         '200':
           description: The subscription.
@@ -1170,6 +1171,67 @@ paths:
       responses:
         '204':
           description: The next deliveries go to the new URL.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/pause:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: pauseSubscription
+      tags: [subscriptions]
+      summary: Pause a subscription
+      description: Needs the scope `admin`.
+      responses:
+        '204':
+          description: Workers get no new work.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/resume:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: resumeSubscription
+      tags: [subscriptions]
+      summary: Resume a paused subscription
+      description: Needs the scope `admin`.
+      responses:
+        '204':
+          description: Workers get work again.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/lease:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: setSubscriptionLease
+      tags: [subscriptions]
+      summary: Change the lease period
+      description: Needs the scope `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/LeasePeriod'}}
+      responses:
+        '204':
+          description: Workers use the new period from their next renewal.
           headers:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -2450,6 +2512,8 @@ components:
         acked_offset: {$ref: '#/components/schemas/Offset'}
         lag_bytes: {type: integer, format: int64}
         attempts: {type: integer, format: int64, description: Failed attempts of the next message.}
+        paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
+        unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
     NamedEntry:
       description: The data of the events `deleted` and `folder`.
       type: object
@@ -2598,6 +2662,7 @@ components:
           minimum: 0
           maximum: 86400000
           description: The time between the starts of two wakes.
+        require_subscribe: {type: boolean, description: Workers need `subscribe` on the pattern. It is set only at the creation.}
     WebhookTarget:
       type: object
       required: [url]
@@ -2637,6 +2702,15 @@ components:
         failing_streams: {type: integer, format: int64}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         stuck: {type: array, items: {$ref: '#/components/schemas/StuckStream'}}
+        require_subscribe: {type: boolean, description: Workers need `subscribe` on the pattern. It is set only at the creation.}
+        paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
+        unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
+        absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
+        stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
+        running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
+        lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}
+        lost_bytes: {type: integer, format: int64, description: The size of the lost data.}
+        lost_at: {type: integer, format: int64, description: In Unix milliseconds. The last loss.}
     Worker:
       type: object
       required: [worker, streams, active_at]
@@ -2646,6 +2720,7 @@ components:
         active_at: {type: integer, format: int64, description: In Unix milliseconds. Idle waiting does not update it.}
         failing: {type: boolean}
         stopping: {type: boolean}
+        absent: {type: boolean, description: It has ignored available work for a lease period.}
     StuckStream:
       type: object
       required: [stream, attempts]
@@ -2657,6 +2732,8 @@ components:
         retry_at: {type: integer, format: int64, description: In Unix milliseconds.}
         worker: {type: string}
         running_since: {type: integer, format: int64, description: In Unix milliseconds.}
+        crashes: {type: integer, format: int64, description: Expired leases of this message.}
+        lag: {type: integer, format: int64, description: Unacknowledged messages.}
     Link:
       type: object
       required: [path, link_type, acked_offset]
@@ -2664,6 +2741,9 @@ components:
         path: {type: string}
         link_type: {type: string, enum: [glob, explicit]}
         acked_offset: {$ref: '#/components/schemas/Offset'}
+        pending: {type: boolean, description: Only with `view=lag`.}
+        index: {type: integer, format: int64, description: The first unacknowledged message. Only with `view=lag`.}
+        lag: {type: integer, format: int64, description: Unacknowledged messages. Only with `view=lag`.}
     Webhook:
       type: object
       required: [url, signing]
@@ -2715,6 +2795,19 @@ components:
           minimum: 0
           maximum: 86400000
           description: The time between the starts of two wakes.
+        paused_at: {type: integer, format: int64, description: In Unix milliseconds.}
+        unattended_since: {type: integer, format: int64, description: In Unix milliseconds. The backlog has had no worker since then.}
+        absent_workers: {type: integer, format: int64, description: Workers that have ignored available work for a lease period.}
+        stuck_streams: {type: integer, format: int64, description: Streams whose next message has failed at least five times.}
+        running_since: {type: integer, format: int64, description: In Unix milliseconds. The start of the longest running call.}
+        lost_streams: {type: integer, format: int64, description: Streams that lost unacknowledged data to expiry or retention.}
+        lost_bytes: {type: integer, format: int64, description: The size of the lost data.}
+        lost_at: {type: integer, format: int64, description: In Unix milliseconds. The last loss.}
+    LeasePeriod:
+      type: object
+      required: [lease_ttl_ms]
+      properties:
+        lease_ttl_ms: {type: integer, format: int64, minimum: 1000, maximum: 600000}
     AddedStreams:
       type: object
       required: [streams]
@@ -2733,6 +2826,7 @@ components:
         stop: {type: boolean, description: The worker takes no new leases and returns those that it does not mention.}
         seq: {type: integer, format: int64, minimum: 0, description: A higher number replaces the earlier requests of the worker.}
         token: {type: string, description: The `callback_token` of a wake. Only a webhook subscription needs it.}
+        whole_appends: {type: boolean, description: A batch exceeds `max_messages` to complete its last append.}
     LeaseAck:
       type: object
       required: [stream, lease, next_index]
@@ -2742,6 +2836,7 @@ components:
         next_index: {type: integer, format: int64, description: The first message that is not done.}
         error: {type: string, description: Why the message at `next_index` has failed.}
         keep: {type: boolean, description: The lease continues. Not allowed with `error`.}
+        retry_after_ms: {type: integer, format: int64, description: Replaces the backoff. Needs `error`.}
     FetchResult:
       type: object
       required: [streams, revoked, more, lease_ttl_ms, waited_ms]
@@ -2751,6 +2846,9 @@ components:
         more: {type: boolean, description: This worker could get more streams.}
         lease_ttl_ms: {type: integer, format: int64}
         waited_ms: {type: integer, format: int64, description: The time from the arrival of the request to its last lease renewal.}
+        rewound: {type: array, items: {type: integer, format: int64}, description: The revoked leases whose running message is redelivered.}
+        paused: {type: boolean, description: Finish the running calls and return the leases.}
+        max_retry_after_ms: {type: integer, format: int64, description: Present if all nodes accept `retry_after_ms` and `whole_appends`.}
     LeasedBatch:
       type: object
       description: Has either `messages` or `offset`.
@@ -2768,6 +2866,7 @@ components:
         closed: {type: boolean}
         trimmed: {type: boolean, description: Earlier messages were removed before a worker handled them.}
         error: {type: string, description: Why the stream cannot be consumed.}
+        crashes: {type: integer, format: int64, description: Expired leases of the first message.}
     ClaimRequest:
       type: object
       required: [worker]
@@ -2957,6 +3056,13 @@ components:
         disk: {$ref: '#/components/schemas/Disk'}
         damage: {type: string}
         stalled: {type: string, description: Why a reachable member stores no new entries. A voter then does not count for the failure tolerance.}
+        snapshot:
+          type: object
+          description: The copy of the database that the member is receiving, if any.
+          properties:
+            index: {type: integer, format: int64, description: The last log entry that the snapshot includes.}
+            received_bytes: {type: integer, format: int64}
+            total_bytes: {type: integer, format: int64}
         read_replica: {type: boolean}
         holds_level: {type: boolean}
         unreachable_seconds: {type: integer, format: int64}

@@ -14,7 +14,7 @@ func (g *testGroup) withKey(scopes, streams string) *testGroup {
 }
 
 func TestFetchPermissions(t *testing.T) {
-	for config, ofWakeReader := range map[string]int{fetchGroup: 403, wakeGroup: 200} {
+	for config, ofWakeReader := range map[string]int{fetchGroup: 403, wakeGroup: 200, protectedGroup: 403} {
 		withGroup(t, config, func(g *testGroup) {
 			g.write("a", "0")
 			g.withKey("subscribe read", "*").fetch("w").has("a 0-1 [0]")
@@ -27,6 +27,18 @@ func TestFetchPermissions(t *testing.T) {
 			do(g.s, "DELETE", groupPath, "").want(g, 204)
 			g.withKey("subscribe read", "**").fetch("w").want(g, 403)
 			g.withKey("admin", "**").fetch("w").want(g, 404)
+		})
+	}
+}
+
+func TestOnlyTheCreationOfASubscriptionCanRequireSubscribe(t *testing.T) {
+	for config, ofReader := range map[string]int{wakeGroup: 409, protectedGroup: 403} { // 409: nothing is pending
+		withGroup(t, config, func(g *testGroup) {
+			do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
+			do(g.s, "PUT", groupPath, protectedGroup).want(g, 200)
+			g.withKey("read", "**").post("claim", `{"worker":"w"}`).want(g, ofReader)
+			g.withKey("read subscribe", "**").post("claim", `{"worker":"w"}`).want(g, 409)
+			g.withKey("admin", "**").post("claim", `{"worker":"w"}`).want(g, 409)
 		})
 	}
 }

@@ -39,11 +39,17 @@ func (n *testNode) FindMessage(name stream.Name, index uint64) (stream.Offset, u
 	return n.database().FindMessage(name, index)
 }
 
+func (n *testNode) IndexAfterAppend(name stream.Name, index uint64) (uint64, error) {
+	return n.database().IndexAfterAppend(name, index)
+}
+
 const (
 	groupPath = subscriptionsPath + "g"
 	// These subscriptions have the default lease of 30 seconds.
 	fetchGroup = `{"type":"fetch","pattern":"*","wake_on":["append","close"]}`
 	wakeGroup  = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g"}`
+
+	protectedGroup = `{"type":"pull-wake","pattern":"*","wake_stream":"wakes/g","require_subscribe":true}`
 )
 
 // testGroup is a client of the subscription "g".
@@ -125,6 +131,9 @@ type fetched struct {
 	*response
 	Streams []fetchedBatch
 	Revoked []uint64
+	Rewound []uint64
+	Paused  bool
+	Lease   int `json:"lease_ttl_ms"`
 	More    bool
 	Waited  int `json:"waited_ms"`
 }
@@ -150,6 +159,7 @@ type fetchedBatch struct {
 	KeyPrefix             string `json:"key_prefix"`
 	UpToDate              bool   `json:"up_to_date"`
 	Closed, Trimmed       bool
+	Crashes               int
 	Messages              json.RawMessage
 }
 

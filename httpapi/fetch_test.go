@@ -22,7 +22,8 @@ func TestFetchSharesStreamsAndCountsMessages(t *testing.T) {
 		g.equal([]bool{first.More, a.UpToDate}, "[true false]")
 		second := g.fetch("two").parse()
 		g.equal(second.text(), fmt.Sprintf(`{"streams":[{"stream":"b%%20c","lease":%d,"index":0,"next_index":1,"attempt":1,`+
-			`"key_prefix":"b%%20c:%d:","up_to_date":true,"messages":[0]}],"revoked":[],"more":false,"lease_ttl_ms":30000,"waited_ms":0}`,
+			`"key_prefix":"b%%20c:%d:","up_to_date":true,"messages":[0]}],"revoked":[],"more":false,"lease_ttl_ms":30000,"waited_ms":0,`+
+			`"max_retry_after_ms":600000}`,
 			second.Streams[0].Lease, tail.Incarnation))
 		g.fetch("two", acks(second.Streams[0].done())).has()
 
@@ -38,6 +39,18 @@ func TestFetchSharesStreamsAndCountsMessages(t *testing.T) {
 	})
 }
 
+func TestFetchCanCompleteAnAppend(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		const whole = `"whole_appends":true`
+		g.write("a", "[0,1]", "[2,3,4]", "5")
+		g.fetch("w", whole, `"max_messages":2`).has("a 0-2 [0,1]")
+		g.fetch("w", whole, `"max_messages":3`).has("a 0-5 [0,1,2,3,4]")
+		g.through(httpapi.Config{}).fetch("w", whole, `"max_messages":3`).has("a 0-5 offset")
+		g.pass(30 * time.Second)
+		g.fetch("next", whole).has("a 0-1 [0] attempt 2")
+	})
+}
+
 func TestFetchRefusesBadInput(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "0")
@@ -49,13 +62,15 @@ func TestFetchRefusesBadInput(t *testing.T) {
 		for member, cause := range map[string]string{
 			`"max_streams":-1`: "max_streams", `"max_streams":1001`: "max_streams", `"wait_ms":-1`: "wait_ms",
 			`"max_messages":0`: "max_messages", `"max_messages":100001`: "max_messages", `"seq":1.5`: "seq", `"limit":1`: "limit",
-			acks(`{"stream":"a","lease":1}`):                 "next_index",
-			acks(`{"stream":"a","next_index":1}`):            "lease",
-			acks(`{"lease":1,"next_index":1}`):               "stream",
-			acks(a.ack(1, `,"kept":true`)):                   "kept",
-			acks(a.ack(1, `,"keep":true,"error":"e"`)):       "both",
-			acks(a.done(), a.done()):                         "same lease",
-			acks(slices.Repeat([]string{a.done()}, 1001)...): "more than 1000",
+			acks(`{"stream":"a","lease":1}`):                   "next_index",
+			acks(`{"stream":"a","next_index":1}`):              "lease",
+			acks(`{"lease":1,"next_index":1}`):                 "stream",
+			acks(a.ack(1, `,"kept":true`)):                     "kept",
+			acks(a.ack(1, `,"keep":true,"error":"e"`)):         "both",
+			acks(a.ack(0, `,"retry_after_ms":1`)):              "without error",
+			acks(a.ack(0, `,"error":"e","retry_after_ms":-1`)): "retry_after_ms",
+			acks(a.done(), a.done()):                           "same lease",
+			acks(slices.Repeat([]string{a.done()}, 1001)...):   "more than 1000",
 		} {
 			if got := g.fetch("w", member).wantRejection(g.T, 400, "INVALID_REQUEST"); !strings.Contains(fmt.Sprint(got), cause) {
 				g.Errorf("got %v, want %q in it", got, cause)
@@ -180,8 +195,10 @@ func TestFetchOfAFailingWorkerYields(t *testing.T) {
 		f := <-broken
 		e := f.has("e 0-1 [0]")
 		g.equal([]any{f.Waited, f.More}, "[900 false]")
-		(<-g.await("broken", acks(e.keptAt(0)))).has()
-		g.equal(len(g.fetch("broken", acks(e.done()), `"max_streams":9`).parse().Streams), 4)
+		g.pass(time.Second)
+		probes := (<-g.await("broken", acks(e.keptAt(0)), `"max_streams":9`)).parse().Streams
+		g.equal(len(probes), 2)
+		g.equal(len(g.fetch("broken", acks(e.done(), probes[0].keptAt(0), probes[1].keptAt(0)), `"max_streams":9`).parse().Streams), 2)
 	})
 }
 

@@ -35,6 +35,9 @@ type linkedSubscription struct {
 	AckedOffset string  `json:"acked_offset"`
 	LagBytes    uint64  `json:"lag_bytes"`
 	Attempts    uint64  `json:"attempts,omitempty"`
+
+	PausedAt        stream.Time `json:"paused_at,omitempty"`
+	UnattendedSince stream.Time `json:"unattended_since,omitempty"`
 }
 
 // details returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
@@ -64,7 +67,7 @@ func (l *listRequest) details() (d streamDetails, err error) {
 		}
 	}
 	if isAdmin && l.api.Subscriptions != nil {
-		if err := d.addSubscriptions(l.api.Subscriptions, state); err != nil {
+		if err := d.addSubscriptions(l.api.Subscriptions, state, l.api.Replica.LatestLogTime()); err != nil {
 			return d, err
 		}
 	}
@@ -94,7 +97,7 @@ func (d *streamDetails) addProducers(database replica.Database, s *stream.State)
 	})
 }
 
-func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State) error {
+func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State, now stream.Time) error {
 	d.Subscriptions = []linkedSubscription{}
 	return all.EachLinkOf(d.Name, func(sub *subs.Subscription, l subs.Link) bool {
 		if d.MoreSubscriptions = len(d.Subscriptions) == detailEntriesMax; d.MoreSubscriptions {
@@ -109,7 +112,7 @@ func (d *streamDetails) addSubscriptions(all Subscriptions, s *stream.State) err
 			acked = 0
 		}
 		d.Subscriptions = append(d.Subscriptions,
-			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts})
+			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked, l.Attempts, sub.PausedAt, sub.UnattendedSince(now)})
 		return true
 	})
 }

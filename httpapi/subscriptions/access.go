@@ -11,7 +11,7 @@ import (
 	"mainstem/stream/subs"
 )
 
-// NeedsClaim requires the permission to read the wake stream of the subscription. It requires admin
+// NeedsClaim requires the permission to read the wake stream, or subscribe if the subscription says so. It requires admin
 // if there is no such subscription or if it has no wake stream.
 func (a *API) NeedsClaim(c *request.Context) ([]request.Permission, error) {
 	id, _, err := a.parsePath(c.Request())
@@ -24,6 +24,12 @@ func (a *API) NeedsClaim(c *request.Context) ([]request.Permission, error) {
 		return needsAdmin(c)
 	case err != nil:
 		return nil, err
+	}
+	if p, ok := sub.Pattern(); ok && sub.RequiresSubscribe {
+		if c.Principal.Can(auth.Admin, "") {
+			return nil, nil
+		}
+		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
 	}
 	return []request.Permission{{Action: auth.Read, Stream: sub.Config.WakeStream}}, nil
 }
@@ -149,9 +155,9 @@ func (a *API) Audit(c *request.Context) (name string, attrs []any) {
 		name = "create subscription"
 	case method == http.MethodDelete && action == "":
 		name = "delete subscription"
-	case method == http.MethodDelete, method == http.MethodPost && (action == "streams" || action == "webhook"):
+	case method == http.MethodDelete, method == http.MethodPost && (action == "streams" || action == "webhook" || action == "lease"):
 		name = "change subscription"
-	case method == http.MethodPost && (action == "wake" || action == "rewind" || action == "skip"):
+	case method == http.MethodPost && (action == "wake" || action == "rewind" || action == "skip" || action == "pause" || action == "resume"):
 		name = action + " subscription"
 	}
 	return name, nil

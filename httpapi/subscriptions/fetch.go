@@ -1,6 +1,7 @@
 package subscriptions
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -20,6 +21,7 @@ type Groups interface {
 	WatchGroup(number uint64, worker string) (changed <-chan struct{}, workerChanged func() bool, stop func())
 	ReuseIterators() (stop func())
 	IndexAt(name stream.Name, o stream.Offset) (uint64, error)
+	IndexAfterAppend(name stream.Name, index uint64) (uint64, error)
 	FindMessage(name stream.Name, index uint64) (o stream.Offset, before uint64, err error)
 }
 
@@ -46,6 +48,7 @@ type fetch struct {
 	worker        *subs.Worker // in the local database
 	workerChanged func() bool
 	yieldsSince   time.Time
+	yieldsFor     time.Duration
 }
 
 // fetch responds to POST of fetch.
@@ -67,7 +70,7 @@ func (a *API) fetch(c *request.Context, _ subs.ID) (err error) {
 	if err := f.run(q.wait()); err != nil {
 		return err
 	}
-	return f.respond(q.MaxMessages)
+	return f.respond(q)
 }
 
 // run returns when f.out is the response.
@@ -82,11 +85,12 @@ func (f *fetch) run(wait time.Duration) (err error) {
 	if mustPropose {
 		err = f.propose()
 	}
-	if len(f.cmd.Acks) > 0 {
-		wait = min(wait, f.sub.Config.LeaseTTL/3)
-	} else if f.cmd.Stop {
+	if len(f.cmd.Acks) == 0 && f.cmd.Stop {
 		wait = 0
+	} else if len(f.cmd.Acks) > 0 || f.cmd.StreamsMax == 0 {
+		wait = min(wait, f.leaseTTL()/3)
 	}
+	f.yieldsFor = min(yieldTime, wait/2) // With a short lease period, a busy worker never waits for the whole yieldTime.
 	if err != nil || f.hasNews() || wait == 0 {
 		return err
 	}
@@ -105,8 +109,17 @@ func (f *fetch) mustPropose() (bool, error) {
 	case f.worker != nil && f.worker.Seq > f.cmd.Seq:
 		return false, subs.ErrSuperseded
 	}
-	return f.worker == nil || f.hasOtherLeases(sub) || f.mayLease(f.offer(sub)), nil
+	f.out.IsPaused = sub.IsPaused()
+	return f.worker == nil || f.hasOtherLeases(sub) || f.mayLease(f.offer(sub)) || f.looksAbsent(sub), nil
 }
+
+// looksAbsent reports whether a worker without a free slot must show that it is alive.
+func (f *fetch) looksAbsent(sub *subs.Subscription) bool {
+	return f.cmd.StreamsMax == 0 && sub.IsAbsent(f.worker, f.Replica.LatestLogTime().Add(sub.Config.LeaseTTL/2))
+}
+
+// leaseTTL returns the lease period that applied to the last command.
+func (f *fetch) leaseTTL() time.Duration { return cmp.Or(f.out.LeaseTTL, f.sub.Config.LeaseTTL) }
 
 // attempt implements live.Attempt.
 func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
@@ -116,9 +129,13 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 		return false, 0, err
 	case f.worker == nil || f.worker.Seq > f.cmd.Seq:
 		return true, 0, nil
+	case len(f.cmd.Acks) > 0 && sub.IsPaused() != f.out.IsPaused: // A busy worker must learn of it before its next call.
+		f.out.IsPaused = sub.IsPaused()
+		return true, 0, nil
 	case f.hasOtherLeases(sub):
 		err = f.propose()
 	default:
+		f.out.IsPaused = sub.IsPaused()
 		pause, err = f.leaseInTurn(sub)
 	}
 	if rejection, ok := err.(*subs.Rejection); ok && rejection.Code == subs.Fenced {
@@ -136,7 +153,7 @@ func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err er
 		if f.yieldsSince.IsZero() {
 			f.yieldsSince = time.Now()
 		}
-		pause = yieldTime - time.Since(f.yieldsSince)
+		pause = f.yieldsFor - time.Since(f.yieldsSince)
 		f.cmd.HasYielded = pause <= 0
 	}
 	if !f.mayLease(offer) {

@@ -25,15 +25,16 @@ const (
 
 // fetchRequest is the body of a fetch.
 type fetchRequest struct {
-	Worker      string     `json:"worker"`
-	Seq         uint64     `json:"seq"`
-	Acks        []leaseAck `json:"acks"`
-	MaxStreams  int        `json:"max_streams"`
-	MaxMessages uint64     `json:"max_messages"`
-	Wait        uint32     `json:"wait_ms"`
-	Exclusive   bool       `json:"exclusive"`
-	Stop        bool       `json:"stop"`
-	Token       string     `json:"token"`
+	Worker       string     `json:"worker"`
+	Seq          uint64     `json:"seq"`
+	Acks         []leaseAck `json:"acks"`
+	MaxStreams   int        `json:"max_streams"`
+	MaxMessages  uint64     `json:"max_messages"`
+	WholeAppends bool       `json:"whole_appends"`
+	Wait         uint32     `json:"wait_ms"`
+	Exclusive    bool       `json:"exclusive"`
+	Stop         bool       `json:"stop"`
+	Token        string     `json:"token"`
 }
 
 type leaseAck struct {
@@ -42,6 +43,8 @@ type leaseAck struct {
 	NextIndex *uint64 `json:"next_index"`
 	Error     *string `json:"error"`
 	Keep      bool    `json:"keep"`
+
+	RetryAfter *uint64 `json:"retry_after_ms"`
 }
 
 // NeedsFetch requires subscribe for the pattern, or else what a claim needs. A webhook's route has the token of its wake instead.
@@ -58,7 +61,7 @@ func (a *API) NeedsFetch(c *request.Context) ([]request.Permission, error) {
 		return nil, err
 	}
 	p, hasPattern := sub.Pattern()
-	if sub.Config.Kind == subs.FetchOnly || hasPattern && !c.Principal.RequestOnly() && c.Principal.CanAll(auth.Subscribe, p) {
+	if sub.Config.Kind == subs.FetchOnly || sub.RequiresSubscribe || hasPattern && !c.Principal.RequestOnly() && c.Principal.CanAll(auth.Subscribe, p) {
 		return []request.Permission{{Action: auth.Subscribe, Pattern: &p}}, nil
 	}
 	return []request.Permission{{Action: auth.Read, Stream: sub.Config.WakeStream}}, nil
@@ -122,6 +125,9 @@ func (a *API) fetchCommand(c *request.Context, sub *subs.Subscription, q *fetchR
 		if err != nil {
 			return cmd, err
 		}
+		if parsed.RetryAfter != 0 && !a.hasPolicy() {
+			parsed.RetryAfter = 0
+		}
 		if mentioned[ack.Lease] {
 			return cmd, invalidRequest("two acks have the same lease; send one for each lease")
 		}
@@ -149,12 +155,18 @@ func (k *leaseAck) parse() (subs.LeaseAck, error) {
 		return subs.LeaseAck{}, rejection
 	case k.Error != nil && k.Keep:
 		return subs.LeaseAck{}, invalidRequest("an ack has both error and keep; a failure ends the lease, so omit keep")
+	case k.Error == nil && k.RetryAfter != nil:
+		return subs.LeaseAck{}, invalidRequest("an ack has retry_after_ms without error; add an error that says why the message must wait")
 	}
 	ack := subs.LeaseAck{Lease: subs.Lease{Stream: name, Token: k.Lease}, Keep: k.Keep}
 	if k.Error != nil {
 		if ack.Error = shorten(*k.Error); ack.Error == "" {
 			ack.Error = "the handler has failed"
 		}
+	}
+	if k.RetryAfter != nil {
+		ms := min(*k.RetryAfter, uint64(subs.RetryAfterMax.Milliseconds()))
+		ack.RetryAfter = max(time.Duration(ms)*time.Millisecond, subs.RetryAfterMin)
 	}
 	return ack, nil
 }
@@ -203,7 +215,8 @@ func whyNoIndexes(err error) string {
 	case errors.Is(err, stream.ErrAwaitsNumbers):
 		return "the messages of the stream have no indexes yet; they get them shortly after the upgrade"
 	case errors.Is(err, &stream.Rejection{Code: stream.NoNumbers}):
-		return "the stream is compacted, so it has no indexes; exclude it from the pattern"
+		return "the stream is compacted, so consumers cannot read it; delete it and keep such streams outside the pattern, " +
+			"or run `mainstem subscription skip ID STREAM --offset now` after each write"
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"mainstem/httpapi/admit"
@@ -16,9 +17,13 @@ import (
 // fetchBody is the response to a fetch without its member streams.
 type fetchBody struct {
 	Revoked  []uint64 `json:"revoked"`
+	Rewound  []uint64 `json:"rewound,omitempty"`
 	More     bool     `json:"more"`
 	LeaseTTL int64    `json:"lease_ttl_ms"`
 	Waited   int64    `json:"waited_ms"`
+	Paused   bool     `json:"paused,omitempty"`
+	// RetryAfterMax also shows that every node accepts retry_after_ms.
+	RetryAfterMax int64 `json:"max_retry_after_ms,omitempty"`
 }
 
 // batch is an element of streams. It has the member messages unless Offset is set.
@@ -28,6 +33,7 @@ type batch struct {
 	Index     uint64      `json:"index"`
 	NextIndex uint64      `json:"next_index"`
 	Attempt   uint64      `json:"attempt"`
+	Crashes   uint64      `json:"crashes,omitempty"`
 	KeyPrefix string      `json:"key_prefix"`
 	Offset    string      `json:"offset,omitempty"`
 	UpToDate  bool        `json:"up_to_date,omitempty"`
@@ -53,11 +59,11 @@ func (a *API) mayInline(c *request.Context, name stream.Name) bool {
 	return a.InlineMessages || p != nil && !forwarded.IsProxied(c.Request())
 }
 
-func (f *fetch) respond(maxMessages uint64) error {
+func (f *fetch) respond(q *fetchRequest) error {
 	if err := f.awaitData(); err != nil {
 		return err
 	}
-	body, err := admit.Do(f.c.Ctx(), &f.c.Permit, admit.Read, func() ([]byte, error) { return f.encode(maxMessages) })
+	body, err := admit.Do(f.c.Ctx(), &f.c.Permit, admit.Read, func() ([]byte, error) { return f.encode(q) })
 	if err != nil {
 		return err
 	}
@@ -70,6 +76,9 @@ func (f *fetch) awaitData() error {
 	if sub, err := f.current(); err != nil || sub.Group.Version >= f.out.Version {
 		return err
 	}
+	if len(f.out.Revoked) > 0 { // rewound needs their cursors.
+		return f.Replica.WaitUntilCurrent(f.c.Ctx())
+	}
 	for _, g := range f.out.Grants {
 		if info, _, err := f.Replica.Info(g.Stream); err != nil || info.Tail.Incarnation != g.To.Incarnation || info.Tail.Pos < g.To.Pos {
 			return f.Replica.WaitUntilCurrent(f.c.Ctx())
@@ -79,7 +88,7 @@ func (f *fetch) awaitData() error {
 }
 
 // encode copies the messages into the body as they are stored. Package json would parse them again.
-func (f *fetch) encode(maxMessages uint64) ([]byte, error) {
+func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 	var room, promised, overhead int // promised is the part of room for the grants that follow
 	for _, g := range f.out.Grants {
 		if overhead += batchOverhead + 2*len(g.Stream); f.mayInline(f.c, g.Stream) {
@@ -93,14 +102,14 @@ func (f *fetch) encode(maxMessages uint64) ([]byte, error) {
 	body := append(make([]byte, 0, min(room, promised)+overhead+batchOverhead), `{"streams":[`...)
 	defer f.Groups.ReuseIterators()()
 	for i := range f.out.Grants {
-		g, count := &f.out.Grants[i], maxMessages
+		g, count := &f.out.Grants[i], q.MaxMessages
 		if g.IsSingle {
 			count = 1
 		}
 		promised -= int(min(g.Bytes(), subs.BatchBytesMin))
 		share := subs.BatchBytesMin + max(room-promised-subs.BatchBytesMin, 0)/(len(f.out.Grants)-i)
 		chunk := f.readInline(g, min(share, int(count)*usualMessageBytesMax), room)
-		b, err := f.batchOf(g, chunk, count)
+		b, err := f.batchOf(g, chunk, count, q.WholeAppends && !g.IsSingle)
 		switch {
 		case isRejection(err): // The data was removed after the command. The next fetch settles the lease.
 			continue
@@ -116,9 +125,35 @@ func (f *fetch) encode(maxMessages uint64) ([]byte, error) {
 		}
 		body = append(body, ',')
 	}
-	rest := appendObject(nil, fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), More: f.out.Pending,
-		LeaseTTL: f.sub.Config.LeaseTTL.Milliseconds(), Waited: f.waited.Milliseconds()})
+	rest := appendObject(nil, f.summary(q))
 	return append(append(bytes.TrimSuffix(body, []byte(",")), "],"...), rest[1:]...), nil
+}
+
+func (f *fetch) summary(q *fetchRequest) fetchBody {
+	b := fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
+		LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds()}
+	// The 0.6.0 libraries do not know about pauses, but return a long batch early if other streams seem to wait.
+	b.More = f.out.Pending || b.Paused && len(f.cmd.Acks) > 0
+	if f.hasPolicy() {
+		b.RetryAfterMax = subs.RetryAfterMax.Milliseconds()
+	}
+	return b
+}
+
+// rewound returns the revoked leases whose running message will be delivered again.
+func (f *fetch) rewound(q *fetchRequest) (tokens []uint64) {
+	for _, ack := range q.Acks {
+		if !slices.Contains(f.out.Revoked, ack.Lease) {
+			continue
+		}
+		name, _ := subs.ParsePath(ack.Stream) // fetchCommand has checked it.
+		if l, isLinked, _ := f.Subscriptions.Link(f.sub.Number, name); isLinked {
+			if next, ok := f.nextIndex(l); ok && next <= *ack.NextIndex {
+				tokens = append(tokens, ack.Lease)
+			}
+		}
+	}
+	return tokens
 }
 
 // readInline returns up to limit bytes of a grant, or one append that fits into room. It returns nil if the worker must read them.
@@ -130,8 +165,8 @@ func (f *fetch) readInline(g *subs.Grant, limit, room int) *stream.Chunk {
 }
 
 // batchOf returns the batch of up to count messages from a chunk, which can be nil.
-func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64) (b batch, err error) {
-	b = batch{Stream: g.Stream, Lease: g.Token, Attempt: g.Attempts + 1, Trimmed: g.Trimmed,
+func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64, completesAppend bool) (b batch, err error) {
+	b = batch{Stream: g.Stream, Lease: g.Token, Attempt: g.Attempts + 1, Crashes: g.Crashes, Trimmed: g.Trimmed,
 		KeyPrefix: string(g.Stream) + ":" + strconv.FormatUint(g.To.Incarnation, 10) + ":"}
 	var first, end, tail uint64
 	if chunk != nil {
@@ -146,6 +181,12 @@ func (f *fetch) batchOf(g *subs.Grant, chunk *stream.Chunk, count uint64) (b bat
 	}
 	b.Index = first + g.Done
 	b.NextIndex = min(end, b.Index+count)
+	if completesAppend && b.NextIndex < end {
+		// The search fails if the data was removed meanwhile. A shorter batch is still valid.
+		if next, err := f.Groups.IndexAfterAppend(g.Stream, b.NextIndex-1); err == nil {
+			b.NextIndex = min(end, max(b.NextIndex, next))
+		}
+	}
 	b.UpToDate = b.NextIndex == tail
 	b.Closed = g.Closed && b.UpToDate
 	return b, nil

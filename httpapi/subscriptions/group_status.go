@@ -36,12 +36,15 @@ type workerBody struct {
 	ActiveAt stream.Time `json:"active_at"`
 	Failing  bool        `json:"failing,omitempty"`
 	Stopping bool        `json:"stopping,omitempty"`
+	Absent   bool        `json:"absent,omitempty"`
 }
 
 type stuckBody struct {
 	Stream       stream.Name `json:"stream"`
 	Index        *uint64     `json:"index,omitempty"`
 	Attempts     uint64      `json:"attempts"`
+	Crashes      uint64      `json:"crashes,omitempty"`
+	Lag          *uint64     `json:"lag,omitempty"`
 	Error        string      `json:"error,omitempty"`
 	RetryAt      stream.Time `json:"retry_at,omitempty"`
 	Worker       string      `json:"worker,omitempty"`
@@ -68,10 +71,11 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 		}
 		return len(b.Stuck) < stuckMax
 	})
-	failing, stuckAt := len(b.Stuck), a.Replica.LatestLogTime().Add(-stuckAfter)
+	now := a.Replica.LatestLogTime()
+	failing, stuckAt := len(b.Stuck), now.Add(-stuckAfter)
 	err = cmp.Or(err, a.Groups.EachWorker(sub.Number, func(w *subs.Worker) bool {
 		if !w.IsStopping || len(w.Leases) > 0 {
-			b.Workers = append(b.Workers, workerBody{w.Name, len(w.Leases), w.ActiveAt, w.IsFailing(), w.IsStopping})
+			b.Workers = append(b.Workers, workerBody{w.Name, len(w.Leases), w.ActiveAt, w.IsFailing(), w.IsStopping, sub.IsAbsent(w, now)})
 		}
 		slices.SortFunc(w.Leases, func(a, b subs.Lease) int { return cmp.Compare(a.Token, b.Token) })
 		for _, lease := range w.Leases[:min(len(w.Leases), checkedLeasesMax)] {
@@ -93,9 +97,10 @@ func (a *API) describeGroup(c *request.Context, sub *subs.Subscription) (b group
 }
 
 func (a *API) describeStuck(l subs.LinkInfo, text string) stuckBody {
-	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Error: text, RetryAt: l.Work.TimerAt()}
-	if index, ok := a.nextIndex(l); ok && !l.Trimmed { // After a trim, the next message is not the one that failed.
-		b.Index = &index
+	b := stuckBody{Stream: l.Name, Attempts: l.Work.Attempts, Crashes: l.Work.Crashes, Error: text, RetryAt: l.Work.TimerAt()}
+	b.Index, b.Lag = a.lagOf(l)
+	if l.Trimmed { // After a trim, the next message is not the one that failed.
+		b.Index = nil
 	}
 	return b
 }

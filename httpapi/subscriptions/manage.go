@@ -32,12 +32,14 @@ type subscriptionRequest struct {
 	WakeOn      []string `json:"wake_on"`
 	MinInterval int64    `json:"min_interval_ms"`
 	From        string   `json:"from"`
+
+	RequireSubscribe bool `json:"require_subscribe"`
 }
 
 // creation is a parsed subscriptionRequest.
 type creation struct {
 	subs.Config
-	fromStart bool
+	fromStart, requiresSubscribe bool
 }
 
 // create responds to PUT (§6.2). It links existing streams in several commands, because each
@@ -59,6 +61,8 @@ func (a *API) create(c *request.Context, id subs.ID) error {
 	}
 	owner, quota := a.quotaOf(c)
 	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota, FromStart: q.fromStart}
+	// An older node ignores the member too. Refusing it would keep consumers from starting during an upgrade.
+	cmd.RequiresSubscribe = q.requiresSubscribe && config.Kind == subs.PullWake && a.hasPolicy()
 	done, err := a.admitGrowth(c, id, config, config.Streams)
 	if err != nil {
 		return err
@@ -100,11 +104,9 @@ func (a *API) parseConfig(q *subscriptionRequest) (config subs.Config, err error
 		}
 	}
 	if q.LeaseTTL != nil {
-		ms := *q.LeaseTTL
-		if ms < subs.LeaseTTLMin.Milliseconds() || ms > subs.LeaseTTLMax.Milliseconds() {
-			return config, invalidRequest("lease_ttl_ms is out of range; use a whole number from 1000 to 600000")
+		if config.LeaseTTL, err = parseLeaseTTL(*q.LeaseTTL); err != nil {
+			return config, err
 		}
-		config.LeaseTTL = time.Duration(ms) * time.Millisecond
 	}
 	if config.WakeOn, rejection = subs.ParseWakeOn(q.WakeOn); rejection != nil {
 		return config, rejection
@@ -122,6 +124,13 @@ func (a *API) parseConfig(q *subscriptionRequest) (config subs.Config, err error
 		}
 	}
 	return config, nil
+}
+
+func parseLeaseTTL(ms int64) (time.Duration, error) {
+	if ms < subs.LeaseTTLMin.Milliseconds() || ms > subs.LeaseTTLMax.Milliseconds() {
+		return 0, invalidRequest("lease_ttl_ms is out of range; use a whole number from 1000 to 600000")
+	}
+	return time.Duration(ms) * time.Millisecond, nil
 }
 
 func parseStreamPaths(paths []string) (names []stream.Name, err error) {
@@ -176,8 +185,10 @@ type subscriptionBody struct {
 	Status         string       `json:"status"`
 	Description    *string      `json:"description"`
 	wakeOptions
-	LastError string `json:"last_error,omitempty"`
+	LastError        string `json:"last_error,omitempty"`
+	RequireSubscribe bool   `json:"require_subscribe,omitempty"`
 	groupBody
+	healthBody
 }
 
 // wakeOptions are extensions of the protocol. Their defaults are omitted.
@@ -198,6 +209,7 @@ type linkBody struct {
 	Path        stream.Name `json:"path"`
 	LinkType    string      `json:"link_type"`
 	AckedOffset string      `json:"acked_offset"`
+	lagBody
 }
 
 type webhookBody struct {
@@ -254,12 +266,20 @@ func (a *API) describe(c *request.Context, sub *subs.Subscription) (*subscriptio
 		Description: nullIfEmpty(sub.Config.Description),
 		Streams:     make([]linkBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds(),
 		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
-		wakeOptions: wakeOptionsOf(sub),
+		wakeOptions: wakeOptionsOf(sub), RequireSubscribe: sub.RequiresSubscribe,
 	}
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
 	}
-	b.groupBody, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (groupBody, error) { return a.describeGroup(c, sub) })
+	b.groupBody, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (_ groupBody, err error) {
+		if c.Request().URL.Query().Get("view") == "lag" {
+			a.describeLags(links, b.Streams)
+		}
+		if b.healthBody, err = a.describeHealth(sub); err != nil {
+			return groupBody{}, err
+		}
+		return a.describeGroup(c, sub)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -303,6 +323,7 @@ type listedSubscription struct {
 	Leased       int         `json:"leased_streams,omitempty"`
 	Failing      int         `json:"failing_streams,omitempty"`
 	wakeOptions
+	healthBody
 }
 
 // list responds to GET of all subscriptions, which is an extension of the protocol for operators.
@@ -318,6 +339,7 @@ func (a *API) list(c *request.Context) error {
 		Next          string               `json:"next,omitempty"`
 	}{Subscriptions: []listedSubscription{}}
 	deliveryErrors := a.deliveryErrors(r.Context())
+	var err error
 	a.Subscriptions.EachSubscription(func(sub *subs.Subscription) bool {
 		if sub.Number <= after {
 			return true
@@ -325,10 +347,14 @@ func (a *API) list(c *request.Context) error {
 		if len(page.Subscriptions) == listedSubscriptionsMax {
 			return false
 		}
-		page.Subscriptions = append(page.Subscriptions, describeListed(sub, deliveryErrors[sub.Number]))
-		page.Next = strconv.FormatUint(sub.Number, 10)
-		return true
+		listed := describeListed(sub, deliveryErrors[sub.Number])
+		listed.healthBody, err = a.describeHealth(sub)
+		page.Subscriptions, page.Next = append(page.Subscriptions, listed), strconv.FormatUint(sub.Number, 10)
+		return err == nil
 	})
+	if err != nil {
+		return err
+	}
 	if len(page.Subscriptions) < listedSubscriptionsMax {
 		page.Next = ""
 	}
@@ -402,8 +428,11 @@ func (a *API) creationOf(c *request.Context) (*creation, error) {
 		if q.From != "" && q.From != "now" && q.From != "start" {
 			return nil, invalidRequest(`from is unknown; use "start" or "now"`)
 		}
+		if q.RequireSubscribe && q.Pattern == "" {
+			return nil, invalidRequest("require_subscribe applies to the pattern, and the request has none; add a pattern, or omit it")
+		}
 		config, err := a.parseConfig(&q)
-		return &creation{config, q.From == "start"}, err
+		return &creation{config, q.From == "start", q.RequireSubscribe}, err
 	})
 }
 

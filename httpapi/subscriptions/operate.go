@@ -46,7 +46,29 @@ func (a *API) setWebhook(c *request.Context, id subs.ID) error {
 	if rejection := cmp.Or(subs.CheckURL(q.URL), a.Webhooks.CheckURL(q.URL)); rejection != nil {
 		return rejection
 	}
-	if _, err := a.submit(c.Ctx(), subs.SetWebhook{ID: id, URL: q.URL}); err != nil {
+	return a.operate(c, subs.SetWebhook{ID: id, URL: q.URL})
+}
+
+// setLease responds to POST of lease.
+func (a *API) setLease(c *request.Context, id subs.ID) error {
+	var q struct {
+		LeaseTTL *int64 `json:"lease_ttl_ms"`
+	}
+	if err := parseJSON(c, &q); err != nil {
+		return err
+	}
+	if q.LeaseTTL == nil {
+		return invalidRequest("lease_ttl_ms is missing; send the new lease period in milliseconds")
+	}
+	ttl, err := parseLeaseTTL(*q.LeaseTTL)
+	if err != nil {
+		return err
+	}
+	return a.operate(c, subs.SetLease{ID: id, TTL: ttl})
+}
+
+func (a *API) operate(c *request.Context, cmd subs.Command) error {
+	if _, err := a.submit(c.Ctx(), cmd); err != nil {
 		return err
 	}
 	return c.WriteNoContent()

@@ -58,7 +58,7 @@ const subscriptionBodyMax = 1 << 20
 // A request has a body of at most subscriptionBodyMax, or fetchBodyMax. The bounds of the responses are:
 //
 //	jwks.json      the signing keys
-//	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory
+//	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory and the workers of busy ones
 //	PUT, GET       shownStreamsMax streams, shownWorkersMax workers, and twice stuckMax stuck streams
 //	fetch          subs.StreamsMax streams, and subs.FetchBytesMax of messages
 //	claim          claimedStreamsMax streams
@@ -69,6 +69,7 @@ const subscriptionBodyMax = 1 << 20
 // subscription without a complete subs.Queue needs a pass over all its links.
 type API struct {
 	Replica        *replica.Replica
+	Cluster        interface{ Supports(level byte) bool }
 	Subscriptions  Database // nil if subscriptions are disabled
 	Groups         Groups   // nil without fetch
 	Readers        *live.Readers
@@ -150,6 +151,12 @@ func (a *API) Serve(c *request.Context) error {
 		return post(a.skip)
 	case "webhook":
 		return post(a.setWebhook)
+	case "pause", "resume":
+		return post(func(c *request.Context, id subs.ID) error {
+			return a.operate(c, subs.SetPaused{ID: id, IsPaused: action == "pause"})
+		})
+	case "lease":
+		return post(a.setLease)
 	case "release":
 		return post(a.release)
 	}
@@ -158,6 +165,9 @@ func (a *API) Serve(c *request.Context) error {
 	}
 	return errNoRoute
 }
+
+// hasPolicy reports whether all members support stream.ConsumerPolicyFeatureLevel.
+func (a *API) hasPolicy() bool { return a.Cluster.Supports(stream.ConsumerPolicyFeatureLevel) }
 
 // links is Database.Links for a few requests at a time, because one result can have 10 MB.
 func (a *API) links(c *request.Context, number uint64, limit int) ([]subs.LinkInfo, error) {

@@ -153,6 +153,9 @@ func (a *API) writeQueue(c *request.Context, id subs.ID, number, after uint64, l
 	if sub.Number != number { // The token is not valid for a new subscription with this ID.
 		return &subs.Rejection{Code: subs.SubscriptionNotFound}
 	}
+	if sub.IsPaused() {
+		limit = 0
+	}
 	body, err := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (ackBody, error) {
 		links, next, err := a.Subscriptions.QueuedLinks(sub, after, limit)
 		return ackBody{OK: true, Streams: streamBodies(links), Next: strconv.FormatUint(next, 10),

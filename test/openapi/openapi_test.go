@@ -212,6 +212,10 @@ func (n *node) callFetch() {
 	n.call("listSubscriptions", 200)
 	n.call("listStreams", 200, "name=tasks/1")
 	n.call("skipInSubscription", 200, id, `body={"stream":"tasks/1","offset":"index:2"}`)
+	n.call("pauseSubscription", 204, id)
+	n.call("setSubscriptionLease", 204, id, `body={"lease_ttl_ms":60000}`)
+	n.call("getSubscription", 200, id, "view=lag")
+	n.call("resumeSubscription", 204, id)
 }
 
 func (n *node) callWebhook() {

@@ -43,7 +43,7 @@ var schemaOfType = map[string]map[string]string{
 		"webhookBody": "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",
 		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult", "skipBody": "SkipResult",
 		"fetchRequest": "FetchRequest", "leaseAck": "LeaseAck", "fetchBody": "FetchResult", "batch": "LeasedBatch",
-		"groupBody": "", "workerBody": "Worker", "stuckBody": "StuckStream",
+		"groupBody": "", "healthBody": "", "lagBody": "", "workerBody": "Worker", "stuckBody": "StuckStream",
 	},
 	"httpapi/adminapi/wire": {
 		"FailedBackup": "FailedBackup",

@@ -1,0 +1,132 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/stream"
+	"mainstem/stream/subs"
+)
+
+func TestFetchWaitsDuringAPause(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		g.write("a", "[0,1]")
+		a := g.fetch("w").has("a 0-2 [0,1]")
+		busy, since := g.await("w", acks(a.keptAt(0))), nowInJSON()
+		g.withKey("subscribe read append", "**").post("pause", "").want(g, 403)
+		g.post("pause", "").want(g, 204)
+		f := g.ended(busy).parse()
+		g.equal([]any{f.Paused, f.More, f.Revoked}, "[true true []]")
+		g.fetch("w", acks(a.ack(1, ""))).has()
+		time.Sleep(time.Minute)
+		g.post("pause", "").want(g, 204)
+		do(g.s, "PUT", groupPath, wakeGroup).want(g, 200)
+		g.post("claim", `{"worker":"old"}`).wantRejection(g.T, 409, "NO_PENDING_WORK")
+		g.equal(g.health("status", "paused_at", "unattended_since", "absent_workers"), []any{"active", since, nil, nil})
+		idle := g.await("w")
+		g.post("resume", "").want(g, 204)
+		f = g.ended(idle)
+		f.has("a 1-2 [1]")
+		g.equal(f.Paused, false)
+	})
+}
+
+func TestAPauseHoldsBackWakes(t *testing.T) {
+	for _, config := range []string{wakeGroup, `{"type":"webhook","pattern":"*","webhook":{"url":"https://h.example/"}}`} {
+		withGroup(t, config, func(g *testGroup) {
+			number := sequenceOf(g.T, g.n, "g")
+			nextTask := func() subs.Task {
+				s, _ := g.n.Subscription("g")
+				task, _ := s.NextTask()
+				return task
+			}
+			g.write("wakes/g")
+			g.write("a", "0")
+			g.n.apply(true, subs.Wrap(subs.StartWake{Number: number, WakeID: "w"}))
+			g.post("pause", "").want(g, 204)
+			g.n.apply(true, subs.Wrap(subs.DeliveryFailed{Number: number, Generation: 1, WakeID: "w"}))
+			time.Sleep(2 * time.Second)
+			g.n.apply(true, subs.Wrap(subs.RetryDelivery{Number: number, Generation: 1, WakeID: "w"}))
+			g.equal(nextTask(), subs.NoTask)
+			g.post("resume", "").want(g, 204)
+			g.equal(nextTask(), subs.TaskWake)
+		})
+	}
+}
+
+func TestAPauseStopsAWakeThatFollowsTheQueue(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		first := g.write("a", "0")
+		g.write("a", "1")
+		claim := g.post("claim", `{"worker":"old"}`).parseJSON(g.T)
+		ack := func(list ...string) *response {
+			return do(g.s, "POST", groupPath+"/ack", fmt.Sprintf(`{"wake_id":%q,"generation":1,"after":"",%s}`, claim["wake_id"], acks(list...)),
+				"Authorization", fmt.Sprint("Bearer ", claim["token"]))
+		}
+		g.post("pause", "").want(g, 204)
+		time.Sleep(10 * time.Second)
+		g.equal(ack().parseJSON(g.T)["streams"], "[]")
+		ack(cursorAt("a", first.String())).want(g, 200)
+		ack().wantRejection(g.T, 409, "FENCED")
+		g.post("resume", "").want(g, 204)
+		g.fetch("new").has("a 1-2 [1]")
+	})
+}
+
+func TestFetchAfterAChangeOfTheLeasePeriod(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		for _, body := range []string{"", "{}", `{"lease_ttl_ms":999}`, `{"lease_ttl_ms":600001}`, `{"lease_ttl_ms":"5s"}`} {
+			g.post("lease", body).wantRejection(g.T, 400, "INVALID_REQUEST")
+		}
+		g.write("a", "0")
+		a := g.fetch("early").has("a 0-1 [0]")
+		waiting := g.await("early", acks(a.keptAt(0)))
+		g.post("lease", `{"lease_ttl_ms":2000}`).want(g, 204)
+		g.equal((<-waiting).parse().Lease, 30000)
+		for ms, status := range map[string]int{"30000": 200, "2000": 200, "5000": 409} {
+			do(g.s, "PUT", groupPath, strings.Replace(wakeGroup, "{", `{"lease_ttl_ms":`+ms+",", 1)).want(g, status)
+		}
+		g.equal(g.fetch("early", acks(a.keptAt(0))).parse().Lease, 2000) // This response is lost.
+		g.write("b", "0")
+		g.fetch("late").has("b 0-1 [0]")
+		g.pass(2 * time.Second)
+		b := g.fetch("next", `"max_streams":9`).has("b 0-1 [0] attempt 2")
+
+		g.post("lease", `{"lease_ttl_ms":5000}`).want(g, 204)
+		g.pass(4 * time.Second)
+		g.fetch("last").has()
+		g.fetch("next", acks(b.done())).has()
+		g.pass(14 * time.Second)
+		g.fetch("last").has("a 0-1 [0] attempt 2")
+	})
+}
+
+func TestFetchWaitsForAChosenDelay(t *testing.T) {
+	for ms, want := range map[uint64]time.Duration{0: subs.RetryAfterMin, 90_000: 90 * time.Second, 1 << 63: subs.RetryAfterMax} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			g.write("a", "0")
+			g.fetch("w", acks(g.fetch("w").has("a 0-1 [0]").ack(0, fmt.Sprint(`,"error":"e","retry_after_ms":`, ms)))).has()
+			g.pass(want - time.Millisecond)
+			g.fetch("w").has()
+			g.pass(time.Millisecond)
+			g.equal(g.fetch("w").has("a 0-1 [0] attempt 2").Crashes, 0)
+		})
+	}
+}
+
+func TestFetchInAHeldClusterIgnoresNewerFields(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		g.n.log.level = stream.FetchFeatureLevel
+		do(g.s, "PUT", subscriptionsPath+"new", protectedGroup).want(g, 201)
+		g.write("a", "0")
+		f := g.fetch("w", acks(g.fetch("w").has("a 0-1 [0]").ack(0, `,"error":"e","retry_after_ms":90000`)))
+		g.equal(f.parseJSON(g.T)["max_retry_after_ms"], nil)
+		g.pass(2 * time.Second)
+		g.fetch("w").has("a 0-1 [0] attempt 2")
+		for _, c := range g.n.submitted {
+			g.equal(stream.RequiredFeatureLevel(c) <= stream.FetchFeatureLevel, true)
+		}
+	})
+}
