@@ -30,7 +30,7 @@ func registerSubscriptionMetrics(r prometheus.Registerer, m *fsm.Machine) {
 			}
 			return lagOf(f.Lagging[0], time.Now()).Seconds()
 		})
-	r.MustRegister(lagCollector(m.SubscriptionStats), groupCollector(m.SubscriptionStats))
+	r.MustRegister(lagCollector(m.SubscriptionStats), groupCollector{m})
 	counter("mainstem_subscription_wakes_total", "Number of wakes that this node has applied.",
 		func(f fsm.SubscriptionStats) uint64 { return f.WakesStarted })
 	counter("mainstem_subscription_lease_expiries_total", "Number of expired leases that this node has applied.",
@@ -58,35 +58,6 @@ func (read lagCollector) Collect(out chan<- prometheus.Metric) {
 		if lag := lagOf(s, time.Now()); lag > namedLagMin {
 			out <- prometheus.MustNewConstMetric(lagDesc, prometheus.GaugeValue, lag.Seconds(), string(s.ID))
 		}
-	}
-}
-
-var (
-	pendingStreamsDesc = groupDesc("mainstem_subscription_pending_streams",
-		"Number of streams with unacknowledged messages, including leased and failing streams.")
-	failingStreamsDesc = groupDesc("mainstem_subscription_failing_streams", "Number of streams whose next message has failed.")
-	workersDesc        = groupDesc("mainstem_subscription_workers",
-		"Number of workers. One that dies while idle counts for at least two minutes after its last work, and until another one works.")
-)
-
-func groupDesc(name, help string) *prometheus.Desc {
-	return prometheus.NewDesc(name, help+" Only the 500 oldest subscriptions that use fetch have a series.", []string{"subscription"}, nil)
-}
-
-// groupCollector reports the consumer groups, also idle ones: an autoscaler cannot tell a missing series from a failed scrape.
-type groupCollector func() fsm.SubscriptionStats
-
-func (groupCollector) Describe(out chan<- *prometheus.Desc) {
-	out <- pendingStreamsDesc
-	out <- failingStreamsDesc
-	out <- workersDesc
-}
-
-func (read groupCollector) Collect(out chan<- prometheus.Metric) {
-	for _, s := range read().Groups {
-		out <- prometheus.MustNewConstMetric(pendingStreamsDesc, prometheus.GaugeValue, float64(s.Pending), string(s.ID))
-		out <- prometheus.MustNewConstMetric(failingStreamsDesc, prometheus.GaugeValue, float64(s.Group.FailingLinks), string(s.ID))
-		out <- prometheus.MustNewConstMetric(workersDesc, prometheus.GaugeValue, float64(s.Group.Workers), string(s.ID))
 	}
 }
 
