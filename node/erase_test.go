@@ -352,6 +352,34 @@ func TestEraseLeavesNoFieldOfAnySize(t *testing.T) {
 	})
 }
 
+// Under heavy traffic, medium bodies stay in the segments too, where those of several users share a disk block.
+func TestEraseClearsPackedMediumBodies(t *testing.T) {
+	cfg := node.Config{Dir: datadir.Dir(t.TempDir())}
+	cfg.Cluster.PackAboveRate = 1
+	synctest.Test(t, func(t *testing.T) {
+		m := &marker{t: t, node: openWith(t, cfg), marks: map[string]string{}}
+		time.Sleep(5 * time.Second) // for the feature level
+		m.write(stream.MediumBytesMin)
+		m.write(5 << 10)
+		old, kept := user{m, "stays/log", 3000, true}, user{m, "stays/log", 3000, false}.body("")
+		m.call(201, "PUT", old.name, old.body("trimmed append"), "Content-Type", "text/plain", "Stream-Retention-Bytes", "3000")
+		erase(t, m.node, "nobody/")
+		file := marksOnDisk(t, string(cfg.Dir), m.marks)["body of the trimmed append with 3000 bytes"]
+		if runtime.GOOS == "linux" && !strings.HasSuffix(file, ".seg") {
+			t.Fatalf("got the body in %q, want it in a kept segment", file)
+		}
+		m.call(204, "POST", old.name, kept, "Content-Type", "text/plain")
+		time.Sleep(2 * time.Second) // for the retention
+		erase(t, m.node, "leaves/")
+		if found := marksOnDisk(t, string(cfg.Dir), m.marks); len(found) > 0 {
+			t.Errorf("got %v after the erase", found)
+		}
+		if got := call(m.node, "GET", "/v1/stream/stays/log?offset=-1", ""); got.Body.String() != kept {
+			t.Errorf("got %d with %d bytes, want the retained append", got.Code, got.Body.Len())
+		}
+	})
+}
+
 func TestABlockLeavesNoName(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -22,7 +22,8 @@ func openWith(t *testing.T, cfg node.Config, prepare ...func(*node.Storage)) *no
 	t.Helper()
 	const timeout = 50 * time.Millisecond
 	cfg.ID, cfg.RaftLog.SegmentBytes = "a", 4<<20
-	cfg.Cluster.Config = consensus.Config{HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout}
+	cfg.Cluster.Config = consensus.Config{HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout,
+		PackAboveRate: cfg.Cluster.PackAboveRate}
 	data, err := node.OpenStorage(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -14,9 +14,12 @@ import (
 //
 //	count | count x message length | padding length | zeros | block length | block
 const (
-	// PackedBytesMin is the size from which a body is packed. For smaller bodies, a separate read from
+	// PackedBytesMin is the size from which a body is always packed. For smaller bodies, a separate read from
 	// disk costs more than their second write.
 	PackedBytesMin = 16 << 10
+	// MediumBytesMin is the size from which a body is packed under heavy traffic. Packing smaller ones would double the
+	// size of the database.
+	MediumBytesMin = 2 << 10
 	// packRatioMax limits the data for each byte of an entry, because the limits for batches, for the log
 	// and for the memory of a replica count the bytes of entries. Zeros fill the difference.
 	packRatioMax = 4
@@ -32,25 +35,25 @@ const (
 
 // PackableSize returns about how many bytes the data of a command has in its plain encoding, and the feature level of its
 // packed form. The size is 0 if Pack would change nothing.
-func PackableSize(c Command) (size int, level byte) {
+func PackableSize(c Command, bytesMin int) (size int, level byte) {
 	switch c := c.(type) {
 	case Append:
-		if len(c.Body.Data) >= PackedBytesMin {
+		if len(c.Body.Data) >= bytesMin {
 			return len(c.Body.Data) + 2*len(c.Body.Messages), PositionsFeatureLevel
 		}
 	case Create:
-		if loaded := c.loaded(); max(len(c.Body.Data), len(loaded.Data)) >= PackedBytesMin {
+		if loaded := c.loaded(); max(len(c.Body.Data), len(loaded.Data)) >= bytesMin {
 			return len(c.Body.Data) + 2*len(c.Body.Messages) + len(loaded.Data), PackedCreateFeatureLevel
 		}
 	}
 	return 0, 0
 }
 
-// Pack returns a command in which each large body is packed, and by how many bytes its encoding grows at most. This number
-// is usually negative. The command can use the memory of buf.
+// Pack returns a command in which each body of at least MediumBytesMin is packed, and by how many bytes its encoding grows
+// at most. This number is usually negative. The command can use the memory of buf.
 func Pack(c Command, buf []byte) (packed Command, growth int) {
 	pack := func(p Payload) Payload {
-		if len(p.Data) >= PackedBytesMin {
+		if len(p.Data) >= MediumBytesMin {
 			p, buf = p.Pack(buf), nil
 			growth += p.packedLenMax() - len(p.Data)
 		}

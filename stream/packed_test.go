@@ -81,7 +81,7 @@ func TestPackedCreationNeedsItsFeatureLevel(t *testing.T) {
 		"both": {Name: "a", Fork: fork, Body: Payload{Data: large, Raw: true}},
 	} {
 		before := AppendToEnvelope(NewEnvelope(nil), plain)
-		size, level := PackableSize(plain)
+		size, level := PackableSize(plain, PackedBytesMin)
 		c, growth := Pack(plain, make([]byte, 2*size))
 		envelope := AppendToEnvelope(NewEnvelope(nil), c)
 		if err := CheckEnvelope(envelope, nil); err != nil || EnvelopeFeatureLevel(envelope) != level || level != 10 {

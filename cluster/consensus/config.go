@@ -118,6 +118,7 @@ type Config struct {
 	ForwardedBytes   int64              // 128 MiB; limit for batches of other nodes that the leader processes
 	Limits           stream.Limits      // no limits; for stored data, applied while this node is the leader
 	CountLimits      stream.CountLimits // no limits; for streams, forks and producers, applied in the same way
+	PackAboveRate    int64              // 1 MiB per second of medium bodies from the clients of this node; see pack.go
 
 	HeartbeatTimeout   time.Duration // 500 ms
 	ElectionTimeout    time.Duration // 500 ms, or HeartbeatTimeout if that is longer
@@ -170,6 +171,7 @@ func (c Config) WithDefaults() Config {
 	c.BatchGap = cmp.Or(c.BatchGap, 5*time.Millisecond)
 	c.SubmitTimeout = cmp.Or(c.SubmitTimeout, 10*time.Second)
 	c.ForwardedBytes = cmp.Or(c.ForwardedBytes, 128<<20)
+	c.PackAboveRate = cmp.Or(c.PackAboveRate, 1<<20)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(500*time.Millisecond, c.HeartbeatTimeout))
 	c.LeaderLeaseTimeout = cmp.Or(c.LeaderLeaseTimeout, min(max(400*time.Millisecond, c.HeartbeatTimeout/5*4), c.HeartbeatTimeout))

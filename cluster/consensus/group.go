@@ -115,6 +115,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 		envelopes: cfg.MaxBatchCommands}, g.proposer, &g.loops)
 	g.entries.batches.delay.gap, g.proposer.batches.delay.gap = cfg.BatchGap, cfg.BatchGap
 	g.entries.batches.delay.streams.hasBatches = true
+	g.proposer.unpacked = newUnpackedBudget(cfg.PackAboveRate)
 	g.proposer.batches.traced = cfg.Tracer != nil
 	g.reader = &reader{
 		cfg: cfg, node: g.node, leader: g.leader, machine: machine, peers: peers, metrics: g.metrics,

@@ -3,8 +3,12 @@ package consensus
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"mainstem/cluster/peer"
 	"mainstem/stream"
@@ -18,10 +22,18 @@ type scratch struct{ b []byte }
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// submit writes a command to the log and returns its result. It packs each large body on the
+// unpackedBurstSeconds is how long Config.PackAboveRate can be saved up, so that a short burst is not packed.
+const unpackedBurstSeconds = 64
+
+// newUnpackedBudget returns the limiter for the medium bodies that go into tables.
+func newUnpackedBudget(bytesPerSecond int64) *rate.Limiter {
+	return rate.NewLimiter(rate.Limit(bytesPerSecond), int(min(bytesPerSecond*unpackedBurstSeconds, math.MaxInt)))
+}
+
+// submit writes a command to the log and returns its result. It packs a body on the
 // goroutine of the request, so that all cores share this work. During an upgrade, it leaves the body as it is.
 func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
-	if size, level := stream.PackableSize(c); size > 0 {
+	if size, level := stream.PackableSize(c, stream.MediumBytesMin); size > 0 && p.shouldPack(c, size) {
 		if envelope := p.pack(c, size, level); envelope != nil {
 			result, err := p.submitChecked(ctx, envelope, stage)
 			// The leader can know of an older member before this node does.
@@ -31,6 +43,13 @@ func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc
 		}
 	}
 	return p.submitPlain(ctx, c, stage)
+}
+
+// shouldPack is true for a large body, and for a medium one beyond the budget. In tables, medium bodies take less space and
+// are faster to read, but compactions rewrite them several times.
+func (p *proposer) shouldPack(c stream.Command, size int) bool {
+	large, _ := stream.PackableSize(c, stream.PackedBytesMin)
+	return large > 0 || !p.unpacked.AllowN(time.Now(), size)
 }
 
 // pack returns a checked envelope with the packed command, or nil if a check fails. It checks the plain

@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 
 	"mainstem/cluster/peer"
 	"mainstem/stream"
@@ -42,8 +43,9 @@ type proposer struct {
 	metrics    *metrics
 	ctx        context.Context // of the Group; a proposal does not end with the contexts of its callers
 
-	session session
-	batches *batcher
+	session  session
+	batches  *batcher
+	unpacked *rate.Limiter // see shouldPack
 }
 
 // submitPlain is submit for a command as it is. An invalid command is rejected before it is added to a

@@ -22,7 +22,7 @@ var commonSettings = []struct {
 	{"Encrypt connections", "guides/tls.md", []string{"transport.mode", "cluster.tls.mode"}},
 	{"Run behind a proxy", "guides/proxies.md", []string{"proxy.enabled", "server.public_url"}},
 	{"Limit the data on the disks", "guides/retention.md", []string{"streams.rules", "streams.quotas", "tier.url"}},
-	{"Send webhooks to your own network", "guides/subscriptions.md#private-hosts-and-networks", []string{"webhooks.allow"}},
+	{"Send webhooks to your own network", "guides/webhooks.md#private-hosts-and-networks", []string{"webhooks.allow"}},
 }
 
 // tuningSettings are the settings that docs/configuration.md marks for tuning. They trade speed, memory and waiting
@@ -30,7 +30,7 @@ var commonSettings = []struct {
 var tuningSettings = []string{
 	"server.drain_spread", "server.read_header_timeout", "server.read_body_timeout", "server.idle_timeout",
 	"storage.memory_bytes", "storage.cache_bytes", "storage.mem_table_bytes", "storage.ballast_bytes",
-	"storage.scrub_bytes_per_second", "storage.scrub_interval",
+	"storage.scrub_bytes_per_second", "storage.scrub_interval", "storage.write_once_above",
 	"cluster.submit_timeout",
 	"tier.object_bytes", "tier.cache_bytes",
 	"raft.segment_bytes", "raft.heartbeat_timeout", "raft.election_timeout", "raft.leader_lease_timeout",

@@ -73,6 +73,11 @@ func storageSettings(c *Config) []setting {
 			value: size(&c.Database.MemTableBytes, 1<<20, memTableBytesMax),
 			usage: "Size of a table in memory that collects new writes before the node stores them in a table on disk. " +
 				"There can be four of them. Default: one tenth of storage.memory_bytes."},
+		{key: "storage.write_once_above", flag: "write-once-above", def: "1MiB",
+			value: size(&c.Cluster.PackAboveRate, 1<<10, 1<<40),
+			usage: "Sustained rate, in bytes per second, above which the appends of 2 to 16 KiB that this node receives are " +
+				"stored like large ones: written once, and never compacted. This raises write throughput, but takes more " +
+				"disk space and more disk reads. A burst of 64 seconds' worth is exempt. 1TiB turns it off in practice."},
 		{key: "storage.disk_soft_free", flag: "disk-soft-free", example: "20%",
 			value: watermark(&c.Space.Soft),
 			usage: "Free space on the disk of the data directory below which the node warns. Default: 10 %, but at " +
