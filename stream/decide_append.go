@@ -181,5 +181,5 @@ func (d *decision) write(s *State, a StoredAppend) {
 		d.scheduleCompact(s.editCompaction(), d.now)
 	}
 	s.End += a.Len()
-	s.scheduleTrim(d.now)
+	d.scheduleTrim(s)
 }

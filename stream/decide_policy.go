@@ -53,7 +53,7 @@ func (d *decision) setPolicy(c SetPolicy) (Outcome, *Rejection) {
 			"append delete messages instead")
 	}
 	if retention != s.Retention {
-		next.setRetention(retention, d.now)
+		next.setRetention(retention, d.dueNow(s.TrimAt))
 	}
 	if rej := d.checkTotal(uint64(len(next.Lifetime.text)), uint64(len(s.Lifetime.text))); rej != nil {
 		return Outcome{}, rej

@@ -70,10 +70,35 @@ func (d *decision) applyRetention(s *State) {
 	if r.Age == 0 {
 		return
 	}
-	s.Earliest = d.firstAfter(s, d.now-r.maxAge())
+	s.Earliest = d.firstUnexpired(s)
 	if s.Earliest < s.End {
 		s.TrimAt = max(d.appendContaining(s, s.Earliest).At+r.maxAge(), 1)
 	}
+}
+
+// expiredStepsMax is the number of appends that firstUnexpired visits one by one. A change of this value requires a new
+// feature level.
+const expiredStepsMax = 64
+
+// firstUnexpired is firstAfter for the age limit. The result is usually near the start of the stream, so the search
+// walks from there, and then doubles its distance.
+func (d *decision) firstUnexpired(s *State) uint64 {
+	at := d.now - s.Retention.maxAge()
+	if d.view.FeatureLevel() < steadyTrimsFeatureLevel {
+		return d.firstAfter(s, at)
+	}
+	low := s.Earliest
+	for step, pos := 1, low; pos < s.End; step++ {
+		a := d.appendContaining(s, pos)
+		if a.At > at {
+			return d.bisect(s, at, low, a.Start)
+		}
+		low, pos = a.End, a.End
+		if step >= expiredStepsMax {
+			pos += low - s.Earliest
+		}
+	}
+	return d.bisect(s, at, low, s.End)
 }
 
 // FirstAppendAt returns the start of the first retained append that was written at or after a time, or the end of the stream.
@@ -90,6 +115,11 @@ func (d *decision) firstAfter(s *State, at Time) uint64 {
 		}
 		low = first.End
 	}
+	return d.bisect(s, at, low, high)
+}
+
+// bisect is firstAfter for a result that is known to be from low to high.
+func (d *decision) bisect(s *State, at Time, low, high uint64) uint64 {
 	for low < high {
 		middle := d.appendContaining(s, low+(high-low)/2)
 		if middle.At <= at {

@@ -83,7 +83,7 @@ func (d *decision) removeFork(s, fork *State) {
 		d.unpin(s, fork.Incarnation)
 	}
 	if s.ForkCount == 0 && !s.SoftDeleted {
-		s.releaseForkData(d.now)
+		d.releaseForkData(s)
 	}
 }
 
@@ -150,24 +150,24 @@ func (d *decision) unpin(s *State, fork uint64) {
 	}
 	d.freeReleased(s, released)
 	if !s.SoftDeleted {
-		s.releaseUnpinnedRows(d.now)
+		d.releaseUnpinnedRows(s)
 	}
 }
 
 // releaseUnpinnedRows calls releaseRows for the end of the last pin.
-func (s *State) releaseUnpinnedRows(now Time) {
+func (d *decision) releaseUnpinnedRows(s *State) {
 	if s.IsCompacted() && s.Pins != nil && s.Pins[0].FirstFork != 0 {
 		last := slices.MaxFunc(s.Pins, func(a, b Pin) int { return cmp.Compare(a.To, b.To) })
-		s.releaseRows(last.To, now)
+		d.releaseRows(s, last.To)
 	}
 }
 
 // releaseForkData is called when the last fork is deleted. It schedules the removal of the rows and
 // of State.RetainedForForks.
-func (s *State) releaseForkData(now Time) {
+func (d *decision) releaseForkData(s *State) {
 	if s.IsCompacted() {
 		s.editCompaction().ForkRecordBytes = 0
-		s.releaseRows(0, now)
+		d.releaseRows(s, 0)
 	}
 	if s.RetainedForForks.To == 0 {
 		return
@@ -175,15 +175,15 @@ func (s *State) releaseForkData(now Time) {
 	s.FreedTo = min(s.FreedTo, s.RetainedForForks.From)
 	s.RetainedForForks = Range{}
 	if s.Earliest > s.FreedTo {
-		s.TrimAt = max(now, 1)
+		s.TrimAt = d.dueNow(s.TrimAt)
 	}
 }
 
 // releaseRows lets cleaning search for the hidden rows from pos on, which no fork reads any more.
-func (s *State) releaseRows(pos uint64, now Time) {
+func (d *decision) releaseRows(s *State, pos uint64) {
 	if pos < s.Compaction.ForksEnd {
 		c := s.editCompaction()
-		c.ForksEnd, c.CleanFrom, c.RetentionStart, c.DueAt = pos, 0, 1, max(now, 1)
+		c.ForksEnd, c.CleanFrom, c.RetentionStart, c.DueAt = pos, 0, 1, d.dueNow(c.DueAt)
 	}
 }
 

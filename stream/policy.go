@@ -102,11 +102,11 @@ func (s *State) policyForForks(now Time) Policy {
 	return s.policy()
 }
 
-// setRetention replaces the retention. The next trim applies it to the existing data.
-func (s *State) setRetention(r Retention, now Time) {
+// setRetention replaces the retention. A trim at trimAt applies it to the existing data.
+func (s *State) setRetention(r Retention, trimAt Time) {
 	s.Retention, s.TrimAt = r, 0
 	if !r.IsNone() && s.RetainedBytes() > 0 {
-		s.TrimAt = max(now, 1)
+		s.TrimAt = max(trimAt, 1)
 	}
 }
 

@@ -2,6 +2,10 @@ package stream
 
 import "strconv"
 
+// steadyTrimsFeatureLevel keeps a due stream's place in the trim and compaction queues, and searches for expired
+// appends from the start of the stream.
+const steadyTrimsFeatureLevel = 13
+
 // Retention limits how much data a stream keeps. A trim removes the oldest appends if the newest
 // Bytes bytes do not include them, or if they are older than Age. It removes complete appends only.
 // The zero value keeps everything.
@@ -63,6 +67,12 @@ type AppendBounds struct {
 // RetainedBytes returns the number of bytes that can be read.
 func (s *State) RetainedBytes() uint64 { return s.End - s.Earliest }
 
+// Retains reports whether an append is within both limits of the stream's retention.
+func (s *State) Retains(a AppendBounds, now Time) bool {
+	r := s.Retention
+	return (r.Bytes == 0 || a.End+r.Bytes > s.End) && (r.Age == 0 || a.At > now-r.maxAge())
+}
+
 // CheckRetained rejects a position whose data was trimmed, erased or compacted.
 func (s *State) CheckRetained(pos uint64) *Rejection {
 	switch {
@@ -79,11 +89,20 @@ func (s *State) CheckRetained(pos uint64) *Rejection {
 
 // scheduleTrim sets the time of the next trim after an append. The time may be too early, but never
 // too late.
-func (s *State) scheduleTrim(now Time) {
+func (d *decision) scheduleTrim(s *State) {
 	switch r := s.Retention; {
 	case r.Bytes > 0 && s.RetainedBytes() > r.Bytes:
-		s.TrimAt = max(now, 1)
+		s.TrimAt = d.dueNow(s.TrimAt)
 	case r.Age > 0 && s.TrimAt == 0:
-		s.TrimAt = max(now+r.maxAge(), 1)
+		s.TrimAt = max(d.now+r.maxAge(), 1)
 	}
+}
+
+// dueNow returns the time for work that is due at once. scheduled is its current time, or 0. The leader serves the
+// oldest entries first, so a stream that moved to the back with each command would starve.
+func (d *decision) dueNow(scheduled Time) Time {
+	if scheduled != 0 && scheduled < d.now && d.view.FeatureLevel() >= steadyTrimsFeatureLevel {
+		return scheduled
+	}
+	return max(d.now, 1)
 }

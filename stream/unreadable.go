@@ -109,14 +109,14 @@ func (d *decision) keepOnlyInherited(s *State) {
 	if !s.SoftDeleted || d.view.FeatureLevel() < ClearingFeatureLevel {
 		return
 	}
-	s.releaseUnpinnedRows(d.now)
+	d.releaseUnpinnedRows(s)
 	if s.IsCompacted() && s.HasUninherited() {
 		c := s.editCompaction()
 		if c.DueAt == 0 { // This is the first step. The cleaning of the live stream has skipped the current rows.
 			c.CleanFrom = 0
 		}
 		c.ForkRecordBytes += min(s.End, s.RetainedForForks.To) - min(c.End, s.RetainedForForks.To)
-		c.End, c.DueAt = s.End, max(d.now, 1)
+		c.End, c.DueAt = s.End, d.dueNow(c.DueAt)
 	}
 	if s.Earliest < s.End {
 		s.Earliest = s.End
