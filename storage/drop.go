@@ -57,6 +57,37 @@ func (b *Batch) FreeRecords(incarnation, from, to uint64) error {
 	return nil
 }
 
+// RecordRun lists all committed records of a span.
+type RecordRun struct {
+	stream.Span
+	Starts        []uint64
+	mayHaveBodies bool
+}
+
+// Add extends the run by the record from Headers that begins at its end.
+func (run *RecordRun) Add(r *stream.Record) {
+	run.Starts, run.To = append(run.Starts, r.Start), r.End()
+	run.mayHaveBodies = run.mayHaveBodies || r.IsArchived() // See withoutBodies.
+}
+
+// FreeKnownRecords is FreeRecords, but reads nothing if s is small and within known.
+func (b *Batch) FreeKnownRecords(s stream.Span, known *RecordRun) error {
+	if s.Incarnation != known.Incarnation || s.From < known.From || s.To > known.To || s.Len() >= singleDeleteBytesMax {
+		return b.FreeRecords(s.Incarnation, s.From, s.To)
+	}
+	b.open()
+	if known.mayHaveBodies && b.target.segments.exist.Load() {
+		b.references.removed = append(b.references.removed, s)
+	}
+	for _, start := range known.Starts {
+		if s.From <= start && start < s.To {
+			b.delete(appendDataKey(b.key[:0], s.Incarnation, start))
+		}
+	}
+	b.engine.cfg.Metrics.freed.Add(float64(s.Len()))
+	return nil
+}
+
 // deleteRecords deletes the stored keys in the ranges, and the bodies and the uncommitted records of s.
 func (b *Batch) deleteRecords(s stream.Span, ranges ...keyRange) error {
 	b.releaseBodies(s)
@@ -71,7 +102,7 @@ func (b *Batch) deleteRecords(s stream.Span, ranges ...keyRange) error {
 // deleteStored deletes the keys in the ranges that are in the database. It uses a range tombstone if they are
 // many or large.
 func (b *Batch) deleteStored(ranges ...keyRange) error {
-	return b.engine.scan(ranges[0].from, ranges[len(ranges)-1].to, func(it *pebble.Iterator) error {
+	return b.engine.lookUp(ranges[0].from, ranges[len(ranges)-1].to, func(it *pebble.Iterator) error {
 		for _, r := range ranges {
 			it.SetBounds(r.from, r.to)
 			n, size := 0, 0

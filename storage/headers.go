@@ -23,6 +23,18 @@ func (e *Engine) ReadHeaders(fn func(Headers) error) error {
 	return cmp.Or(wrapError("search records", e.cfg.Dir, err), fnErr)
 }
 
+// At returns the record that begins at pos. It is much cheaper than Containing, because the Bloom filters rule out
+// the other tables.
+func (h Headers) At(incarnation, pos uint64) (r stream.Record, ok bool, err error) {
+	var key [dataKeyLen]byte
+	h.it.SetBounds([]byte{prefixData}, []byte{prefixData + 1})
+	if !h.it.SeekPrefixGE(appendDataKey(key[:0], incarnation, pos)) {
+		return r, false, h.it.Error()
+	}
+	r, err = currentRecord(h.it, withoutBodies)
+	return r, err == nil, err
+}
+
 // nearRecordBytes is the distance within which Containing searches first. With narrow bounds, Pebble skips the
 // tables of all levels that have other parts of the stream.
 const nearRecordBytes = 128 << 10

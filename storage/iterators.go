@@ -48,7 +48,7 @@ func (e *Engine) lookUpIn(in *instance, lower, upper []byte, fn func(*pebble.Ite
 	it, epoch := in.iterators.take()
 	if it != nil {
 		it.SetBounds(lower, upper)
-	} else if it, err = in.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}); err != nil {
+	} else if it, err = in.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}); err != nil {
 		return err
 	}
 	isReusable := false // also after a panic

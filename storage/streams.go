@@ -15,7 +15,7 @@ import (
 // An append stores only a record, and not the state of the stream. Therefore the stored state can
 // have an old tail. The functions in this file return states with the current tail, which is the
 // end of the last record. The last append has also renewed the TTL.
-// A state with WrittenAt is stored with each record, and needs no such search. Walks avoid it too; see tails.go.
+// A state with WrittenAt is stored with each record, and needs no such search. Notes usually avoid it too; see tails.go.
 
 // Stream returns the state of a stream, or nil if it does not exist. The caller may keep it.
 func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
@@ -37,10 +37,54 @@ func (e *Engine) readState(it *pebble.Iterator, name stream.Name) (*stream.State
 	}
 	if s.WrittenAt == 0 {
 		var t Tail
-		t, err = searchTail(it, s)
+		t, err = e.verifiedTail(it, name, s)
 		t.moveState(s)
 	}
 	return s.SkipErased(e.ErasedTo), err
+}
+
+// verifiedTail returns a tail that moves s as the result of searchTail does. It changes the bounds of it.
+//
+// Commands depend on the result, so a note only says where to look. Records are contiguous: the last one is the one at
+// whose end no other begins. Two exact-key lookups prove that, and a wrong note only costs the search.
+func (e *Engine) verifiedTail(it *pebble.Iterator, name stream.Name, s *stream.State) (Tail, error) {
+	hint, err := e.tailHint(it, name)
+	if err != nil {
+		return Tail{}, err
+	}
+	if hint.Incarnation != s.Incarnation {
+		return searchTail(it, s)
+	}
+	records, t := Headers{it}, Tail{Incarnation: s.Incarnation}
+	if hint.End > s.End {
+		last, ok, err := records.At(s.Incarnation, hint.Start)
+		if err != nil {
+			return t, err
+		}
+		if ok {
+			t = tailOf(s.Incarnation, &last)
+		}
+	}
+	if _, hasMore, err := records.At(s.Incarnation, max(t.End, s.End)); !hasMore {
+		return t, err
+	}
+	return searchTail(it, s)
+}
+
+// tailHint returns the tail from the memory or from the note, or the zero value. It changes the bounds of it.
+func (e *Engine) tailHint(it *pebble.Iterator, name stream.Name) (Tail, error) {
+	if in := e.current.Load(); in != nil {
+		if t, _, isActive := in.tails.get(name); isActive {
+			return t, nil
+		}
+	}
+	it.SetBounds([]byte{prefixNote}, []byte{prefixNote + 1})
+	if !it.SeekPrefixGE(appendNoteKey(nil, name)) {
+		return Tail{}, it.Error()
+	}
+	value, err := it.ValueAndErr()
+	t, _ := parseNote(name, value) // An empty or invalid note is no hint.
+	return t, err
 }
 
 // EachStream calls fn with the streams whose names begin with prefix and come after the name after,

@@ -134,12 +134,16 @@ func searchTail(it *pebble.Iterator, s *stream.State) (Tail, error) {
 	if err != nil {
 		return t, err
 	}
-	t.Start, t.End, t.Next = last.Start, last.End(), last.Index.Add(last.Messages())
+	return tailOf(s.Incarnation, &last), nil
+}
+
+func tailOf(incarnation uint64, last *stream.Record) Tail {
+	t := Tail{Incarnation: incarnation, Start: last.Start, End: last.End(), Next: last.Index.Add(last.Messages())}
 	last.EachAppend(func(_, _ uint64, at stream.Time) bool {
 		t.At = at
 		return true
 	})
-	return t, nil
+	return t
 }
 
 // moveState adds the appends after a stored state to it. It changes nothing if the records end before the stored tail.

@@ -16,7 +16,7 @@ import (
 // the stream, so a walk reads the notes beside the states.
 //
 // One rule holds in each version of the database: a note is current, or it is empty or missing. Notes are local, so
-// checksums and exports omit them, and no decision of the state machine uses them.
+// checksums and exports omit them, and the state machine uses them only as hints; see verifiedTail.
 //
 //	first commit with an append    writes the note, and the stream becomes active
 //	second commit                  empties the note

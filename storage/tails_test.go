@@ -139,3 +139,44 @@ func TestAnExportPlansManyStreamsInSeveralPasses(t *testing.T) {
 		t.Fatalf("got %d records and the ranges %v, want %d and %v", len(got.pairs), got.ranges, streams/2, want)
 	}
 }
+
+func TestAWrongNoteChangesNoState(t *testing.T) {
+	for name, wrong := range map[string]Tail{
+		"before the first append": {Incarnation: 5},
+		"outdated":                {Incarnation: 5, Start: 10, End: 20},
+		"ahead":                   {Incarnation: 5, Start: 30, End: 40},
+		"within a record":         {Incarnation: 5, Start: 25, End: 30},
+		"too long":                {Incarnation: 5, Start: 20, End: 35},
+		"other number":            {Incarnation: 5, Start: 20, End: 30, Next: stream.IndexOf(7)},
+		"other incarnation":       {Incarnation: 4, End: 10},
+	} {
+		e := openTest(t, vfs.NewMem())
+		commitNoting(t, e, func(b *Batch) {
+			putState(b, "a", stream.State{Incarnation: 5})
+			for i := range uint64(3) {
+				putRecord(b, 5, 10*i, 10)
+			}
+			b.PutTail("a", wrong)
+		})
+		for _, place := range []string{"memory", "database"} {
+			if s, err := e.Stream("a"); err != nil || s.End != 30 || s.NextIndex.IsSet() {
+				t.Errorf("%s, in the %s: got %+v, %v, want the tail 30", name, place, s, err)
+			}
+			e.ReleaseCache()
+		}
+	}
+}
+
+func TestActiveAndIdleStreamsAreSortedByIncarnation(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	commitNoting(t, e, func(b *Batch) {
+		grow(5, 0)(b)
+		putState(b, "b", stream.State{Incarnation: 9})
+		putState(b, "c", stream.State{Incarnation: 2})
+	})
+	due := []Due{{1, "a"}, {2, "b"}, {3, "c"}, {4, "deleted"}}
+	want := []Due{due[3], due[2], due[0], due[1]}
+	if err := e.SortByIncarnation(due); err != nil || !slices.Equal(due, want) {
+		t.Fatalf("got %v, %v, want %v", due, err, want)
+	}
+}

@@ -1,8 +1,12 @@
 package storage
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"mainstem/stream"
 )
@@ -53,6 +57,31 @@ func (e *Engine) Due(index TimeIndex, after Due, now stream.Time, limit int) (du
 		return len(due) < limit, nil
 	})
 	return due, err
+}
+
+// SortByIncarnation sorts streams into the order of their records.
+func (e *Engine) SortByIncarnation(due []Due) error {
+	in, err := e.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	slices.SortFunc(due, func(a, b Due) int { return cmp.Compare(a.Name, b.Name) }) // the order of the states
+	incarnations := make(map[stream.Name]uint64, len(due))
+	err = e.scanReader(in.db, []byte{prefixStream}, []byte{prefixStream + 1}, func(it *pebble.Iterator) error {
+		for _, d := range due {
+			if t, _, isActive := in.tails.get(d.Name); isActive {
+				incarnations[d.Name] = t.Incarnation
+			} else if s, err := storedState(it, d.Name); err != nil {
+				return err
+			} else if s != nil {
+				incarnations[d.Name] = s.Incarnation
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(due, func(a, b Due) int { return cmp.Compare(incarnations[a.Name], incarnations[b.Name]) })
+	return wrapError("sort streams", e.cfg.Dir, err)
 }
 
 // appendTimeKey appends a key of a TimeIndex.

@@ -6,6 +6,7 @@ import "github.com/cockroachdb/pebble/v2"
 // and old values that no compaction has removed yet. A range of deleted keys is one written key.
 type Work struct {
 	KeysRead, BytesRead       int
+	BlockBytes                int // compressed, of the table blocks that iterators have loaded from the disk
 	KeysWritten, BytesWritten int
 }
 
@@ -19,7 +20,8 @@ func (c *Config) countWork(w Work) {
 func (c *Config) countReads(it *pebble.Iterator) {
 	if c.CountWork != nil {
 		s := it.Stats().InternalStats
-		c.CountWork(Work{KeysRead: int(s.PointCount), BytesRead: int(s.KeyBytes + s.ValueBytes)})
+		c.CountWork(Work{KeysRead: int(s.PointCount), BytesRead: int(s.KeyBytes + s.ValueBytes),
+			BlockBytes: int(s.BlockBytes - s.BlockBytesInCache)})
 		it.ResetStats()
 	}
 }
