@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"errors"
 
 	"github.com/hashicorp/raft"
 
@@ -21,7 +22,7 @@ func (m *Machine) ApplyWithoutCommit(l *raft.Log) (batchBytes, copies int) {
 
 // SweepOnce runs one interval of Sweep.
 func (m *Machine) SweepOnce(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
-	return m.sweep(ctx, now, submit)
+	return errors.Join(m.sweep(ctx, now, submit), m.trimDue(ctx, now, submit))
 }
 
 // ForgetProbes makes the next search begin without the results of earlier ones.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -38,6 +39,8 @@ type Config struct {
 	// no version can apply. All replicas must skip the same entries.
 	SkipEntries []stream.EntryID
 	Log         *slog.Logger // default slog.Default()
+	// Stopwatch is a monotonic clock with which Sweep paces trims. No result depends on it. nil: trims are not paced.
+	Stopwatch func() time.Time
 	// Fatal is called if the database fails during a command. It must not return. nil: panic.
 	Fatal func(error)
 }
@@ -58,6 +61,7 @@ type Machine struct {
 	leftovers     leftovers
 	late          lateWrites
 	removedBytes  atomic.Uint64
+	trims         trimMeter
 	folders       namewatch.Registry
 	tallies       folderTallies
 
@@ -88,6 +92,9 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
+	if cfg.Stopwatch == nil {
+		cfg.Stopwatch = func() time.Time { return time.Time{} }
+	}
 	m := &Machine{
 		engine:        engine,
 		subscriptions: newCommittedSubscriptions(),
@@ -101,6 +108,7 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		skipEntries: cfg.SkipEntries,
 		log:         cfg.Log,
 		fatal:       cfg.Fatal,
+		trims:       trimMeter{clock: cfg.Stopwatch},
 		leftovers:   leftovers{searching: tasks.NewMutex()},
 
 		backgroundCommits: cfg.BackgroundCommits,
@@ -273,6 +281,12 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 func (m *Machine) applyCommand(c stream.Command) (stream.Result, error) {
 	t := m.txn
 	t.group.add(c)
+	switch c.(type) {
+	case stream.Append:
+		m.trims.appends.Add(1)
+	case stream.Trim:
+		defer m.trims.addTimeSince(m.trims.clock())
+	}
 	erasures := t.erasures
 	result, err := t.execute(c)
 	if _, ok := c.(stream.ExpireLease); ok && result.Outcome.Closed && len(t.change.Streams) > 0 {

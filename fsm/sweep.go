@@ -3,6 +3,7 @@ package fsm
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -29,21 +30,30 @@ func (m *Machine) Sweep(
 	ctx context.Context, interval time.Duration, now func() time.Time,
 	submit func(context.Context, stream.Command) error,
 ) {
-	var before uint64 // the applied index at the previous sweep
-	m.repeat(ctx, interval, "removal of expired streams and old data failed", func() error {
-		applied := m.AppliedIndex()
-		err := m.sweep(ctx, m.dueTime(now()), submit)
-		if err == nil && applied == before && !m.hasDue(m.dueTime(now()).Add(restMax)) {
-			m.rest(ctx, applied, now())
-		}
-		before = applied
-		return err
-	})
+	run := func(warning string, pass sweepPass, indexes ...storage.TimeIndex) {
+		var before uint64 // the applied index at the previous pass
+		m.repeat(ctx, interval, warning, func() error {
+			applied := m.AppliedIndex()
+			err := pass(ctx, m.dueTime(now()), submit)
+			if err == nil && applied == before && !m.hasDue(indexes, m.dueTime(now()).Add(restMax)) {
+				m.rest(ctx, applied, now())
+			}
+			before = applied
+			return err
+		})
+	}
+	var trims sync.WaitGroup // They have their own loop, so that a backlog of one kind does not delay the other.
+	trims.Go(func() { run("removal of old data failed", m.trimDue, storage.TrimIndex) })
+	run("removal of expired streams and old data failed", m.sweep, storage.ExpiryIndex, storage.BlockIndex)
+	trims.Wait()
+	m.trims.dueSince.Store(0)
 }
 
-// hasDue reports whether a stream or a block may be due at a time.
-func (m *Machine) hasDue(at stream.Time) bool {
-	indexes := []storage.TimeIndex{storage.TrimIndex, storage.ExpiryIndex, storage.BlockIndex}
+// sweepPass submits the commands that are due at now.
+type sweepPass func(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error
+
+// hasDue reports whether an entry of the indexes may be due at a time.
+func (m *Machine) hasDue(indexes []storage.TimeIndex, at stream.Time) bool {
 	return slices.ContainsFunc(indexes, func(index storage.TimeIndex) bool {
 		due, err := m.engine.Due(index, storage.Due{}, at, 1)
 		return err != nil || len(due) > 0
@@ -99,31 +109,38 @@ func (m *Machine) sweep(
 	g.Go(func() error { return m.continueErases(ctx, submit) })
 	g.Go(func() error { return m.sweepBlocks(ctx, now, submit) })
 	g.Go(func() error {
-		return m.eachDue(storage.TrimIndex, now, func(name stream.Name) error { return submit(ctx, stream.Trim{Name: name}) })
-	})
-	g.Go(func() error {
 		return m.eachDue(storage.ExpiryIndex, now, func(name stream.Name) error { return submit(ctx, stream.Expire{Name: name}) })
 	})
 	return g.Wait()
 }
 
-// eachDue calls submit for all entries of an index up to now, sweepBatch at a time. Each step continues
-// after the previous one, so that a stream that stays due cannot prolong the loop.
+// eachDue calls submit for all entries of an index up to now, sweepBatch at a time.
 func (m *Machine) eachDue(index storage.TimeIndex, now stream.Time, submit func(stream.Name) error) error {
+	return m.eachDuePage(index, now, sweepBatch, func(due []storage.Due) error { return submitAll(due, submit) })
+}
+
+// eachDuePage passes the entries of an index up to now to fn, oldest first. fn may reorder them. Each page continues
+// after the previous one, so that a stream that stays due cannot prolong the loop.
+func (m *Machine) eachDuePage(index storage.TimeIndex, now stream.Time, size int, fn func([]storage.Due) error) error {
 	for after := (storage.Due{}); ; {
-		due, err := m.engine.Due(index, after, now, sweepBatch)
-		if err != nil {
-			return err
-		}
-		var step errgroup.Group
-		for _, d := range due {
-			step.Go(func() error { return submit(d.Name) })
-		}
-		if err := step.Wait(); err != nil || len(due) < sweepBatch {
+		due, err := m.engine.Due(index, after, now, size)
+		if err != nil || len(due) == 0 {
 			return err
 		}
 		after = due[len(due)-1]
+		if err := fn(due); err != nil || len(due) < size {
+			return err
+		}
 	}
+}
+
+// submitAll calls submit concurrently, so that the commands share log entries.
+func submitAll(due []storage.Due, submit func(stream.Name) error) error {
+	var step errgroup.Group
+	for _, d := range due {
+		step.Go(func() error { return submit(d.Name) })
+	}
+	return step.Wait()
 }
 
 // continueCensus writes a log entry if the census needs one, because an idle cluster has none. Earlier

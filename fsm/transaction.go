@@ -55,6 +55,7 @@ type transaction struct {
 	prefixes       map[stream.Offset]stream.StoredAppend // copies for forks since the last commit
 	unboundedForks map[uint64]bool                       // of the current entry; see putRecord
 	knownEnds      []recordEnds                          // of the current command
+	oldest         oldestRecords                         // of the current command
 	lastIndex      knownIndex
 	change         stream.Change
 	previous       []previousState // previous states of the streams in change
@@ -169,6 +170,10 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 // executeStream executes a command about streams and collects its changes.
 func (t *transaction) executeStream(c stream.Command) stream.Result {
 	t.change.Reset()
+	if c, ok := c.(stream.Trim); ok {
+		t.readOldest(t.Stream(c.Name))
+		defer t.oldest.reset()
+	}
 	result := stream.Decide(t, t.globals.Now, c, &t.change)
 	if t.change.Allocated != 0 {
 		t.globals.LastAllocated = t.change.Allocated
@@ -216,8 +221,9 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		}
 	}
 	for _, f := range t.change.Freed {
-		t.tier.queueFreed(stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}, f.IsErasable)
-		must(t.batch.FreeRecords(f.Incarnation, f.From, f.To))
+		span := stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}
+		t.tier.queueFreed(span, f.IsErasable)
+		must(t.batch.FreeKnownRecords(span, &t.oldest.RecordRun))
 		t.freeNumbers(f)
 	}
 	t.cleared = append(t.cleared, t.change.Cleared...)

@@ -102,6 +102,9 @@ func (t *transaction) IsArchived(incarnation, pos uint64) bool {
 }
 
 func (t *transaction) AppendContaining(incarnation, pos uint64) (bounds stream.AppendBounds, ok bool) {
+	if t.oldest.has(incarnation, pos) {
+		return t.oldest.appendAt(pos), true
+	}
 	for r := range t.uncommitted(incarnation) {
 		start := r.start
 		for _, a := range r.appends {
@@ -125,6 +128,12 @@ func (t *transaction) AppendContaining(incarnation, pos uint64) (bounds stream.A
 func (t *transaction) FreeableEnd(incarnation, pos uint64) uint64 {
 	if i := t.findRecord(incarnation); i >= 0 && t.records[i].start < pos {
 		return t.records[i].start
+	}
+	if t.oldest.has(incarnation, pos) {
+		return t.oldest.recordStart(pos)
+	}
+	if incarnation == t.oldest.Incarnation && pos == t.oldest.To && t.oldest.Len() > 0 {
+		return pos
 	}
 	start := pos
 	for _, r := range t.finished {
@@ -171,17 +180,10 @@ func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record
 // withHeader calls fn with the stored record that contains pos, if there is one. fn must not use its data.
 func withHeader(e *storage.Engine, incarnation, pos uint64, fn func(*stream.Record)) error {
 	return e.ReadHeaders(func(h storage.Headers) error {
-		isStart := false // Pebble copies a value if it searches backwards, as Containing does.
-		err := h.Each(incarnation, pos, func(r *stream.Record) bool {
-			if isStart = r.Start == pos; isStart {
-				fn(r)
-			}
-			return false
-		})
-		if err != nil || isStart {
-			return err
+		r, ok, err := h.At(incarnation, pos)
+		if !ok && err == nil {
+			r, ok, err = h.Containing(incarnation, pos)
 		}
-		r, ok, err := h.Containing(incarnation, pos)
 		if ok {
 			fn(&r)
 		}

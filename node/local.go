@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mainstem/fsm"
+	"mainstem/internal/metricset"
 )
 
 // sweepInterval is the time between two searches of the leader for expired streams.
@@ -56,4 +57,10 @@ func (n local) Lead(ctx context.Context) {
 		tasks.Go(func() { n.Webhooks.Run(ctx) })
 	}
 	tasks.Wait()
+}
+
+func (n *Node) registerRetentionMetrics() {
+	n.cfg.Metrics.MustRegister(metricset.Gauge("mainstem_retention_lag_seconds",
+		"Longest time for which a stream has been waiting for retention to trim it, on the leader, and 0 on other nodes.",
+		func() float64 { return n.Machine.TrimLag(n.agreedNow()).Seconds() }))
 }

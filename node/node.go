@@ -107,7 +107,7 @@ func (n *Node) openMachine() (err error) {
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}
-	c.BackgroundCommits, c.Fatal = true, n.fatalOfMachine
+	c.BackgroundCommits, c.Fatal, c.Stopwatch = true, n.fatalOfMachine, time.Now
 	if n.Machine, err = fsm.New(n.Engine, c); err != nil {
 		return err
 	}
@@ -115,6 +115,7 @@ func (n *Node) openMachine() (err error) {
 	registerLeaseMetrics(n.cfg.Metrics, n.Machine)
 	registerRunMetrics(n.cfg.Metrics, n.lastUntaken)
 	n.registerLogTimeMetrics()
+	n.registerRetentionMetrics()
 	if n.cfg.Webhooks == nil {
 		return nil
 	}

@@ -1,0 +1,163 @@
+package fsm_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/fsm"
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+func TestTrimsAndIdleStreamsReadOnlyTheirRecords(t *testing.T) {
+	const flushes, size = 10, 1000
+	for name, c := range map[string]struct {
+		retention stream.Retention
+		command   stream.Command
+		records   int // with the last one, which has the tail
+		earliest  uint64
+	}{
+		"append":     {stream.Retention{}, add("s", "x"), 1, 0},
+		"size limit": {stream.Retention{Bytes: (flushes-2)*size - 1}, stream.Trim{Name: "s"}, 4, 2 * size},
+		"age limit":  {stream.Retention{Age: flushes - 1}, stream.Trim{Name: "s"}, 4, 2 * size},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var read atomic.Int64
+			database := storage.Config{Dir: "db", FS: vfs.NewMem(), CountWork: func(w storage.Work) { read.Add(int64(w.BlockBytes)) }}
+			n, s := openNodeWith(t, database, fsm.Config{}), create("s", "")
+			n.level, s.Retention = stream.FeatureLevel, c.retention
+			n.apply(create("before", ""), s, create("after", ""))
+			for seed := range byte(flushes) {
+				n.apply(add("before", "x"), add("s", strings.Repeat("x", size)), add("after", incompressible(seed)))
+				if err := n.engine.Flush(); err != nil {
+					t.Fatal(err)
+				}
+				n.now += 1000
+			}
+			n.engine.ReleaseCache()
+			n = n.restart(database)
+			read.Store(0)
+			earliest := n.must(c.command).Earliest.Pos
+			if got := int(read.Load()) / incompressibleBytes; got > c.records || earliest != c.earliest {
+				t.Fatalf("got %d data blocks and the earliest position %d, want at most %d and %d", got, earliest, c.records, c.earliest)
+			}
+		})
+	}
+}
+
+// incompressibleBytes nearly fills a block, and is more than all other reads of a command.
+const incompressibleBytes = 30_000
+
+func incompressible(seed byte) string {
+	b := make([]byte, incompressibleBytes)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b) // never fails
+	return string(b)
+}
+
+// slowTrims is a leader on which each trim takes trimCost of the apply loop's virtual time.
+type slowTrims struct {
+	*node
+	turn        chan struct{} // a lock, whose waiters let the virtual time advance
+	isTrimming  atomic.Bool
+	withAppends bool // An append arrives with each trim.
+	trimmed     atomic.Int64
+}
+
+const (
+	trimCost    = 100 * time.Microsecond
+	trimBacklog = 8 * 256
+)
+
+// startSlowTrims returns when Sweep begins to trim trimBacklog streams.
+func startSlowTrims(t *testing.T, withAppends bool, overdue time.Duration) *slowTrims {
+	l := &slowTrims{turn: make(chan struct{}, 1), withAppends: withAppends}
+	l.node = openNode(t, vfs.NewMem(), fsm.Config{Stopwatch: func() time.Time {
+		now := time.Now()
+		if l.isTrimming.Swap(false) {
+			time.Sleep(trimCost)
+		}
+		return now
+	}})
+	l.level, l.now = stream.FeatureLevel, stream.TimeOf(time.Now())
+	commands := []stream.Command{create("busy", ""), withTTL(t, "expiring", "1")}
+	for i := range trimBacklog {
+		c := create(stream.Name(fmt.Sprint(i)), "old")
+		c.Retention.Bytes = 1
+		commands = append(commands, c, add(c.Name, "x"))
+	}
+	l.apply(commands...)
+	time.Sleep(overdue)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		l.Sweep(t.Context(), sweepEvery, time.Now, l.submit)
+	}()
+	t.Cleanup(func() { <-done })
+	time.Sleep(sweepEvery)
+	return l
+}
+
+func (l *slowTrims) submit(_ context.Context, c stream.Command) error {
+	l.turn <- struct{}{}
+	defer func() { <-l.turn }()
+	commands := []stream.Command{c}
+	if _, ok := c.(stream.Trim); ok {
+		l.isTrimming.Store(true)
+		l.trimmed.Add(1)
+	}
+	if l.withAppends {
+		commands = append(commands, add("busy", "x"))
+	}
+	l.now = stream.TimeOf(time.Now())
+	l.apply(commands...)
+	return nil
+}
+
+func TestTrimsRunAtFullSpeedWithoutAppends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startSlowTrims(t, false, 0)
+		time.Sleep((trimBacklog + 1) * trimCost)
+		if got, lag := l.trimmed.Load(), l.TrimLag(time.Now()); got != trimBacklog || lag != 0 {
+			t.Fatalf("got %d trims and a lag of %v, want %d and none", got, lag, trimBacklog)
+		}
+	})
+}
+
+func TestTrimsGetAShareOfTheTimeUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const waited = 1200 * time.Millisecond
+		l := startSlowTrims(t, true, 0)
+		time.Sleep(waited)
+		if share := float64(l.trimmed.Load()) * trimCost.Seconds() / waited.Seconds(); share < 0.1 || share > 0.15 {
+			t.Fatalf("got a share of %.2f, want an eighth", share)
+		}
+		if got := l.TrimLag(time.Now()); got != sweepEvery+waited {
+			t.Fatalf("got a lag of %v, want %v", got, sweepEvery+waited)
+		}
+		if _, exists, err := l.Info("expiring"); exists || err != nil {
+			t.Fatalf("an expiry waits for the trims: %v", err)
+		}
+		time.Sleep(time.Second)
+		if got, lag := l.trimmed.Load(), l.TrimLag(time.Now()); got != trimBacklog || lag != 0 {
+			t.Fatalf("got %d trims and a lag of %v, want %d and none", got, lag, trimBacklog)
+		}
+	})
+}
+
+func TestOverdueTrimsGetHalfOfTheTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startSlowTrims(t, true, time.Minute)
+		time.Sleep((trimBacklog - 1) * trimCost)
+		if got := l.trimmed.Load(); got != trimBacklog/2 {
+			t.Fatalf("got %d trims, want %d", got, trimBacklog/2)
+		}
+	})
+}
