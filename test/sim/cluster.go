@@ -32,6 +32,8 @@ type Options struct {
 
 	IsStopped bool // New starts no node, so that a test can prepare their directories.
 
+	// ChecksTails compares the tail notes with the records at each start, and after each received snapshot.
+	ChecksTails bool
 	// With DeleteRetention, state streams are compacted without a minimum age.
 	DeleteRetention time.Duration
 	// Subscriptions enables subscriptions. Tests use pull-wake, because webhooks need a real network.

@@ -197,7 +197,7 @@ func (c *client) append(name string) *Op {
 	if !isJSON(name) {
 		data := c.payload()
 		if name == permanent[0] && c.rng.IntN(largeEvery) == 0 {
-			data = strings.Repeat("y", stream.PackedBytesMin) + data
+			data = strings.Repeat("y", []int{stream.MediumBytesMin, stream.PackedBytesMin}[c.rng.IntN(2)]) + data
 		}
 		return c.saveOffset(c.do(&Op{Kind: Append, Stream: name, Data: data}, "POST", "", headersOf(name), data))
 	}

@@ -45,6 +45,8 @@ type Node struct {
 	host    *host
 	disco   *clustertest.Discovery
 
+	checkTails func(when string)
+
 	alive    context.Context // ends when the process is killed
 	kill     context.CancelFunc
 	requests sync.WaitGroup
@@ -75,6 +77,8 @@ func openNode(p parts) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.checkTails = func(when string) { p.checkTails(data.Engine, when) }
+	n.checkTails("at the start")
 	if n.Node, err = node.Open(data); err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
@@ -149,7 +153,7 @@ func (i interceptor) Stores(s cluster.Stores) cluster.Stores {
 }
 
 func (i interceptor) Machine(m cluster.Machine) cluster.Machine {
-	m = countingMachine{m, i.restored}
+	m = countingMachine{m, i.restored, i.node}
 	if i.opts.Machine != nil {
 		m = i.opts.Machine(i.node, m)
 	}
@@ -224,16 +228,21 @@ func (n *Node) beginRequest() bool {
 	return true
 }
 
-// countingMachine counts the restored snapshots.
+// countingMachine counts and checks the restored snapshots.
 type countingMachine struct {
 	cluster.Machine
 	restored *atomic.Int64
+	node     *Node
 }
 
 // Restore implements raft.FSM.
 func (w countingMachine) Restore(source io.ReadCloser) error {
 	w.restored.Add(1)
-	return w.Machine.Restore(source)
+	err := w.Machine.Restore(source)
+	if err == nil {
+		w.node.checkTails("after a snapshot")
+	}
+	return err
 }
 
 // discardLog returns a log that discards everything.

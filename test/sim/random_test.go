@@ -24,9 +24,9 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 	t.Helper()
 	inBubble(t, func(t *testing.T, dir string) {
 		opts := Options{
-			Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true,
+			Dir: dir, Seed: seed, Delay: 3 * time.Millisecond, Subscriptions: true, ChecksTails: change == nil,
 			Cluster: func(cfg *cluster.Config) {
-				cfg.SubmitTimeout = 5 * time.Second
+				cfg.SubmitTimeout, cfg.PackAboveRate = 5*time.Second, 1
 				cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 100, 3*time.Second, 50
 			},
 			HTTP: func(cfg *httpapi.Config) {
