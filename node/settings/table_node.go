@@ -101,8 +101,9 @@ func storageSettings(c *Config) []setting {
 				"if the disk is too busy."},
 		{key: "storage.scrub_interval", flag: "scrub-interval", def: "1h",
 			value: duration(&c.Scrub.Interval),
-			usage: "Time from the start of one check of all data to the start of the next. After a restart, the first " +
-				"check begins after a tenth of it."},
+			usage: "Minimum time from the start of one check of all data to the start of the next. After a restart, the first " +
+				"check begins after a tenth of it. A check of a large database takes longer; " +
+				"mainstem_scrub_period_seconds shows the real period."},
 	}
 }
 
