@@ -34,10 +34,27 @@ var groupScenes = map[string]func(scene){
 	"partitioned": scene.partitionedWorker,
 	"refused":     scene.proxyRefusesFetch,
 	"nowakes":     scene.noAccessToWakes,
+	"rewind":      func(s scene) { s.rewindDuringASlowCall(4) },
+	"rewindone":   func(s scene) { s.rewindDuringASlowCall(1) },
+	"skiplast":    func(s scene) { s.skipFreesTheOnlySlot(false) },
+	"skipstray":   func(s scene) { s.skipFreesTheOnlySlot(true) },
+	"fullhook":    scene.webhookRequestsShareTheirSlots,
+	"crashes":     scene.crashesAndErrorsCountSeparately,
+	"delay":       func(s scene) { s.chosenRetryDelay(0) },
+	"batchdelay":  func(s scene) { s.chosenRetryDelay(8) },
+	"batches":     scene.batchesNarrowDownToTheBadMessage,
+	"hungbatch":   scene.batchesNarrowDownAfterATimeout,
+	"pause":       scene.pauseAndNewLease,
+	"access":      scene.newSubscriptionRequiresSubscribe,
+	"pace":        func(s scene) { s.slowHandlerGetsSmallBatches(false) },
+	"paceoffset":  func(s scene) { s.slowHandlerGetsSmallBatches(true) },
+	"paceappend":  scene.smallBatchesKeepAppendsWhole,
 }
 
 // groupStatus is a part of a subscription's description.
 type groupStatus struct {
+	RequireSubscribe bool `json:"require_subscribe"`
+
 	Workers []struct{ Stopping bool }
 	Stuck   []struct {
 		Index, Attempts int

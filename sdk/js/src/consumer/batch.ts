@@ -177,7 +177,8 @@ export class LeasedBatch {
         continue
       }
 
-      const call = (this.#call = this.#nextCall(end))
+      const call = this.#nextCall(end)
+      this.#call = call
       let isDone = true
       if (call.length > 1) {
         isDone = await this.#callWithSeveral(messages.slice(index - first, index - first + call.length), call)

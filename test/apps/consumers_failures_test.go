@@ -1,0 +1,180 @@
+package apps
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// pastGrace outlasts the five seconds that a worker gives a cancelled call.
+const pastGrace = 7 * time.Second
+
+// With one slot, the other stream must wait too. The driver detects each overlap.
+func (s scene) rewindDuringASlowCall(concurrency int) {
+	s.append("s", 0, 1)
+	gate := make(chan struct{})
+	s.start(consumerSettings{Concurrency: concurrency}, func(e consumerEvent) bool { return e.Message == 1 && s.waitFor(gate) })
+	s.await(s.T, 2, "call", "")
+	s.rewind("s")
+	s.append("other", 10)
+	time.Sleep(pastGrace)
+	if concurrency > 1 {
+		s.await(s.T, 1, "success", "/other")
+	}
+	s.equal("the calls", messagesOf(s.of("call", "/s")), []int{0, 1})
+	close(gate)
+	s.equal("the messages", messagesOf(s.await(s.T, 4, "success", "/s")), []int{0, 1, 0, 1})
+	s.await(s.T, 1, "success", "/other")
+}
+
+// The hung message is the last of its stream, so no later lease shows that the cursor has passed it.
+func (s scene) skipFreesTheOnlySlot(rewindsFirst bool) {
+	s.append("hung", 0)
+	s.start(consumerSettings{Concurrency: 1, OnCancel: "ignore"}, func(e consumerEvent) bool { return e.Message == 0 && s.hang(e) })
+	s.await(s.T, 1, "call", "")
+	if rewindsFirst {
+		s.rewind("hung")
+		time.Sleep(pastGrace)
+		s.awaitStuckAt(0)
+	}
+	s.equal("the skipped messages", s.skip("hung", ""), 1)
+	s.awaitAcknowledged("other", s.append("other", 10))
+	s.awaitAcknowledged("hung", s.append("hung", 1))
+	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 10, 1})
+}
+
+// The scene repeats the wake itself, as a new leader would.
+func (s scene) webhookRequestsShareTheirSlots() {
+	s.append("slow", 0)
+	gate := make(chan struct{})
+	s.start(consumerSettings{Seconds: 3, Concurrency: 1}, func(e consumerEvent) bool { return e.Message == 0 && s.waitFor(gate) })
+	request, last := s.serveWebhook()
+	s.await(s.T, 1, "call", "")
+	end := s.append("other", 1)
+	wake := last.Load()
+	s.equal("the status", request(s.name, wake[0], wake[1]), http.StatusServiceUnavailable)
+	close(gate)
+	s.awaitAcknowledged("other", end)
+	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 1})
+}
+
+// The first worker reports one error, and is cut off for good during its second call.
+func (s scene) crashesAndErrorsCountSeparately() {
+	s.append("s", 0, 1)
+	var isCut atomic.Bool
+	var before atomic.Pointer[consumerEvent]
+	s.behindProxy(func(*http.Request) int {
+		if isCut.Load() {
+			return http.StatusBadGateway
+		}
+		return 0
+	}).worker("a", consumerSettings{Shared: true, LeaseSeconds: 4}, func(e consumerEvent) bool {
+		if e.Attempt-e.Crashes == 1 {
+			return true
+		}
+		before.Store(&e)
+		isCut.Store(true)
+		s.add(consumerEvent{Kind: "cut"})
+		return s.waitFor(nil)
+	})
+	s.await(s.T, 1, "cut", "")
+	s.worker("b", consumerSettings{Shared: true}, nil)
+	if e := s.await(s.T, 1, "success", "")[0]; e.Crashes <= before.Load().Crashes || e.Crashes > e.Attempt-2 {
+		s.Errorf("got attempt %d with %d crashes", e.Attempt, e.Crashes)
+	}
+}
+
+func (s scene) chosenRetryDelay(batchSize int) {
+	s.append("limited", 0, 1)
+	s.start(consumerSettings{Concurrency: 1, RetrySeconds: 1e6, BatchSize: batchSize}, func(e consumerEvent) bool { return e.Message == 0 })
+	s.await(s.T, 1, "error", "/limited")
+	s.awaitAcknowledged("other", s.append("other", 10))
+	time.Sleep(2 * time.Second) // longer than the normal backoff
+	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 10})
+	s.awaitGroup("the stored cause", func(g groupStatus) bool {
+		return len(g.Stuck) == 1 && strings.HasSuffix(g.Stuck[0].Error, "bad message")
+	})
+}
+
+func (s scene) batchesNarrowDownToTheBadMessage() {
+	s.append("s", numbers(0, 20)...)
+	s.start(consumerSettings{BatchSize: 8}, func(e consumerEvent) bool { return slices.Contains(e.Messages, 13) })
+	s.await(s.T, 2, "error", "/s")
+	s.awaitStuckAt(13)
+	s.equal("the skipped messages", s.skip("s", ""), 1)
+	s.equal("the successes", batchesOf(s.await(s.T, 4, "success", "")), [][]int{numbers(0, 8), numbers(8, 12), {12}, numbers(14, 20)})
+	calls := s.of("call", "")
+	s.equal("the calls", batchesOf(calls[1:8]), [][]int{numbers(8, 16), numbers(8, 12), numbers(12, 16), {12, 13}, {12}, {13}, {13}})
+	s.equal("the attempts", attemptsOf(calls[:8]), []int{1, 1, 1, 1, 1, 1, 1, 2})
+	for _, e := range calls {
+		s.equal("the indexes", e.Indexes, e.Messages)
+	}
+}
+
+func (s scene) batchesNarrowDownAfterATimeout() {
+	s.append("s", 0, 1)
+	s.start(consumerSettings{BatchSize: 8, TimeoutSeconds: 3, OnCancel: "ignore"}, func(e consumerEvent) bool {
+		return len(e.Messages) > 1 && s.hang(e)
+	})
+	s.awaitSuccess(s.T, 1)
+	s.awaitCancel("/s")
+	s.awaitError(s.T, "timed out")
+	s.equal("the calls", batchesOf(s.of("call", "")[:2]), [][]int{{0, 1}, {0}})
+	s.equal("the attempts", attemptsOf(s.of("call", "")[:2]), []int{1, 1})
+}
+
+// The worker must not start its second message, although it has already downloaded it.
+func (s scene) pauseAndNewLease() {
+	end := s.append("s", 0, 1)
+	gate := make(chan struct{})
+	var fetches atomic.Int64
+	through := s.behindProxy(func(r *http.Request) int {
+		if isFetch(r) {
+			fetches.Add(1)
+		}
+		return 0
+	})
+	through.start(consumerSettings{Shared: true, LeaseSeconds: 60}, func(consumerEvent) bool { return s.waitFor(gate) })
+	s.await(s.T, 1, "call", "")
+	s.manage(http.MethodPost, "/lease", `{"lease_ttl_ms":40000}`)
+	s.manage(http.MethodPost, "/pause", "")
+	before := fetches.Load()
+	harness.Eventually(s, stepTimeout, "a response during the pause", func() error {
+		if fetches.Load() < before+2 {
+			return errors.New("the worker has not fetched again")
+		}
+		return nil
+	})
+	close(gate)
+	s.await(s.T, 1, "success", "")
+	time.Sleep(time.Second) // time for a wrong call
+	s.equal("the calls during the pause", messagesOf(s.of("call", "")), []int{0})
+	s.manage(http.MethodPost, "/resume", "")
+	s.awaitAcknowledged("s", end)
+	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 1})
+	s.equal("the errors", s.of("error", ""), []consumerEvent(nil))
+}
+
+func (s scene) newSubscriptionRequiresSubscribe() {
+	s.start(consumerSettings{}, nil)
+	s.awaitGroup("the access rule", func(g groupStatus) bool { return g.RequireSubscribe })
+}
+
+// rewind returns when the worker has noticed it.
+func (s scene) rewind(stream string) {
+	s.Helper()
+	s.manage(http.MethodPost, "/rewind", `{"stream":"`+s.name+"/"+stream+`","offset":"-1"}`)
+	s.awaitError(s.T, "lost its lease")
+}
+
+func batchesOf(events []consumerEvent) (batches [][]int) {
+	for _, e := range events {
+		batches = append(batches, e.Messages)
+	}
+	return batches
+}
