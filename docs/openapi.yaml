@@ -288,6 +288,10 @@ paths:
           in: query
           description: Describes the appends of the page, without their data.
           schema: {type: string, enum: [appends]}
+        - name: indexes
+          in: query
+          description: Limits a catch-up read of a JSON stream to the messages of a fetched batch, as `INDEX-NEXT_INDEX`.
+          schema: {type: string}
         - name: Last-Event-ID
           in: header
           description: Overrides `offset` with `live=sse`.

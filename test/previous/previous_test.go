@@ -50,6 +50,7 @@ type attempt func(doubted []string) map[string]string
 var suites = []suite{
 	{"JavaScript", "javascript", harness.Busy, javaScriptTests},
 	{"JavaScript", "javascript-bodies", harness.Waiting, javaScriptBodies},
+	{"JavaScript", "javascript-consumers", harness.Waiting, javaScriptConsumers},
 	{"Python", "python", harness.Waiting, pythonTests},
 	{"Python", "python-bodies", harness.Waiting, pythonBodies},
 	{"Examples", "examples", ownSlots, exampleTests},
