@@ -3,44 +3,63 @@ import { Mainstem, NotFoundError, path } from "@mainstem/sdk"
 const url = (process.env.DS_URL ?? "http://127.0.0.1:4437").split(",")
 export const mainstem = new Mainstem({ url, token: process.env.DS_TOKEN })
 
+export function ignoreMissing(error) {
+  if (!(error instanceof NotFoundError)) throw error
+}
+
+function apply(state, { id, amount, seq = 0, from }) {
+  state.balance += amount
+  state.seq = Math.max(state.seq, seq)
+  state.ids = [...state.ids.slice(-999), id]
+  if (from) state.received[from.stream] = from.seq
+}
+
 /** Computes the state of an account from its last snapshot and the later events. */
 async function load(name) {
-  const state = { balance: 0, events: 0, offset: "-1" }
+  const state = { balance: 0, seq: 0, ids: [], received: {} }
+  let events = 0
+  let offset = "-1"
   try {
     const options = { from: { checkpoint: "snapshot" }, live: false }
     for await (const batch of mainstem.read(name, options)) {
-      for (const message of batch.messages) {
-        if (message.type === "snapshot") {
-          state.balance = message.balance
-          state.events = 0
+      for (const { type, ...fields } of batch.messages) {
+        if (type === "snapshot") {
+          Object.assign(state, fields)
+          events = 0
         } else {
-          state.balance += message.amount
-          state.events++
+          apply(state, fields)
+          events++
         }
       }
-      state.offset = batch.offset
+      offset = batch.offset
     }
   } catch (error) {
-    if (!(error instanceof NotFoundError)) throw error
+    ignoreMissing(error)
   }
-  return state
+  return { state, events, offset }
 }
 
 /** Books an amount once for each ID. It returns false if the balance is too low. */
-export async function book(account, amount, id) {
+export async function book(account, amount, id, { to, from } = {}) {
   if (!Number.isSafeInteger(amount) || !id) {
     throw new TypeError("Pass a whole amount and an ID.")
   }
+  if (to && amount >= 0) throw new TypeError("A transfer needs a negative amount.")
   const name = path`accounts/${account}`
   for (;;) {
-    const { balance, events, offset } = await load(name)
-    const isCovered = balance + amount >= 0
+    const { state, events, offset } = await load(name)
+    if (state.ids.includes(id)) return true
+    if (from && state.received[from.stream] >= from.seq) return true
+    const balance = state.balance + amount
+    if (!Number.isSafeInteger(balance)) throw new RangeError("The balance is too large.")
+    const isCovered = balance >= 0
     if (!isCovered && offset === "-1") return false
-    const messages = [{ type: "booked", id, amount }]
+    const seq = Math.max(state.seq + 1, Date.now())
+    const messages = [{ type: "booked", id, amount, seq, to, from }]
     const headers = { "If-Match": isCovered ? `"${offset}"` : '"never"' }
     const options = { id, create: true, headers }
     if (events >= 100) {
-      messages.unshift({ type: "snapshot", balance })
+      messages.unshift({ type: "snapshot", ...state })
       options.checkpoint = "snapshot"
     }
     try {

@@ -1,9 +1,11 @@
-import { mainstem } from "./accounts.mjs"
+import { ignoreMissing, mainstem } from "./accounts.mjs"
 
-async function writeReceipt(event, { stream, key }) {
-  if (event.type !== "booked") return
-  const receipt = { id: event.id, text: `Your balance has changed by ${event.amount}.` }
+async function writeReceipt({ type, id, amount, seq }, { stream, key }) {
+  if (type !== "booked") return
   const name = stream.replace("accounts/", "receipts/")
+  const last = await mainstem.page(name, { limit: 1 }).catch(ignoreMissing)
+  if (last?.messages.at(-1)?.seq >= seq) return
+  const receipt = { id, seq, text: `Your balance has changed by ${amount}.` }
   await mainstem.append(name, receipt, { id: key, create: true })
 }
 

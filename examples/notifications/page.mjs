@@ -13,7 +13,10 @@ const reader = new Reader({ url: nodes.split(","), token })
 const name = path`users/${user}/notifications`
 try {
   const feed = reader.messages(name, { from: { tail: 50 }, persistent: true })
-  for await (const { text } of feed) {
+  const shown = new Set()
+  for await (const { id, text } of feed) {
+    if (id && shown.has(id)) continue
+    shown.add(id)
     const item = document.createElement("li")
     item.textContent = text
     document.querySelector("ul").prepend(item)

@@ -25,7 +25,7 @@ var bookingResult = regexp.MustCompile(`(?m)^(\S+) (booked|refused)$`)
 func TestDocumentedEventLogIsTheExample(t *testing.T) {
 	root := harness.Root(t)
 	page := fileText(t, filepath.Join(root, "docs", "guides", "event-log.md"))
-	for _, name := range []string{"accounts.mjs", "book.mjs", "receipts.mjs"} {
+	for _, name := range []string{"accounts.mjs", "book.mjs", "receipts.mjs", "transfers.mjs"} {
 		if !strings.Contains(page, "```js file="+name+"\n"+fileText(t, filepath.Join(root, "examples", "events", name))+"```") {
 			t.Errorf("docs/guides/event-log.md differs from examples/events/%s; copy the file into the page", name)
 		}
