@@ -41,14 +41,18 @@ func (s *Server) openAPIHandler() request.Handler {
 
 // loadOpenAPI returns the members of the description for a base path with a final slash.
 func loadOpenAPI(base string) (members map[string]json.RawMessage, err error) {
+	// Generators take a body's type from its first media type, which must be JSON. json.Marshal sorts keys, so the
+	// wildcard has a temporary name that sorts last.
+	const wildcard, lastWildcard = "*/*", "~*/*"
 	var document any
-	if err := yaml.Unmarshal([]byte(docs.OpenAPI), &document); err != nil {
+	if err := yaml.Unmarshal([]byte(strings.ReplaceAll(docs.OpenAPI, wildcard, lastWildcard)), &document); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(document)
 	if err != nil {
 		return nil, err
 	}
+	text = bytes.ReplaceAll(text, []byte(lastWildcard), []byte(wildcard))
 	// A valid base path has no character that JSON must escape.
 	err = json.Unmarshal(bytes.ReplaceAll(text, []byte("/v1/stream/"), []byte(base)), &members)
 	return members, err

@@ -1,9 +1,15 @@
 package openapi
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
-// checkForGenerators rejects two valid constructs that break the clients of OpenAPI Generator.
+// checkForGenerators rejects valid constructs that break the clients of OpenAPI Generator.
 func (n *node) checkForGenerators() {
+	if strings.Contains(n.call("getOpenAPI", 200).body, `"content":{"*/*"`) {
+		n.t.Error("a body begins with the media type */*, so generated clients treat its JSON as a file")
+	}
 	for _, name := range n.at("webhooks").keys() {
 		for _, tag := range n.at("webhooks", name, "post", "tags").elements() {
 			for id, op := range n.operations {
