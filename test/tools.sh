@@ -20,7 +20,9 @@ need nsenter util-linux
 compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || need initdb postgresql
 if [ "$tier" != ci ]; then
   need buildah
+  need javac default-jdk-headless
   need jq
+  need mvn maven
   need rpm
   docker info >/dev/null 2>&1 || { need podman; need runc; }
 fi

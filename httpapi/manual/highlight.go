@@ -25,6 +25,8 @@ func newHighlighter() highlighter {
 			"export extends finally for from function if import in interface let new of return switch throw try typeof while yield")},
 		"go": {slashes, quoted, literal, keywords("break case const continue default defer else for func go if import " +
 			"package range return select struct switch type var")},
+		"java": {slashes, quoted, literal, keywords("break catch class continue else final for if import interface new private " +
+			"public return static throw throws try var void volatile")},
 		"python py": {hash, quoted, literal, keywords("and as assert async await break class continue def elif else except finally " +
 			"for from if import in is lambda not or pass raise return try while with yield")},
 		"ruby": {hash, quoted, literal, keywords("begin class def do else elsif end ensure if module raise require rescue " +

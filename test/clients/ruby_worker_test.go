@@ -90,7 +90,7 @@ func checkRubyWorker(t *testing.T, n *harness.Node, key string) {
 
 // startRubyWorker runs the code of the guide, and returns the path of its log.
 func startRubyWorker(t *testing.T, n *harness.Node, key string) string {
-	guide, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/guides/subscriptions.md"))
+	guide, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/guides/other-languages.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
