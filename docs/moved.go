@@ -69,6 +69,7 @@ var movedSections = map[string]map[string]string{
 	},
 	"concepts.md": {
 		"clusters": "concepts.md#clusters-and-replication",
+		"connecting-timeouts-and-automatic-reconnection": "concepts.md#connections-and-failover",
 	},
 	"guides/ai.md": {
 		"resume-and-stop-an-answer": "older-interfaces.md#resume-and-stop-an-answer",
