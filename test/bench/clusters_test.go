@@ -50,13 +50,7 @@ func startDelayed(t *testing.T, program string, withKey bool) running {
 		delayLink(t, n.PeerAddr, &r.delays.oneWay)
 		r.writes, r.nodes = append(r.writes, n.URL()+base), append(r.nodes, node{"http://" + admin, n.Dir})
 	}
-	c.Start()
-	c.WaitReady()
-	for _, n := range c.Nodes {
-		r.pids = append(r.pids, n.Pid())
-	}
-	leader := leaderOf(t, r)
-	r.writes[leader], r.writes[2] = r.writes[2], r.writes[leader]
+	r.launch(t, c)
 	return r
 }
 

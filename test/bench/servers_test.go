@@ -234,31 +234,28 @@ func dropPageCache() error {
 
 // startThree starts a cluster of three nodes.
 func startThree(t *testing.T, program string, args ...string) running {
-	c := harness.NewCluster(t, 3, append(quiet(), args...)...)
+	r, c := running{}, harness.NewCluster(t, 3)
 	for _, n := range c.Nodes {
-		n.Program = program
+		admin := harness.FreeAddr(t)
+		n.Program, n.Args = program, slices.Concat(quiet(), []string{"--admin-addr", admin}, args)
+		r.writes, r.nodes = append(r.writes, n.URL()+base), append(r.nodes, node{"http://" + admin, n.Dir})
 	}
-	c.Start()
-	c.WaitReady()
-	r := runningCluster(c)
+	r.launch(t, c)
+	r.reads = r.writes[:2]
 	r.storedBytes = func() float64 { return tableBytes(t, r) }
 	return r
 }
 
-func runningCluster(c *harness.Cluster) running {
-	r := running{}
-	for _, n := range c.Followers() {
-		r.reads = append(r.reads, n.URL()+base)
-	}
-	// The leader comes last. The election would otherwise decide whether a single writer needs forwarding.
-	r.writes = slices.Clone(r.reads)
+// launch starts the nodes of r, and puts the leader last in r.writes. The election would otherwise decide whether a single
+// writer needs forwarding.
+func (r *running) launch(t *testing.T, c *harness.Cluster) {
+	c.Start()
+	c.WaitReady()
 	for _, n := range c.Nodes {
-		if url := n.URL() + base; !slices.Contains(r.reads, url) {
-			r.writes = append(r.writes, url)
-		}
-		r.pids, r.nodes = append(r.pids, n.Pid()), append(r.nodes, node{n.URL(), n.Dir})
+		r.pids = append(r.pids, n.Pid())
 	}
-	return r
+	leader := leaderOf(t, *r)
+	r.writes[leader], r.writes[2] = r.writes[2], r.writes[leader]
 }
 
 // installRust takes minutes at first, so only the sections that need this server wait for it.
