@@ -100,9 +100,9 @@ type subscription struct {
 	RequireSubscribe bool `json:"require_subscribe"`
 }
 
-// Consume calls a handler for each message of all JSON streams that match a pattern, at least once and in the order of
-// each stream. It creates the subscription with this name if it is missing. If several processes use the same name,
-// one works at a time, unless they set Shared. Only Mainstem servers support it.
+// Consume calls a handler for every message in the JSON streams that match a pattern. Delivery is at least once, and in
+// order within each stream. It creates the named subscription if necessary. If several processes use the same name, one
+// works at a time, unless they set Shared. Only Mainstem servers support it.
 //
 // If the handler returns an error or panics, or if a message is not a T, that message is retried with backoff; see
 // Attempt, Crashes and RetryAfterError. The other streams continue. The handler's context ends only if the lease is

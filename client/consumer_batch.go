@@ -106,7 +106,7 @@ func (b *batch) advance(index, end uint64) bool {
 	for ; !b.isCancelled && now >= min(w.leaseEnd, min(w.unconfirmedAt, w.progressAt)+consumerBeat); now = w.now() {
 		w.answered.Wait()
 	}
-	return !b.isCancelled
+	return !b.isCancelled && !w.isPaused // During a pause, a batch does not even finish its append.
 }
 
 // mustYield reports whether the batch must end early: for a stop, a pause, a waiting stream, or other workers.

@@ -235,21 +235,24 @@ func TestAWorkerWaitsForAnAbandonedCallUnlessShared(t *testing.T) {
 }
 
 func TestAWorkerStartsNoCallAfterAPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var calls atomic.Int64
-		workWithOptions(t, ConsumeOptions{Shared: true, Concurrency: 1}, func(q fetchRequest) string {
-			if q.Seq == 1 {
-				return `"streams":[{"stream":"s","lease":1,"next_index":2,"messages":[0,1]},{"stream":"t","lease":2,"next_index":1,"messages":[0]}]`
+	for _, shared := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			workWithOptions(t, ConsumeOptions{Shared: shared, Concurrency: 1}, func(q fetchRequest) string {
+				if q.Seq == 1 {
+					return `"streams":[{"stream":"s","lease":1,"next_index":3,"messages":[0,1,2]},` +
+						`{"stream":"t","lease":2,"next_index":1,"messages":[0]}]`
+				}
+				return `"paused":true`
+			}, func() {
+				calls.Add(1)
+				time.Sleep(100 * time.Millisecond)
+			})
+			if got := calls.Load(); got != 1 {
+				t.Errorf("shared %t: got %d calls, want 1", shared, got)
 			}
-			return `"paused":true`
-		}, func() {
-			calls.Add(1)
-			time.Sleep(100 * time.Millisecond)
 		})
-		if got := calls.Load(); got != 1 {
-			t.Errorf("got %d calls, want 1", got)
-		}
-	})
+	}
 }
 
 func TestAFailureKeepsItsRootCauseAndDelay(t *testing.T) {

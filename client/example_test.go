@@ -10,6 +10,21 @@ import (
 	"mainstem/client"
 )
 
+// A unit test calls a handler as if its message had crashed three workers.
+func ExampleWithCounts() {
+	resize := func(ctx context.Context, photo string, info client.MessageInfo) error {
+		if client.Crashes(ctx) >= 3 {
+			fmt.Println("giving up on", photo, "at attempt", client.Attempt(ctx))
+		}
+		return nil
+	}
+	ctx := client.WithCounts(context.Background(), 4, 3)
+	if err := resize(ctx, "huge.png", client.MessageInfo{Stream: "photos/1"}); err != nil {
+		log.Fatal(err)
+	}
+	// Output: giving up on huge.png at attempt 4
+}
+
 // The program reads a stream from a running node. Package embed has an example that also writes.
 func Example() {
 	c, err := client.New(client.Config{URL: "http://127.0.0.1:4437/v1/stream"})
