@@ -106,7 +106,9 @@ func (n *Node) writeFault() conditions.Fault {
 		notReady = r.NotReady
 	}
 	const prefix = "The cluster accepts no writes, because "
-	switch noCommit := n.commitProblem(); {
+	switch noCommit, split := n.commitProblem(), n.CheckSplit(); {
+	case split != nil: // Another cluster may accept writes, and no restart helps.
+		return conditions.Fault{Fix: splitFix, Cause: fmt.Sprintf("Node %s accepts no writes: %v", n.cfg.NodeID, split)}
 	case leader.ID == "" && isSettled: // This has its own text and its own alert.
 	case (noCommit != nil || notReady != "") && n.hasMissedElection():
 		return conditions.Fault{Fix: nodeWritesFix,
@@ -135,6 +137,9 @@ func claimsOutage(c conditions.Condition) bool {
 }
 
 func (n *Node) writeFaults() []conditions.Fault {
+	if errors.Is(n.CheckSplit(), ErrSplitUnknown) { // Each restored node starts like this.
+		return nil
+	}
 	if f := n.writeFault(); f.Cause != "" {
 		return []conditions.Fault{f}
 	}

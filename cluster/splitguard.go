@@ -21,6 +21,8 @@ const (
 	supersededExitTime = 6 * time.Second
 )
 
+const splitFix = `see "Old nodes are still running" in docs/guides/backup.md`
+
 // Errors of Node.CheckSplit. Clients without credentials can read them, so they name no address.
 var (
 	ErrSplitUnknown = &CheckError{"STARTING", "this node was restored or recovered, and is checking its join addresses for another cluster"}

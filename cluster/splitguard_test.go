@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/gossip"
+	"mainstem/internal/conditions"
 )
 
 // splitScene has the stopped first node of a recovered cluster, whose join addresses are "old" and "empty".
@@ -25,6 +28,12 @@ func newSplitScene(t *testing.T) splitScene {
 			return first
 		}
 		return clustertest.NewStores()
+	}
+	opts.Config = func(id string, cfg *cluster.Config) {
+		if id == "first" {
+			cfg.Conditions = conditions.New(conditions.Config{NodeID: id})
+			go cfg.Conditions.Run(t.Context())
+		}
 	}
 	c := clustertest.New(t, opts)
 	c.Start("first", 1)
@@ -67,6 +76,10 @@ func TestRestoredNodeBesideAnotherCluster(t *testing.T) {
 			s.stays(cluster.ErrSplit, long)
 			if id := s.Node("empty").ClusterID(); id != "" {
 				s.t.Fatalf("a new node has joined cluster %s", id)
+			}
+			if got := fmt.Sprint(s.Node("first").Status(s.t.Context()).Summary); strings.Contains(got, "restart the leader") ||
+				!strings.Contains(got, "Old nodes are still running") || !strings.Contains(got, "Node first accepts no writes") {
+				s.t.Fatalf("got the status %s", got)
 			}
 			old.Close()
 			s.WaitReady("first", "empty")
