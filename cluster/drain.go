@@ -50,7 +50,7 @@ func (d *drainer) run(ctx context.Context) (others bool) {
 	d.group.DeclineLeadership()
 	d.reporter.exchangeSoon()
 	others = d.waitUntilDispensable(ctx, since)
-	if others && d.finishSnapshots(ctx) {
+	if d.finishSnapshots(ctx) {
 		others = d.waitUntilDispensable(ctx, since) // A voter can have failed meanwhile.
 	}
 	d.departure.decide()

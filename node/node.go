@@ -182,6 +182,7 @@ func (n *Node) openCluster() (err error) {
 	c := n.cfg.Cluster
 	c.NodeID, c.Health, c.Local, c.Replica = n.cfg.ID, n.Health, local{n}, n.cfg.Interceptor.Replica(replaceable{n})
 	c.Log, c.Metrics, c.Tracer, c.Conditions = n.cfg.Log, n.cfg.Metrics, n.cfg.Tracer, n.cfg.Conditions
+	c.ExtendedBytesMax = n.logBytesMax()
 	if c.RestoreOnStart, err = n.isBehindSnapshot(); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/consensus"
+	"mainstem/internal/resources"
 	"mainstem/storage"
 	"mainstem/storage/raftlog"
 	"mainstem/storage/scrub"
@@ -63,3 +64,13 @@ type keptLog struct{ *raftlog.Log }
 
 // Uses also works before the log is open, for the metrics of the database.
 func (l *keptLog) Uses(id raftlog.SegmentID) bool { return l.Log == nil || l.Log.Uses(id) }
+
+// logBytesMax returns the size of the longest log that the node can keep open, or 0 if the log has no files. Each segment
+// takes a file descriptor. Tables get two thirds of those that connections leave, and segments half of the rest.
+func (s *Storage) logBytesMax() uint64 {
+	if s.raftLog == nil {
+		return 0
+	}
+	tables := cmp.Or(s.cfg.Database.OpenTablesMax, resources.Available().TablesMax())
+	return uint64(max(tables/4, 1)) * uint64(s.raftLog.SegmentBytes())
+}

@@ -130,6 +130,7 @@ type Config struct {
 	SnapshotBytes     uint64        // 512 MiB of entries since the last snapshot
 	TrailingLogs      uint64        // entries that remain after a snapshot; by default those that a member lacks, and 10240
 	TrailingBytes     uint64        // limit for these entries; by default it follows the database and the disk
+	ExtendedBytesMax  uint64        // limit for that default; 0: none
 	CatchUpBytes      int64         // 64 MiB; memory for the entries that a leader reads for all members that are behind
 	RestoreOnStart    bool          // restore the newest snapshot; only if the machine is behind it
 

@@ -48,6 +48,7 @@ func (t *logTruncater) extendedBytes(first, last uint64) uint64 {
 		return 0
 	}
 	budget := uint64(max(min(t.cfg.Replica.DataBytes(), t.cfg.Replica.Room(false)/roomShare), 0))
+	budget = min(budget, cmp.Or(t.cfg.ExtendedBytesMax, budget))
 	if budget <= BaseTrailingBytes || t.shortestLogEnd(max(first, t.beforeBudget(budget, last)+1), last) > beforeBase {
 		return 0
 	}

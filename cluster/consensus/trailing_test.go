@@ -52,7 +52,7 @@ type hugeCluster struct {
 	copies  atomic.Int64 // that the absent voter has begun to receive
 }
 
-func startHugeCluster(t *testing.T, size int, trailingBytes uint64) *hugeCluster {
+func startHugeCluster(t *testing.T, size int, change ...func(*cluster.Config)) *hugeCluster {
 	c := &hugeCluster{t: t, stores: map[string]cluster.Stores{}, metrics: map[string]*prometheus.Registry{}}
 	c.replica.room.Store(60 * gib)
 	o := options()
@@ -71,7 +71,10 @@ func startHugeCluster(t *testing.T, size int, trailingBytes uint64) *hugeCluster
 	o.Config = func(id string, cfg *cluster.Config) {
 		c.metrics[id] = prometheus.NewRegistry()
 		cfg.Replica, cfg.Local, cfg.Metrics = &c.replica, settableDisk{low: &c.diskLow}, c.metrics[id]
-		cfg.TrailingBytes, cfg.SnapshotInterval, cfg.RestoreOnStart = trailingBytes, time.Hour, true
+		cfg.SnapshotInterval, cfg.RestoreOnStart = time.Hour, true
+		for _, f := range change {
+			f(cfg)
+		}
 	}
 	c.Cluster = clustertest.Of(t, size, o)
 	c.away = c.Follower().ID
@@ -132,7 +135,7 @@ func TestEachVoterKeepsALogThatIsCheaperThanACopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startHugeCluster(t, 3, 0)
+				c := startHugeCluster(t, 3)
 				for range 2 {
 					c.write(gib)
 					c.snapshot(c.others...)
@@ -162,7 +165,7 @@ func TestALongLogShrinksWithoutARegularSnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startHugeCluster(t, 3, 0)
+				c := startHugeCluster(t, 3)
 				c.write(2 * gib)
 				c.snapshot(c.others...)
 				c.wantLongLogs(true)
@@ -175,9 +178,20 @@ func TestALongLogShrinksWithoutARegularSnapshot(t *testing.T) {
 
 func TestAnExplicitBudgetIsNotExtended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startHugeCluster(t, 3, consensus.BaseTrailingBytes)
+		c := startHugeCluster(t, 3, func(cfg *cluster.Config) { cfg.TrailingBytes = consensus.BaseTrailingBytes })
 		c.write(2 * gib)
 		c.snapshot(c.others...)
+		c.wantLongLogs(false)
+	})
+}
+
+func TestALogStaysWithinTheLimitOfOpenFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startHugeCluster(t, 3, func(cfg *cluster.Config) { cfg.ExtendedBytesMax = 2 * gib })
+		c.write(gib)
+		c.snapshot(c.others...)
+		c.wantLongLogs(true)
+		c.write(2 * gib)
 		c.wantLongLogs(false)
 	})
 }
@@ -222,7 +236,7 @@ func TestACopySurvivesAnElection(t *testing.T) {
 	for _, hasNewVolume := range []bool{false, true} {
 		t.Run(fmt.Sprint("new volume: ", hasNewVolume), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startHugeCluster(t, 3, 0)
+				c := startHugeCluster(t, 3)
 				leader, _ := c.beginCopy(hasNewVolume)
 				c.write(gib)
 				c.snapshot(c.others...)
@@ -246,7 +260,7 @@ func TestAStopWaitsForACopy(t *testing.T) {
 	}{"leader of three": {3, true}, "follower of three": {3, false}, "leader of five": {5, true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startHugeCluster(t, tt.size, 0)
+				c := startHugeCluster(t, tt.size)
 				stays, stops := c.beginCopy(true)
 				if tt.isSender {
 					stays, stops = stops, stays
@@ -265,9 +279,28 @@ func TestAStopWaitsForACopy(t *testing.T) {
 	}
 }
 
+// After a restore, the only voter sends each new node its snapshot.
+func TestTheOnlyVoterFinishesACopyBeforeItStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startHugeCluster(t, 3)
+		leader, follower := c.beginCopy(true)
+		if err := leader.Remove(t.Context(), follower.ID); err != nil {
+			t.Fatal(err)
+		}
+		c.Stop(follower.ID)
+		if !leader.Group().Status().OnlyVoter || c.Node(c.away).Group().Status().Incoming.TotalBytes == 0 {
+			t.Fatal("the copy has ended too soon")
+		}
+		leader.Drain(t.Context())
+		if got := c.Node(c.away).Group().Status().Incoming; got.TotalBytes > 0 {
+			t.Fatalf("the node stops during the copy: %+v", got)
+		}
+	})
+}
+
 func TestEachNodeShowsTheProgressOfACopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startHugeCluster(t, 3, 0)
+		c := startHugeCluster(t, 3)
 		c.beginCopy(false)
 		remaining := func(id string) float64 { return gaugeSum(t, c.metrics[id], "mainstem_member_snapshot_remaining_bytes") }
 		for _, id := range c.IDs() {
