@@ -92,10 +92,10 @@ export function functionOf(node: ts.Node): ts.SignatureDeclaration | undefined {
   return ts.isFunctionLike(value) ? value : undefined
 }
 
-/** Returns the last overload of a method, which has its comment, or else the method itself. */
+/** Returns the first overload of a method, which has its comment, or else the method itself. */
 function generalOverloadOf(method: ts.MethodDeclaration): ts.MethodDeclaration {
   const methods = membersOf(method.parent).filter(ts.isMethodDeclaration)
-  return methods.findLast(({ name, body }) => !body && name.getText() === method.name.getText()) ?? method
+  return methods.find(({ name, body }) => !body && name.getText() === method.name.getText()) ?? method
 }
 
 /** Returns the members of a class or interface, or the options that a function declares among its parameters. */

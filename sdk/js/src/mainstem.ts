@@ -237,7 +237,8 @@ export class Mainstem extends Reader {
     if ((before === undefined) === (through === undefined)) {
       throw new InvalidRequestError("Pass either { before } or { through } to trim.")
     }
-    const position = typeof before === "number" ? `index:${before}` : (before ?? `through:${through}`)
+    const position =
+      typeof before === "number" ? `index:${before}` : (before ?? `through:${encodeURIComponent(through!)}`)
     const headers = checkedHeaders({ "Stream-Earliest-Offset": position })
     await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
   }
@@ -321,27 +322,27 @@ export class Mainstem extends Reader {
     return (await this.connection.json<{ complete: boolean }>(`/v1/streams?erase_id=${eraseId}`)).complete
   }
 
-  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
-  consume<T = unknown>(
-    name: never,
-    pattern: string,
-    handler: UncheckedHandler<T>,
-    options?: ConsumeOptions,
-  ): Promise<void>
   /**
-   * Calls a handler for each message of all JSON streams that match a pattern, at least once and in the order
-   * of each stream. It creates the [subscription](guides/subscriptions.md) with this name if it is missing.
+   * Calls a handler for every message in the JSON streams that match a pattern. Delivery is at least once, and in
+   * order within each stream. It creates the named [subscription](guides/subscriptions.md) if necessary.
    *
    * ```ts
    * await mainstem.consume("mailer", "orders/*", (order, { key }) => show([key, order]))
    * ```
    *
-   * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), it gets the same message again.
+   * [If the handler throws](guides/subscriptions.md#if-the-handler-fails), the message is retried.
    *
-   * The call returns after `signal` is aborted, and survives outages. It throws if the token is refused, if
-   * the subscription exists with another pattern, type or `wakeOn`, or if the subscription is deleted.
+   * It runs until `signal` aborts, and survives outages. It throws if the token is rejected, or if the subscription
+   * is deleted or has a different pattern, type or `wakeOn`.
    */
   consume<T = unknown>(name: string, pattern: string, handler: Handler<T>, options?: ConsumeOptions): Promise<void>
+  /** This overload lets a test double pass its handler only some fields of `info`. */
+  consume<T = unknown>(
+    name: string,
+    pattern: string,
+    handler: UncheckedHandler<T>,
+    options?: ConsumeOptions,
+  ): Promise<void>
   async consume<T = unknown>(
     name: string,
     pattern: string,
@@ -378,14 +379,8 @@ export class Mainstem extends Reader {
     await consume(batchConsumerOf(this.#consumers, name, handler, options), pattern, options)
   }
 
-  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
-  webhook<T = unknown>(
-    name: never,
-    handler: UncheckedHandler<T>,
-    options?: WebhookOptions,
-  ): (request: WebhookRequest) => Promise<Response>
   /**
-   * Returns a route that calls a handler as `consume` does, for the [webhook](guides/subscriptions.md#webhook)
+   * Returns a route that calls a handler as `consume` does, for the [webhook](guides/webhooks.md)
    * of the subscription with this name. The route verifies the signature, and responds when its work is done.
    * It takes the same argument as `verifyWebhook`.
    *
@@ -393,12 +388,18 @@ export class Mainstem extends Reader {
    * const POST = mainstem.webhook("mailer", (order, { key }) => show([key, order]))
    * ```
    *
-   * Create the route once, and not for each request, because its requests share `concurrency`, unless you set
-   * `timeoutSeconds`. A request that finds no free slot gets status 503, and Mainstem retries it.
+   * Create the route once rather than per request: without `timeoutSeconds`, its requests share one `concurrency`
+   * limit. A request that finds no free slot gets status 503, and Mainstem retries it.
    */
   webhook<T = unknown>(
     name: string,
     handler: Handler<T>,
+    options?: WebhookOptions,
+  ): (request: WebhookRequest) => Promise<Response>
+  /** This overload lets a test double pass its handler only some fields of `info`. */
+  webhook<T = unknown>(
+    name: string,
+    handler: UncheckedHandler<T>,
     options?: WebhookOptions,
   ): (request: WebhookRequest) => Promise<Response>
   webhook<T = unknown>(
@@ -410,9 +411,8 @@ export class Mainstem extends Reader {
   }
 
   /**
-   * Checks that your cluster has signed a [webhook](guides/subscriptions.md#webhook) in the last five
-   * minutes, and returns its body, the *wake*. Otherwise it throws a `WebhookError`, to which you should
-   * respond with status 401.
+   * Checks that your cluster has signed a [webhook](guides/webhooks.md) in the last five
+   * minutes, and returns its body, the *wake*. Otherwise it throws a `WebhookError`; respond with status 401.
    *
    * ```ts
    * const wake = await mainstem.verifyWebhook(request)

@@ -118,7 +118,7 @@ export interface StreamMetadata extends StreamInfo {
   closeCause?: "failure" | "expiry" | "unknown"
 }
 
-/** An entry of the [list of streams](http-api.md#list-streams). */
+/** An entry in a [stream listing](http-api.md#list-streams). */
 export interface StreamEntry {
   /** The name of the stream. */
   name: string

@@ -14,13 +14,13 @@ shareWithCopies({ WebhookError })
 /** A request, or its `Webhook-Signature` header and raw body. */
 export type WebhookRequest = Request | { signature: string | null | undefined; body: string | Uint8Array }
 
-/** The body of a [webhook](guides/subscriptions.md#webhook). */
+/** The body of a [webhook](guides/webhooks.md). */
 export interface Wake {
   /** The ID of the subscription. */
   subscription_id: string
   /** The ID of this wake. */
   wake_id: string
-  /** A number that rises with each new wake of the subscription. */
+  /** Increases with each new wake. */
   generation: number
   /** The streams of the subscription, with their offsets. */
   streams: {
@@ -31,7 +31,7 @@ export interface Wake {
     has_pending: boolean
     closed?: boolean
   }[]
-  /** The URL at which you acknowledge offsets. */
+  /** The URL for acknowledging offsets. */
   callback_url: string
   /** The token for `callback_url`. */
   callback_token: string

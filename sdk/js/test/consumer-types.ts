@@ -34,8 +34,18 @@ export const double: Pick<Mainstem, "consume" | "webhook"> = {
   webhook: (name, handler) => async () => Response.json(await handler(JSON.parse(name), info050)),
 }
 
-export async function use(mainstem: Mainstem, handler: Parameters<Mainstem["consume"]>[2]) {
-  handler(0, info060)
+// The spies of Jest and Vitest derive their types in this way.
+type Spy<F extends (...args: never[]) => unknown> = (...args: Parameters<F>) => ReturnType<F>
+
+export const spy: Spy<Mainstem["consume"]> = async (name, _pattern, handler) => {
+  await handler(name.length, info050)
+  await handler(name.length, info060)
+}
+
+export async function use(mainstem: Mainstem) {
+  await spy("a", "*", (_, { attempt, signal }) => attempt > 3 && signal.aborted)
+  // @ts-expect-error A real call still knows the fields of `info`.
+  await mainstem.consume("a", "*", (_, info) => info.attempts)
   await mainstem.consume("a", "*", (_, { attempt, signal, crashes = 0 }) => attempt > crashes && signal.aborted)
   // @ts-expect-error A real call still checks its handler.
   await mainstem.consume<number>("a", "*", (message: string) => message)

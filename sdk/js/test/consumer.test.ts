@@ -165,11 +165,19 @@ for (const [thrown, stored] of [
   })
 }
 
-for (const [seconds, max_retry_after_ms, sent] of [[1.5, 9000, 1500], [Infinity, 9000, 9000], [NaN, 9000], [1]]) {
+for (const [seconds, max_retry_after_ms, sent] of [
+  [1.5, 9000, 1500],
+  ["2", 9000, 2000],
+  [Infinity, 9000, 9000],
+  ["soon", 9000],
+  [null, 9000],
+  [-1, 9000],
+  [1],
+] as const) {
   it(`a retry delay of ${seconds} s with the limit ${max_retry_after_ms} is sent as ${sent}`, async () => {
     const { requests } = await run(
       ({ seq }) => ({ streams: seq === 1 ? [grant] : [], max_retry_after_ms }),
-      () => Promise.reject(new RetryAfterError(seconds!)),
+      () => Promise.reject(new RetryAfterError(seconds)),
     )
     assert.equal(finalAck(requests).retry_after_ms, sent)
     assert.equal("whole_appends" in requests[1]!, !!max_retry_after_ms)

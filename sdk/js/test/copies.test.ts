@@ -25,6 +25,9 @@ describe("two copies of the package", { concurrency: 4, timeout }, () => {
   })
   after(() => rmSync(directory, { recursive: true, force: true }))
 
+  it("recognise each other's retry delays", () =>
+    assert.ok(new other.RetryAfterError(1) instanceof own.RetryAfterError))
+
   const body = { id: "c", messages: [message("q")] }
   const request = () => new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
   const chatsOf = ({ mainstem, prefix }: Site) => other.createChats(mainstem, { history: true, prefix })

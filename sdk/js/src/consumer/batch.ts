@@ -46,6 +46,8 @@ export interface Owner {
   readonly slots: Slots
   /** Whether batches must end early, for a stop or a pause. */
   readonly isWindingDown: boolean
+  /** During a pause, a batch does not even finish its append. */
+  readonly isPaused: boolean
   /** Whether other streams are waiting for a slot. */
   readonly hasBacklog: boolean
   readonly leaseMs: number
@@ -159,7 +161,7 @@ export class LeasedBatch {
     let end = Math.min(first + messages.length, grant.next_index)
     let isFinishing = false
     let pausedAt = first
-    for (let now = performance.now(); this.next < end && !this.isCancelled;) {
+    for (let now = performance.now(); this.next < end && !this.isCancelled && !owner.isPaused;) {
       const index = this.next
       const isTurnOver = index > first && now - this.startedAt > (owner.hasBacklog ? times.beatMs : turnMs)
       if ((owner.isWindingDown || isTurnOver) && !isFinishing) {
@@ -219,7 +221,8 @@ export class LeasedBatch {
   async #callWithSeveral(messages: unknown[], call: CallInfo[]): Promise<boolean> {
     const { batchHandler, timeoutMs } = this.#consumer
     try {
-      const result = Promise.resolve(batchHandler!(messages, [...call]))
+      // A handler may change its messages, and the smaller calls after a failure need the originals.
+      const result = Promise.resolve(batchHandler!(structuredClone(messages), [...call]))
       if (timeoutMs && !(await within(timeoutMs, result))) {
         const error = timeoutError(timeoutMs)
         cancelCall(call, error)

@@ -1,5 +1,5 @@
 // What the server stores about a failed call.
-import { MainstemError } from "../errors.ts"
+import { MainstemError, shareWithCopies } from "../errors.ts"
 
 /**
  * Throw this from a consumer's handler to choose when its message is retried. Only that stream waits, and it
@@ -7,23 +7,26 @@ import { MainstemError } from "../errors.ts"
  *
  * ```ts
  * function checkRateLimit({ status, headers }: Response) {
- *   if (status === 429) throw new RetryAfterError(Number(headers.get("Retry-After")))
+ *   if (status === 429) throw new RetryAfterError(headers.get("Retry-After"))
  * }
  * ```
  *
- * The delay is limited to ten minutes, and the call counts as an attempt. If `seconds` is not a positive
- * number, or the cluster is below feature level 13, the normal backoff applies.
+ * The delay is limited to ten minutes, and the call counts as an attempt. `seconds` can be the text of a
+ * `Retry-After` header. If it is not a positive number, or the cluster is below feature level 13, the normal
+ * backoff applies.
  */
 export class RetryAfterError extends MainstemError {
   override name = "RetryAfterError"
-  /** The requested delay. */
+  /** The requested delay, or 0 for the normal backoff. */
   readonly seconds: number
 
-  constructor(seconds: number, options: { cause?: unknown } = {}) {
-    super(`The handler asked for a retry${seconds > 0 ? ` in ${seconds} s` : ""}`, options)
-    this.seconds = seconds
+  constructor(seconds: number | string | null | undefined, options: { cause?: unknown } = {}) {
+    const delay = Math.max(Number(seconds) || 0, 0)
+    super(`The handler asked for a retry${delay ? ` in ${delay} s` : ""}`, options)
+    this.seconds = delay
   }
 }
+shareWithCopies({ RetryAfterError })
 
 export interface Failure {
   text: string
@@ -35,7 +38,7 @@ const textBytesMax = 256
 const causesMax = 8
 
 export function failureOf(error: unknown): Failure {
-  const delayMs = error instanceof RetryAfterError && error.seconds > 0 ? Math.ceil(error.seconds * 1000) : 0
+  const delayMs = error instanceof RetryAfterError ? Math.ceil(error.seconds * 1000) : 0
   return { text: shorten(describe(error)) || "The handler failed.", delayMs }
 }
 

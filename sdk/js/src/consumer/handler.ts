@@ -10,14 +10,13 @@ export interface MessageInfo {
   /** The index of the message in its stream. */
   index: number
   /**
-   * A string that stays the same when this message is redelivered, and is unique within the
-   * cluster. Use it as a primary key or as an idempotency key.
+   * An idempotency key that is stable across redeliveries and unique within the cluster.
    */
   key: string
   /** Whether this was the last message of the stream when the consumer read it. */
   upToDate: boolean
   /**
-   * The number of this attempt, from 1. Errors, timeouts and expired leases count, across all workers. A handler
+   * The attempt number, starting at 1. Errors, timeouts and expired leases count, across all workers. A handler
    * always gets `attempt` and `signal`, but they are not enumerable, so `{ ...info }` omits them.
    */
   readonly attempt?: number
@@ -41,9 +40,10 @@ export type Handler<T> = ((message: T, info: Required<MessageInfo> & CrashCount)
   readonly name?: string
 }
 
-// An implementation of overloads gets the union of their parameter types, which is then `any`.
-// eslint-disable-next-line @typescript-eslint/no-explicit-any, @typescript-eslint/no-redundant-type-constituents
-export type UncheckedHandler<T> = Handler<T> | any
+// Spies and wrappers take their types from the last overload. Those written for 0.5.0 pass only four fields, and those
+// written for 0.6.0 rely on all, so only `any` serves both.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any
+export type UncheckedHandler<T> = (message: T, info: any) => unknown
 
 /** Processes one message. The message counts as done when the function returns, or when its promise resolves. */
 export type MessageHandler<T = unknown> = (message: T, info: MessageInfo & CrashCount) => unknown

@@ -4,7 +4,7 @@ import type { MessageInfo } from "./handler.ts"
 /** The options that `mainstem.consume` and `mainstem.webhook` share. */
 export interface HandlerOptions {
   /**
-   * The number of streams on which the handler works at once.
+   * How many streams are handled concurrently.
    *
    * @defaultValue `16`.
    */
@@ -18,8 +18,8 @@ export interface HandlerOptions {
    */
   timeoutSeconds?: number
   /**
-   * Receives each error after which the work continues, such as an error of the handler, an outage or a lost
-   * lease. If the handler has thrown the error, `info` describes its message.
+   * Receives non-fatal errors, such as a handler error, an outage or a lost lease. For a handler error, `info`
+   * describes the message.
    *
    * @defaultValue writes the error to the console.
    */
@@ -29,7 +29,7 @@ export interface HandlerOptions {
 /** The options of `mainstem.consume`. */
 export interface ConsumeOptions extends HandlerOptions {
   /**
-   * Lets all processes that run this consumer work at once. Each stream is leased to one of them at a time, so
+   * Shares the streams among all workers, like a consumer group. Each stream is leased to one worker at a time, so
    * its messages stay in order. Without this option, or below feature level 12, one process works while the
    * others stand by.
    *
@@ -37,22 +37,21 @@ export interface ConsumeOptions extends HandlerOptions {
    */
   shared?: boolean
   /**
-   * Where a new subscription begins in the streams that already exist. With `"now"`, it omits their stored
-   * messages. An existing subscription always continues where it was.
+   * Where a new subscription starts in existing streams. `"now"` skips their stored messages. An existing
+   * subscription always resumes from its cursors.
    *
    * @defaultValue `"start"`.
    */
   from?: "start" | "now"
   /**
-   * With `"close"`, the handler gets the messages of a stream only after the stream is closed. The last one
-   * has `upToDate`.
+   * With `"close"`, a stream's messages are delivered only once it is closed. The last one has `upToDate`.
    *
    * @defaultValue `"append"`.
    */
   wakeOn?: "append" | "close"
   /**
-   * The time after which another process takes over from one that has died, from 1 to 600. A handler can take
-   * longer than this, unless it blocks the event loop. An existing subscription keeps its lease.
+   * The lease period, from 1 to 600: how long a dead worker's streams wait for another worker. A handler can run
+   * for longer, unless it blocks the event loop. An existing subscription keeps its lease period.
    *
    * @defaultValue `30`.
    */
@@ -68,7 +67,7 @@ export interface ConsumeOptions extends HandlerOptions {
 
 export interface BatchOptions extends ConsumeOptions {
   /**
-   * The most messages in one call.
+   * The maximum number of messages per call.
    *
    * @defaultValue `100`.
    */
@@ -78,8 +77,8 @@ export interface BatchOptions extends ConsumeOptions {
 /** The options of `mainstem.webhook`. */
 export interface WebhookOptions extends HandlerOptions {
   /**
-   * After this time, a request begins no further append, and leaves the remaining work to the next request.
-   * Choose it so that the handler can finish its append within the time limit of your host.
+   * The time budget per request. Once it is spent, the handler finishes the current append and leaves the rest to
+   * the next request. Keep it well below your platform's time limit.
    *
    * @defaultValue `20`.
    */

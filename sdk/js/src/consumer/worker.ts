@@ -50,6 +50,7 @@ export class Worker implements Owner {
   readonly slots: Slots
   /** 0 until the first response. */
   leaseMs = 0
+  isPaused = false
   readonly #consumer: Consumer
   readonly #name = workerName()
   readonly #batches: Scheduler
@@ -60,7 +61,6 @@ export class Worker implements Owner {
   #abandoned: Promise<unknown> | undefined
   #seq = 0
   #more = false
-  #isPaused = false
   #isStopRequested = false
   // The time of the stop or the last completed call, whichever is later.
   #advancedAt = 0
@@ -91,7 +91,7 @@ export class Worker implements Owner {
   }
 
   get isWindingDown(): boolean {
-    return this.#isStopRequested || this.#isPaused
+    return this.#isStopRequested || this.isPaused
   }
 
   get hasBacklog(): boolean {
@@ -287,7 +287,7 @@ export class Worker implements Owner {
     const now = performance.now()
     this.leaseMs = response.lease_ttl_ms
     this.#more = response.more
-    this.#isPaused = !!response.paused
+    this.isPaused = !!response.paused
     this.#consumer.retryAfterMsMax = response.max_retry_after_ms ?? 0
     this.#unconfirmedAt = Infinity
     if (this.#leaseEnd || !this.#batches.size) this.#leaseEnd = this.#sentAt + response.waited_ms + this.leaseMs
