@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 shopt -s nullglob
-projects=(. ../../deploy/pypi ../../examples/{*.py,database/,django/,fastapi*/} ../../test/apps/{,deploys/}*.py
+projects=(. ../../deploy/pypi ../../examples/{*.py,database/,dead-letters/,django/,fastapi*/} ../../test/apps/{,deploys/}*.py
   ../../test/applications)
 ruff check --quiet --config pyproject.toml "${projects[@]}"
 ruff format --quiet --diff --config pyproject.toml "${projects[@]}"

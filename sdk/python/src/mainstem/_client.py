@@ -35,7 +35,7 @@ W = TypeVar("W", bound=Writer)
 
 @dataclass(frozen=True)
 class Deletion:
-    """The result of `delete_prefix`. Its numbers omit the streams of a request whose response was lost."""
+    """The result of `delete_prefix`. The counts omit streams deleted by a request whose response was lost."""
 
     deleted: int
     """The number of streams."""
@@ -634,7 +634,7 @@ class Mainstem:
         if (before is None) == (through is None):
             raise InvalidRequestError("Pass either before or through to trim.")
         if before is None:
-            position = f"through:{through}"
+            position = "through:" + quote(str(through), safe="/:")
         elif isinstance(before, str):
             position = before
         else:
@@ -745,10 +745,10 @@ class Mainstem:
         on_error: OnError | None = None,
         stop: asyncio.Event | None = None,
     ) -> None:
-        """Calls a handler for each message of all JSON streams that match a pattern.
+        """Calls a handler for every message in the JSON streams that match a pattern.
 
-        The handler gets each message at least once, and in the order of its stream. The call creates the
-        [subscription](guides/subscriptions.md) with this name if it is missing.
+        Delivery is at least once, and in order within each stream. The call creates the named
+        [subscription](guides/subscriptions.md) if necessary.
 
         ```python
         async def mail(order, info):
@@ -757,11 +757,10 @@ class Mainstem:
         await mainstem.consume("mailer", "orders/*", mail)
         ```
 
-        [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), it gets the same message
-        again.
+        [If the handler raises an exception](guides/subscriptions.md#if-the-handler-fails), the message is retried.
 
-        The call returns after `stop` is set, and survives outages. It raises an error if the token is refused, if
-        the subscription exists with another pattern, type or `wake_on`, or if the subscription is deleted.
+        It runs until `stop` is set, and survives outages. It raises an error if the token is rejected, or if the
+        subscription is deleted or has a different pattern, type or `wake_on`.
 
         With `shared` or `timeout_seconds`, an async handler is cancelled if it times out or its lease is lost. The
         blocking client calls the handler in threads, which cannot be cancelled. If a call is still running five seconds
@@ -769,28 +768,28 @@ class Mainstem:
         waits for the call in this process, unless the cursor has passed its message, as after a skip.
 
         Args:
-            start: Where a new subscription begins in the streams that already exist. With `"now"`, it omits their
-                stored messages. An existing subscription always continues where it was.
-            wake_on: With `"close"`, the handler gets the messages of a stream only after the stream is closed. The
-                last one has `up_to_date`.
-            concurrency: The number of streams on which the handler works at once.
-            shared: Lets all processes that run this consumer work at once. Each stream is leased to one of them at a
-                time, so its messages stay in order. Without this option, or below feature level 12, one process works
+            start: Where a new subscription starts in existing streams. `"now"` skips their stored messages. An existing
+                subscription always resumes from its cursors.
+            wake_on: With `"close"`, a stream's messages are delivered only once it is closed. The last one has
+                `up_to_date`.
+            concurrency: How many streams are handled concurrently.
+            shared: Shares the streams among all workers, like a consumer group. Each stream is leased to one worker at
+                a time, so its messages stay in order. Without this option, or below feature level 12, one process works
                 while the others stand by.
             timeout_seconds: The time limit for one handler call. A call that exceeds it counts as a failed
                 attempt. This option needs a cluster at feature level 12.
-            lease_seconds: The time after which another process takes over from one that has died, from 1 to 600. A
-                handler can take longer than this, unless it blocks the event loop. An existing subscription keeps its
-                lease.
-            on_error: Receives each error after which the work continues, such as an exception of the handler, an
-                outage or a lost lease. Its second argument is the `MessageInfo` if the handler has failed, and
-                otherwise `None`. By default, the error goes to the logger `mainstem.consumer`.
+            lease_seconds: The lease period, from 1 to 600: how long a dead worker's streams wait for another worker. A
+                handler can run for longer, unless it blocks the event loop. An existing subscription keeps its lease
+                period.
+            on_error: Receives non-fatal errors, such as a handler error, an outage or a lost lease. Its second argument
+                is the `MessageInfo` for a handler error, and otherwise `None`. By default, the error goes to the logger
+                `mainstem.consumer`.
             stop: Stops the consumer. Running calls finish and are acknowledged. With `shared`, another process can take
                 over the other streams at once. Without it, the handler first gets the remaining messages of the
                 current append.
 
-                A cancellation of the task stops the consumer in the same way, and a second one also cancels the
-                handler. The blocking client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
+                Cancelling the task has the same effect, and cancelling it again also cancels the handler. The blocking
+                client takes a `threading.Event`, and also stops at a `KeyboardInterrupt`.
         """
         consumer = Consumer(name, handler, concurrency, on_error, timeout_seconds, shared)
         await until(stop, consume(consumer, self._connection, pattern, start, wake_on, lease_seconds))
@@ -830,7 +829,7 @@ class Mainstem:
         one message.
 
         Args:
-            batch_size: The most messages in one call.
+            batch_size: The maximum number of messages per call.
             start: As in [`Mainstem.consume`](#mainstemconsume).
             wake_on: As in [`Mainstem.consume`](#mainstemconsume).
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
@@ -860,7 +859,7 @@ class Mainstem:
     ) -> Callable[[bytes | str, str | None], Coroutine[Any, Any, int]]:
         """Returns a function that calls a handler as `consume` does, for the webhook of the subscription `name`.
 
-        Pass it the body and the signature of each [request](guides/subscriptions.md#webhook), as for
+        Pass it the body and the signature of each [request](guides/webhooks.md), as for
         `verify_webhook`. When its work is done, it returns the status for your response.
 
         ```python
@@ -872,14 +871,14 @@ class Mainstem:
             return Response(status_code=await receive(await request.body(), signature))
         ```
 
-        Create the function once, and not for each request, because its requests share `concurrency`, unless you set
-        `timeout_seconds`. A request that finds no free slot gets status 503, and Mainstem retries it.
+        Create the function once rather than per request: without `timeout_seconds`, its requests share one
+        `concurrency` limit. A request that finds no free slot gets status 503, and Mainstem retries it.
 
         Args:
             concurrency: As in [`Mainstem.consume`](#mainstemconsume).
             timeout_seconds: As in [`Mainstem.consume`](#mainstemconsume).
-            seconds: After this time, a request begins no further append, and leaves the remaining work to the next
-                request. Choose it so that the handler can finish its append within the time limit of your host.
+            seconds: The time budget per request. Once it is spent, the handler finishes the current append and leaves
+                the rest to the next request. Keep it well below your platform's time limit.
             on_error: As in [`Mainstem.consume`](#mainstemconsume).
         """
         webhook = Webhook(Consumer(name, handler, concurrency, on_error, timeout_seconds), seconds)
@@ -895,7 +894,7 @@ class Mainstem:
         If so, it returns the body as a `Wake`. Otherwise it raises `WebhookError`, and your route should respond
         with status 401.
 
-        A [webhook](guides/subscriptions.md#webhook) can arrive more than once, so ignore a `wake.generation` that
+        A [webhook](guides/webhooks.md) can arrive more than once, so ignore a `wake.generation` that
         you have already processed.
 
         ```python

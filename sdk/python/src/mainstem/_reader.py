@@ -101,14 +101,14 @@ class StreamInfo:
     closed before feature level 8 has none.
     """
     close_cause: str | None = field(default=None, compare=False)
-    """Only `"lease_expired"` has a cause. It is `"failure"` if a request has reported one, `"expiry"` if the lease
-    has run out, or `"unknown"`.
+    """Set with `"lease_expired"`: `"failure"` if a client reported one, `"expiry"` if the lease timed out, or
+    `"unknown"`.
     """
 
 
 @dataclass(frozen=True)
 class StreamEntry:
-    """An entry of the list of streams, with [the fields of the HTTP API](http-api.md#list-streams)."""
+    """An entry in a stream listing, with [the fields of the HTTP API](http-api.md#list-streams)."""
 
     name: str
     content_type: str

@@ -30,8 +30,7 @@ def create_token(
     audience: str | None = None,
     key_id: str | None = None,
 ) -> str:
-    """Signs a [JWT](guides/authentication.md) with which a browser can use some streams directly, for a limited
-    time.
+    """Signs a short-lived [JWT](guides/authentication.md) that gives a browser direct access to some streams.
 
     It sends no request. This program creates a token for the folder of a user whose ID is `a/*`:
 

@@ -32,7 +32,7 @@ class WakeStream:
 
 @dataclass(frozen=True)
 class Wake:
-    """The body of a webhook. [The guide to subscriptions](guides/subscriptions.md#webhook) describes its fields."""
+    """The body of a webhook. [The HTTP reference](http-api.md#raw-wakes) describes its fields."""
 
     subscription_id: str
     wake_id: str

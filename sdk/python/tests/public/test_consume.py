@@ -2,9 +2,9 @@
 
 import asyncio
 import dataclasses
-import json
 import pickle
 import threading
+from typing import Any
 
 import aiohttp
 import pytest
@@ -98,25 +98,24 @@ def test_hung_threads_block_neither_other_streams_nor_the_exit(cluster: Cluster,
     release.set()
 
 
-async def test_an_undecodable_message_fails_only_its_stream(client: Mainstem, cluster: Cluster, name: str) -> None:
-    stop, seen, errors, good = asyncio.Event(), [], [], ['"]\\', [1]]
-    body, headers = "[" * 9999 + "]" * 9999, {"Authorization": f"Bearer {cluster.api_key}"}
-    try:
-        json.loads(body)
-        pytest.skip("This Python decodes the deepest message that a node accepts.")
-    except RecursionError:
-        headers["Content-Type"] = "application/json"
+async def test_the_deepest_message_reaches_its_handler(client: Mainstem, cluster: Cluster, name: str) -> None:
+    stop, seen, good = asyncio.Event(), [], ['"]\\', [1]]
+    body = "[" * 9999 + "]" * 9999
+    headers = {"Authorization": f"Bearer {cluster.api_key}", "Content-Type": "application/json"}
     async with aiohttp.request("PUT", f"{cluster.urls[0]}/v1/stream/{name}/deep", data=body, headers=headers) as put:
         assert put.status == 201
     await client.append(f"{name}/good", good, create=True)
-    options = {"on_error": lambda error, _: errors.append(str(error)), "stop": stop}
-    work = client.consume(name.replace("/", "-"), f"{name}/*", lambda message, _: seen.append(message), **options)
-    task = asyncio.create_task(work)
-    await until(lambda: task.done() or (seen and errors))
-    stop.set()
-    await task
-    assert seen == [good]
-    assert "nested too deeply" in errors[0]
+
+    def handler(message: list[Any], info: MessageInfo) -> None:
+        depth = 1
+        while message and info.stream.endswith("deep"):
+            message, depth = message[0], depth + 1
+        seen.append(message or depth)
+        if len(seen) == 2:
+            stop.set()
+
+    await client.consume(name.replace("/", "-"), f"{name}/*", handler, stop=stop)
+    assert seen in ([good, 9998], [9998, good])
 
 
 @pytest.mark.parametrize("appends", [[[0], [1]], [[0] * 2500, [1]], [[0, 0], *[["x" * 400_000]] * 6]])
@@ -176,3 +175,50 @@ async def test_a_failed_probe_hides_no_other_error(proxy: Proxy, connect: Connec
         await client.set_labels("a", {"b": "c"})
     with pytest.raises(InvalidRequestError):
         await client.delete_prefix("a/", block_seconds=60)
+
+
+async def test_a_failed_batch_leaves_no_changes_in_its_messages(client: Mainstem, name: str) -> None:
+    stop, stored = asyncio.Event(), []
+
+    def store(orders: list[dict[str, int]], infos: list[MessageInfo]) -> None:
+        for order in orders:
+            order["price"] *= 100
+        if len(orders) > 2:
+            raise ValueError("too many rows")
+        stored.extend(order["price"] for order in orders)
+        if infos[-1].up_to_date:
+            stop.set()
+
+    await client.append_all(f"{name}/a", [{"price": price} for price in (1, 2, 3, 4)], create=True)
+    await client.consume_batches(name.replace("/", "-"), f"{name}/*", store, on_error=lambda *_: None, stop=stop)
+    assert stored == [100, 200, 300, 400]
+
+
+async def test_a_trim_keeps_later_messages_and_a_recreated_stream(client: Mainstem, name: str) -> None:
+    stream, stop, keys = f"{name}/订单 100%", asyncio.Event(), []
+
+    async def fill() -> None:
+        for messages in ([0], [1], [2, 3]):
+            await client.append_all(stream, messages, create=True)
+
+    async def remaining() -> list[object]:
+        return [message async for message in client.messages(stream, live=False)]
+
+    def handler(_: object, info: MessageInfo) -> None:
+        keys.append(info.key)
+        if info.up_to_date:
+            stop.set()
+
+    await fill()
+    await client.consume(name.replace("/", "-"), f"{name}/*", handler, stop=stop)
+    await client.trim(stream, before=1)
+    assert await remaining() == [1, 2, 3]
+    await client.trim(stream, through=keys[2])
+    assert await remaining() == [2, 3]
+    await client.delete(stream)
+    await client.trim(stream, through=keys[3])
+    await fill()
+    await client.trim(stream, through=keys[3])
+    assert await remaining() == [0, 1, 2, 3]
+    with pytest.raises(InvalidRequestError, match="either"):
+        await client.trim(stream)

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import marshal
 import math
 import time
 from collections.abc import Awaitable
@@ -15,7 +16,6 @@ from .failure import Failure, failure_of
 from .handler import Consumer, MessageInfo
 from .policy import Policy
 from .reads import end_of_append, read_grant
-from .response import decode_messages
 from .slots import Slots
 
 
@@ -28,6 +28,8 @@ class Owner(Protocol):
     slots: Slots
     # Batches must end early, for a stop or a pause.
     is_winding_down: bool
+    # During a pause, a batch does not even finish its append.
+    is_paused: bool
     lease_seconds: float
     # No handler call may start at or after this time. A response moves it forward, and pulses the event.
     call_deadline: float
@@ -126,8 +128,7 @@ class LeasedBatch:
     async def _run(self) -> None:
         try:
             if await self._await_stray():
-                messages = self.grant.get("messages") or await self._read()
-                await self._handle(decode_messages(messages) if isinstance(messages, bytes) else messages)
+                await self._handle(self.grant.get("messages") or await self._read())
         # A handler also gets CancelledError if it waits for another task that is cancelled.
         except (Exception, asyncio.CancelledError) as error:
             if not self.is_cancelled:
@@ -153,7 +154,7 @@ class LeasedBatch:
         prefix, last = grant["key_prefix"], grant["next_index"] - 1 if grant.get("up_to_date") else None
         is_finishing, paused_at, yield_at = False, first, self.started_at + _times.CONSUMER_SECONDS
         share_at = self.started_at + owner.policy.turn_seconds
-        while (index := self.next) < end and not self.is_cancelled:
+        while (index := self.next) < end and not (self.is_cancelled or owner.is_paused):
             now = time.monotonic()
             is_turn_over = now > yield_at and index > first and (owner.has_backlog() or now > share_at)
             if (owner.is_winding_down or is_turn_over) and not is_finishing:
@@ -202,7 +203,9 @@ class LeasedBatch:
         consumer, count = self._owner.consumer, len(messages)
         assert consumer.batch_handler
         try:
-            if inspect.isawaitable(result := consumer.batch_handler(messages, infos)):
+            # A handler may change its messages, and the smaller calls after a failure need the originals.
+            copies = marshal.loads(marshal.dumps(messages))  # This is much faster than deepcopy.
+            if inspect.isawaitable(result := consumer.batch_handler(copies, infos)):
                 await (self._within_timeout(result) if consumer.timeout else result)
         except (Exception, asyncio.CancelledError) as error:
             if self.is_cancelled or not self._task or isinstance(error, RetryAfterError):

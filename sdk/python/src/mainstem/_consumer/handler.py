@@ -25,15 +25,14 @@ class MessageInfo:
     index: int
     """The index of the message in its stream."""
     key: str
-    """A string that stays the same when this message is redelivered, and is unique within the cluster.
-    Use it as a primary key or as an idempotency key.
+    """An idempotency key that is stable across redeliveries and unique within the cluster.
     """
     up_to_date: bool
     """This was the last message of the stream when the consumer read it."""
 
     @property
     def attempt(self) -> int:
-        """The number of this attempt, from 1. Errors, timeouts and expired leases count, across all workers.
+        """The attempt number, starting at 1. Errors, timeouts and expired leases count, across all workers.
         Comparisons, copies, pickles and `asdict` omit it.
         """
         return getattr(self, "_attempt", 1)

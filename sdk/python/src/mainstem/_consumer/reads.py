@@ -5,7 +5,7 @@ from typing import Any
 from .._connection import Connection, Request
 from .._messages import is_json
 from ..errors import InvalidRequestError, MainstemError
-from .response import decode_messages
+from .response import decode_response
 
 # The largest `limit` of a request with view=appends.
 _DESCRIBED_MAX = 1000
@@ -22,7 +22,7 @@ async def read_grant(connection: Connection, grant: dict[str, Any]) -> list[Any]
             "pattern, or run `mainstem subscription skip ID STREAM --offset now` after each write."
         )
     first = response.headers.get("Stream-Index")  # An older node ignores `indexes`.
-    return decode_messages(response.body, index - int(first)) if first and int(first) <= index else []
+    return decode_response(response)[index - int(first) :] if first and int(first) <= index else []
 
 
 async def end_of_append(connection: Connection, stream: str, index: int, end: int) -> int:

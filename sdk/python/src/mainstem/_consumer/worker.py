@@ -22,7 +22,7 @@ from .batch import LeasedBatch
 from .handler import Consumer
 from .pace import MESSAGES_MAX
 from .policy import Policy, StopCondition
-from .response import decode_fetch
+from .response import decode_response
 from .scheduler import LEASES_MAX, Scheduler
 from .slots import Slots
 from .subscription import subscription_path
@@ -42,7 +42,7 @@ class Worker:
         self.connection = connection
         self.policy = policy
         self.slots = slots or Slots(consumer.concurrency)
-        self._is_stop_requested = self.is_winding_down = False
+        self._is_stop_requested = self.is_winding_down = self.is_paused = False
         self._advanced_at = 0.0  # The time of the stop or the last completed call, whichever is later.
         # Both are 0 until the first response.
         self.lease_seconds = self.call_deadline = 0.0
@@ -251,12 +251,13 @@ class Worker:
             raise closed_client()
         if is_last and not task.done():
             raise UnavailableError("No node confirmed the last acks, so messages may be redelivered.")
-        return decode_fetch(task.result()) if task.done() else None
+        return decode_response(task.result(), "streams") if task.done() else None
 
     def _accept(self, request: dict[str, Any], response: dict[str, Any]) -> None:
         now = time.monotonic()
         self.lease_seconds, self._more = response["lease_ttl_ms"] / 1000, response["more"]
-        self.is_winding_down = self._is_stop_requested or response.get("paused", False)
+        self.is_paused = response.get("paused", False)
+        self.is_winding_down = self._is_stop_requested or self.is_paused
         self.consumer.retry_after_ms_max = response.get("max_retry_after_ms", 0)
         if self._lease_end or not self._batches:
             self._lease_end = self._sent_at + response["waited_ms"] / 1000 + self.lease_seconds

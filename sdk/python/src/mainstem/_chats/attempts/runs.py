@@ -274,7 +274,7 @@ class Runs:
     async def handle_wake(self, request: object) -> Any:
         """Replaces `start` on a host of serverless functions, where no process stays alive to watch the folder.
 
-        Create a [subscription with a webhook](guides/subscriptions.md#webhook) for the folder, with
+        Create a [subscription with a webhook](guides/webhooks.md) for the folder, with
         `"wake_on": ["close"]`. This method verifies the webhook, returns a response, and continues the runs in the
         background.
 
