@@ -68,8 +68,11 @@ func watchSubscriptions(list *conditions.List, now func() time.Time, read func()
 		if len(lagging) == 0 {
 			return nil
 		}
-		age := lagOf(lagging[0], now())
-		return clusterFault(age > pendingAgeMax, "subscription %q has had unprocessed data for %s", lagging[0].ID, cluster.FormatAge(age))
+		age, note := lagOf(lagging[0], now()), ""
+		if lagging[0].IsPaused() {
+			note = ", and is paused"
+		}
+		return clusterFault(age > pendingAgeMax, "subscription %q has had unprocessed data for %s%s", lagging[0].ID, cluster.FormatAge(age), note)
 	})
 }
 

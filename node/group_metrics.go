@@ -14,6 +14,8 @@ import (
 const (
 	ofGroups = " Only the 500 oldest subscriptions that use fetch have a series."
 	ofAll    = " The 500 oldest subscriptions that use fetch have a series, and up to 500 others while they need attention."
+
+	failingWebhooksMax = 500
 )
 
 var (
@@ -32,6 +34,8 @@ var (
 		"Time for which a backlog has had no worker, or 0 during the first lease period and while paused."+ofAll)
 	lostBytesDesc = groupDesc("mainstem_subscription_lost_bytes_total",
 		"Size of the data that expiry or retention has removed before the subscription acknowledged it."+ofAll)
+	failedDeliveriesDesc = groupDesc("mainstem_subscription_failed_deliveries",
+		"Number of consecutive failed webhook deliveries. Only the 500 oldest failing webhooks with a backlog have a series.")
 )
 
 func groupDesc(name, help string) *prometheus.Desc {
@@ -43,7 +47,7 @@ type groupCollector struct{ machine *fsm.Machine }
 
 func (groupCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{pendingStreamsDesc, failingStreamsDesc, stuckStreamsDesc, workersDesc, failingWorkersDesc,
-		longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc} {
+		longestCallDesc, pausedDesc, unattendedDesc, lostBytesDesc, failedDeliveriesDesc} {
 		out <- desc
 	}
 }
@@ -77,6 +81,21 @@ func (c groupCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(unattendedDesc, s, secondsSince(s.UnattendedSince(now), now))
 		out <- prometheus.MustNewConstMetric(lostBytesDesc, prometheus.CounterValue, float64(s.Lost.Bytes), string(s.ID))
 	}
+	if stats.Failing > 0 {
+		c.collectFailingWebhooks(out)
+	}
+}
+
+// collectFailingWebhooks omits those without a backlog, because no delivery would end their failure.
+func (c groupCollector) collectFailingWebhooks(out chan<- prometheus.Metric) {
+	count := 0
+	c.machine.EachSubscription(func(s *subs.Subscription) bool {
+		if s.Config.Kind == subs.Webhook && s.Failed && s.Pending > 0 {
+			out <- prometheus.MustNewConstMetric(failedDeliveriesDesc, prometheus.GaugeValue, float64(s.Retries), string(s.ID))
+			count++
+		}
+		return count < failingWebhooksMax
+	})
 }
 
 // secondsSince returns 0 for a time that is not set.
