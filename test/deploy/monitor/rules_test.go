@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -36,11 +37,15 @@ func rules(t *testing.T) (all []rule) {
 	return all
 }
 
-// alertNames are the names of all alerts without the prefix. docs/runbooks has a page for each.
+// alertNames are the names of all alerts without the prefix.
 var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
 	"ClockSkew", "Condition", "CorruptionDetected", "DeliveryLag",
-	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "NoLeader", "QuorumAtRisk",
-	"ReplicaDivergence", "RunsNotTaken", "ScrapeFailed", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged", "TierUnavailable"}
+	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "NoLeader", "NoWorkers", "QuorumAtRisk",
+	"ReplicaDivergence", "RunsNotTaken", "ScrapeFailed", "StreamsStuck", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged",
+	"TierUnavailable"}
+
+// sharedRunbooks has the alerts whose page in docs/runbooks has another name.
+var sharedRunbooks = map[string]string{"NoWorkers": "Consumers", "StreamsStuck": "Consumers"}
 
 func TestAlertsHaveRunbooks(t *testing.T) {
 	var seen []string
@@ -50,12 +55,13 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 		}
 		name := strings.TrimPrefix(r.Alert, "Mainstem")
 		seen = append(seen, name)
-		if want := "{{ $externalURL }}/user/runbooks/" + name + ".md"; r.Annotations["runbook_url"] != want {
+		runbook := cmp.Or(sharedRunbooks[name], name)
+		if want := "{{ $externalURL }}/user/runbooks/" + runbook + ".md"; r.Annotations["runbook_url"] != want {
 			t.Errorf("%s: got runbook %q, want %q", name, r.Annotations["runbook_url"], want)
 			continue
 		}
-		page := read(t, "docs", "runbooks", name+".md")
-		for _, part := range []string{"# " + name + "\n", "\n## Check\n", "\n## Fix\n"} {
+		page := read(t, "docs", "runbooks", runbook+".md")
+		for _, part := range []string{"# " + runbook + "\n", name, "\n## Check\n", "\n## Fix\n"} {
 			if !strings.Contains(page, part) {
 				t.Errorf("the runbook of %s does not contain %q", name, part)
 			}
@@ -102,7 +108,7 @@ func TestAlertsAreTested(t *testing.T) {
 	}
 }
 
-var ruleTests = []string{"mainstem.rules.test.yml", "mainstem.rules.slow.test.yml"}
+var ruleTests = []string{"mainstem.rules.test.yml", "mainstem.rules.slow.test.yml", "mainstem.rules.consumers.test.yml"}
 
 func TestPromtool(t *testing.T) {
 	promtool := tool(t, "promtool")

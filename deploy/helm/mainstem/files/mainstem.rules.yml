@@ -309,3 +309,57 @@ groups:
           summary: "{{ $labels.instance }} has found a damaged or missing object"
           description: "Clients cannot read a part of the archived data."
           runbook_url: "{{ $externalURL }}/user/runbooks/TierDamaged.md"
+
+  # The alerts must be in the group of their recording rule. Otherwise a failover would leave a gap, which resets them.
+  - name: mainstem-consumers
+    rules:
+      # The node whose view of the subscriptions counts. On a node that is behind, healthy workers look dead or hung.
+      # There is none during a cluster outage, which has its own alerts. Nodes before 0.7.0 lack the metrics.
+      - record: mainstem:freshest_node
+        expr: >-
+          topk by (namespace, job) (1, mainstem_raft_applied_index and on (namespace, job, instance) mainstem_subscription_paused
+          or on (namespace, job) mainstem_raft_applied_index)
+          and on (namespace, job) max_over_time(mainstem_raft_has_leader[2m]) == 1
+      - alert: MainstemNoWorkers
+        expr: >-
+          max by (namespace, job, subscription) (mainstem_subscription_unattended_seconds > 300
+          and on (namespace, job, instance) mainstem:freshest_node)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The subscription {{ $labels.subscription }} has a backlog and no workers"
+          description: "No worker has taken work for {{ $value | humanizeDuration }}."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
+      # Retries queue behind the backlog, so in a large one, the workers show a failure long before any stream is stuck.
+      - alert: MainstemStreamsStuck
+        expr: >-
+          max by (namespace, job, subscription) ((mainstem_subscription_failing_streams > 0
+          and (mainstem_subscription_stuck_streams > 0 or mainstem_subscription_failing_workers >= (mainstem_subscription_workers > 0))
+          unless mainstem_subscription_paused == 1)
+          and on (namespace, job, instance) mainstem:freshest_node)
+        for: 5m
+        labels: {severity: warning, cause: failing}
+        annotations:
+          summary: "The handler of the subscription {{ $labels.subscription }} keeps failing"
+          description: "Failing streams: {{ $value }}. mainstem subscription show lists them with their errors."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
+      - alert: MainstemStreamsStuck
+        expr: >-
+          max by (namespace, job, subscription) ((mainstem_subscription_longest_call_seconds > 300 unless mainstem_subscription_paused == 1)
+          and on (namespace, job, instance) mainstem:freshest_node)
+        for: 2m
+        labels: {severity: warning, cause: hanging}
+        annotations:
+          summary: "A handler call of the subscription {{ $labels.subscription }} hangs"
+          description: "It has been running for {{ $value | humanizeDuration }}. mainstem subscription show names its stream and worker."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
+      - alert: MainstemStreamsStuck
+        expr: >-
+          max by (namespace, job, subscription) ((mainstem_subscription_failed_deliveries > 0 unless mainstem_subscription_paused == 1)
+          and on (namespace, job, instance) mainstem:freshest_node)
+        for: 5m
+        labels: {severity: warning, cause: webhook}
+        annotations:
+          summary: "The webhook of the subscription {{ $labels.subscription }} keeps failing"
+          description: "Consecutive failed deliveries: {{ $value }}. mainstem subscription show prints the last error."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Consumers.md"
