@@ -298,7 +298,7 @@ backup:
   # -- Seconds after which Kubernetes stops a backup, so that the next one can start.
   # @schema {"minimum": 1}
   timeoutSeconds: 21600
-  # -- Resources of the backup job. Its memory use grows with the number of streams, up to four million.
+  # -- Resources of the backup job. The memory limit is enough for any number of streams.
   # @schema {"additionalProperties": true}
   resources:
     requests:
