@@ -13,6 +13,9 @@ import (
 // pooledBytesMin is the size from which chunks use a buffer that is reused.
 const pooledBytesMin = 16 << 10
 
+// shortReadBytes is the distance from the tail within which a read expects few records, as a consumer's usually does.
+const shortReadBytes = 16 << 10
+
 // chunkBuffers has a pool of *[]byte for the sizes up to each power of two. With one pool, the short last chunk of a
 // stream and the full chunks of the next one would replace each other's buffer.
 type chunkBuffers [bits.UintSize]sync.Pool
@@ -54,7 +57,11 @@ func (c *chunkReader) read(engine *storage.Engine) error {
 			more = c.readBlocks(c.blocks[i:], end)
 		} else {
 			engine.ReadAhead(incarnation, c.pos, min(end, c.pos+2*uint64(max(c.limit, 0)))) // this chunk and the next
-			err := engine.Records(incarnation, c.pos, func(start uint64, value []byte) bool {
+			records := engine.Records
+			if end-c.pos <= shortReadBytes {
+				records = engine.FewRecords
+			}
+			err := records(incarnation, c.pos, func(start uint64, value []byte) bool {
 				more = c.readRecord(start, end, value)
 				return more && c.pos < end
 			})

@@ -17,8 +17,30 @@ import (
 	"mainstem/stream"
 )
 
+// A scattered stream has one append in each flush.
+const scatteredAppends, scatteredBytes = 10, 1000
+
+// openScattered returns a node with empty caches and the scattered stream s. blocks counts the data blocks loaded since.
+func openScattered(t *testing.T, retention stream.Retention) (n *node, blocks func() int) {
+	var read atomic.Int64
+	database := storage.Config{Dir: "db", FS: vfs.NewMem(), CountWork: func(w storage.Work) { read.Add(int64(w.BlockBytes)) }}
+	n, s := openNodeWith(t, database, fsm.Config{}), create("s", "")
+	n.level, s.Retention = stream.FeatureLevel, retention
+	n.apply(create("before", ""), s, create("after", ""))
+	for seed := range byte(scatteredAppends) {
+		n.apply(add("before", "x"), add("s", strings.Repeat(fmt.Sprint(seed), scatteredBytes)), add("after", incompressible(seed)))
+		if err := n.engine.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		n.now += 1000
+	}
+	n.engine.ReleaseCache()
+	n = n.restart(database)
+	read.Store(0)
+	return n, func() int { return int(read.Load()) / incompressibleBytes }
+}
+
 func TestTrimsAndIdleStreamsReadOnlyTheirRecords(t *testing.T) {
-	const flushes, size = 10, 1000
 	for name, c := range map[string]struct {
 		retention stream.Retention
 		command   stream.Command
@@ -26,30 +48,31 @@ func TestTrimsAndIdleStreamsReadOnlyTheirRecords(t *testing.T) {
 		earliest  uint64
 	}{
 		"append":     {stream.Retention{}, add("s", "x"), 1, 0},
-		"size limit": {stream.Retention{Bytes: (flushes-2)*size - 1}, stream.Trim{Name: "s"}, 4, 2 * size},
-		"age limit":  {stream.Retention{Age: flushes - 1}, stream.Trim{Name: "s"}, 4, 2 * size},
+		"size limit": {stream.Retention{Bytes: (scatteredAppends-2)*scatteredBytes - 1}, stream.Trim{Name: "s"}, 4, 2 * scatteredBytes},
+		"age limit":  {stream.Retention{Age: scatteredAppends - 1}, stream.Trim{Name: "s"}, 4, 2 * scatteredBytes},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var read atomic.Int64
-			database := storage.Config{Dir: "db", FS: vfs.NewMem(), CountWork: func(w storage.Work) { read.Add(int64(w.BlockBytes)) }}
-			n, s := openNodeWith(t, database, fsm.Config{}), create("s", "")
-			n.level, s.Retention = stream.FeatureLevel, c.retention
-			n.apply(create("before", ""), s, create("after", ""))
-			for seed := range byte(flushes) {
-				n.apply(add("before", "x"), add("s", strings.Repeat("x", size)), add("after", incompressible(seed)))
-				if err := n.engine.Flush(); err != nil {
-					t.Fatal(err)
-				}
-				n.now += 1000
-			}
-			n.engine.ReleaseCache()
-			n = n.restart(database)
-			read.Store(0)
+			n, blocks := openScattered(t, c.retention)
 			earliest := n.must(c.command).Earliest.Pos
-			if got := int(read.Load()) / incompressibleBytes; got > c.records || earliest != c.earliest {
+			if got := blocks(); got > c.records || earliest != c.earliest {
 				t.Fatalf("got %d data blocks and the earliest position %d, want at most %d and %d", got, earliest, c.records, c.earliest)
 			}
 		})
+	}
+}
+
+func TestAShortReadLoadsOnlyItsRecords(t *testing.T) {
+	for _, records := range []int{1, 3, 8, scatteredAppends} {
+		n, blocks := openScattered(t, stream.Retention{})
+		info, _, _ := n.Info("s")
+		from, want := info.Tail, ""
+		from.Pos -= uint64(records) * scatteredBytes
+		for i := scatteredAppends - records; i < scatteredAppends; i++ {
+			want += strings.Repeat(fmt.Sprint(i), scatteredBytes)
+		}
+		if got, _ := n.read("s", stream.FromOffset(from), 1<<20); got != want || blocks() > records {
+			t.Errorf("got %d bytes from %d data blocks, want the last %d appends and as many blocks", len(got), blocks(), records)
+		}
 	}
 }
 

@@ -67,16 +67,41 @@ func successor(b []byte) []byte {
 // begins with the last record that starts at or before pos, or with the first record. fn must not
 // retain value. All records are of the same state of the database.
 func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	return e.records(incarnation, pos, 0, fn)
+}
+
+// fewRecordsMax is about the number of tables that a range seek visits under load.
+const fewRecordsMax = 8
+
+// FewRecords is Records for a short read. It looks up the first records by their exact keys, and so loads only their
+// blocks. A range seek loads a block of each table that spans the stream, even if the records are still in memory.
+func (e *Engine) FewRecords(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	return e.records(incarnation, pos, fewRecordsMax, fn)
+}
+
+func (e *Engine) records(incarnation, pos uint64, lookups int, fn func(start uint64, value []byte) (more bool)) error {
 	var low, high, seek [dataKeyLen]byte
 	lower := appendIncarnation(low[:0], prefixData, incarnation)
 	upper := appendIncarnationEnd(high[:0], prefixData, incarnation)
 	err := e.withBodies(func(in *instance, bodies *resolver) error {
 		return e.lookUpIn(in, lower, upper, func(it *pebble.Iterator) error {
-			at := appendDataKey(seek[:0], incarnation, pos)
-			ok := it.SeekGE(at) && string(it.Key()) == string(at) // common: a read continues where the previous one ended
+			at, found := appendDataKey(seek[:0], incarnation, pos), 0
+			for ; found < lookups && it.SeekPrefixGE(at); found++ {
+				r, err := currentRecord(it, withoutBodies)
+				if err != nil {
+					return err
+				}
+				if value, err := bodies.replicatedValue(it); err != nil || !fn(r.Start, value) {
+					return err
+				}
+				at = appendDataKey(seek[:0], incarnation, r.End())
+			}
 			// Each seek clears the error of the previous one.
-			ok = ok || it.Error() == nil && it.SeekLT(at)
-			for ok = ok || it.Error() == nil && it.First(); ok; ok = it.Next() {
+			ok := it.Error() == nil && it.SeekGE(at)
+			if isStart := ok && string(it.Key()) == string(at); found == 0 && !isStart {
+				ok = it.Error() == nil && it.SeekLT(at) || it.Error() == nil && it.First()
+			}
+			for ; ok; ok = it.Next() {
 				record, err := parseDataKey(it.Key())
 				if err != nil {
 					return err
