@@ -32,6 +32,9 @@ const (
 	l0FilesMax     = 8 * cellsMax
 	compactionsMin = 1
 	compactionsMax = 2
+	// denseTombstones in a block make Pebble compact its table early. Its default of 100 is for blocks of 4 KiB. In ours,
+	// the tombstones of ordinary retention would reach it, and double the bytes that compactions write.
+	denseTombstones = 100 * blockBytes / (4 << 10)
 	// manifestBytesMin replaces Pebble's default of 128 MiB, so that only the number of changes decides when a new MANIFEST
 	// begins. Each snapshot copies this file, and an erase must replace it; see manifest.go.
 	manifestBytesMin = 1
@@ -80,6 +83,7 @@ func (e *Engine) options() *pebble.Options {
 	// tables, which contain few streams, it rewrites less unchanged data.
 	o.TargetFileSizes[0], o.TargetFileSizes[1] = tableBytesL0, tableBytesBase
 	o.FlushSplitBytes = splitFlushAt
+	o.Experimental.NumDeletionsThreshold = denseTombstones
 	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{} // It would multiply the cost of a slice.
 	o.Experimental.CompactionScheduler = newCompactionScheduler()
 	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newReplacedCollector)
