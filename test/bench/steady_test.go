@@ -24,7 +24,7 @@ Three nodes share one disk, without added delays. Each of 256 writers sends JSON
 and waits for each acknowledgement. Throughput, latency and CPU time per append cover the **second half** of a run.
 The other columns cover all of it, and show the largest node.
 
-- **Size limits** add up to 100 MB, and these runs take 30 s. NATS limits the number of messages per subject instead.
+- **Size limits** add up to 100 MB, in a run of 60 s. NATS limits the number of messages per subject instead.
 - **The age limit** is 15 s, in a run of 60 s.
 - **First appends** write 0.9 GB to 100,000 empty streams, so nearly every append finds its stream idle.
 - **Everything on** has 10,000 streams with an age limit of 30 s, for 90 s. Each append has a message ID. Three Go workers share
@@ -57,7 +57,7 @@ func steadyRow(name string, c bench.Config, flags ...string) row {
 
 func steadySection() section {
 	atSizeLimit := func(name string, size, streams int) row {
-		return steadyRow(name, bench.Config{Size: size, Streams: streams, Duration: 30 * time.Second},
+		return steadyRow(name, bench.Config{Size: size, Streams: streams, Duration: time.Minute},
 			fmt.Sprint("-retain-bytes=", retainedBytes/streams))
 	}
 	return section{title: "Steady state", text: steadyText, columns: true, leads: true, rows: []row{
