@@ -101,7 +101,7 @@ func allExpressions(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, r := range rules(t) {
-		all["rule "+r.Alert+r.Record+" "+r.Labels["severity"]] = r.Expr
+		all["rule "+r.Alert+r.Record+" "+r.Labels["severity"]+r.Labels["cause"]] = r.Expr
 	}
 	board := readDashboard(t)
 	for _, outer := range board.Panels {
@@ -122,7 +122,8 @@ func allExpressions(t *testing.T) map[string]string {
 
 // expandVariables replaces the variables of Grafana in an expression.
 func expandVariables(expr string) string {
-	return strings.NewReplacer("$__rate_interval", "1m", "$namespace", ".*", "$job", ".*", "$instance", ".*").Replace(expr)
+	return strings.NewReplacer("$__rate_interval", "1m", "$namespace", ".*", "$job", ".*", "$instance", ".*",
+		"$subscription", ".*").Replace(expr)
 }
 
 // metricPattern matches the name of a metric.

@@ -29,6 +29,7 @@ func TestPrometheusReadsTheCluster(t *testing.T) {
 	c := startWithTLS(t)
 	sendRequests(t, c)
 	leaveSubscriptionBehind(t, c.Nodes[0])
+	breakConsumers(t, c)
 	exists := map[string]bool{}
 	var pages []string
 	for _, n := range c.Nodes {
@@ -73,7 +74,11 @@ func TestPrometheusReadsTheCluster(t *testing.T) {
 	})
 	p.waitForValue(t, expressions["panel Writes accepted A"], "1")
 	p.waitForValue(t, expressions["panel Nodes that may fail A"], "1")
+	p.waitForValue(t, "min("+expressions["panel Reachable members A"]+")", "3")
+	p.waitForValue(t, expressions["panel Reachable members B"], "3")
+	checkConsumerAlerts(t, p)
 	checkAlertsAfterFailure(t, p, c)
+	checkConsumerAlerts(t, p)
 	checkOutage(t, p, c, expressions)
 }
 
@@ -144,7 +149,7 @@ func startWithTLS(t *testing.T) *harness.Cluster {
 		f.Write(t, cert, key, ca.PEM())
 		n.Args = []string{"--peer-tls=required", "--peer-tls-cert", f.Cert, "--peer-tls-key", f.Key,
 			"--peer-tls-ca", f.CA, "--join-token-file", harness.JoinTokenIn(t, dir),
-			"--raft-snapshot-threshold=16", "--raft-snapshot-interval=1s"}
+			"--raft-snapshot-threshold=16", "--raft-snapshot-interval=1s", "--webhooks-allow=127.0.0.0/8"}
 	}
 	c.Start()
 	c.WaitReady()
