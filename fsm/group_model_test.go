@@ -74,17 +74,22 @@ func TestAGroupFollowsItsModel(t *testing.T) {
 						b.validUntil -= oneDay
 					}
 				}
+				if i >= 500 && i%25 == 0 {
+					m.configure()
+				}
 				m.step()
 				m.checkGroup()
 			}
 			m.checkReplicas()
 			if seed%2 == 0 {
+				m.submit(subs.SetPaused{ID: "g"})
 				m.drain()
 			}
 			m.checkRemoval()
 		})
 	}
-	for _, event := range []string{"inside an append", "retry", "single", "suspect", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass"} {
+	for _, event := range []string{"inside an append", "retry", "single", "suspect", "closed", "trimmed", "lease again", "revoked", "late ack", "wake", "pass",
+		"pause"} {
 		if seen[event] == 0 {
 			t.Errorf("%q is missing in %v", event, seen)
 		}
@@ -201,6 +206,16 @@ func (m *groupModel) step() {
 		}
 	}
 }
+
+// configure pauses or resumes the group, and changes its lease period.
+func (m *groupModel) configure() {
+	m.submit(subs.SetPaused{ID: "g", IsPaused: m.IntN(4) == 0})
+	m.submit(subs.SetLease{ID: "g", TTL: time.Duration(1+m.IntN(8)) * time.Second})
+	m.note("pause", m.group().IsPaused())
+}
+
+// leaseEnd returns the deadline that a response promises now.
+func (m *groupModel) leaseEnd() stream.Time { return m.now.Add(m.group().Config.LeaseTTL) }
 
 func (m *groupModel) write(name stream.Name) {
 	s, n := m.streams[name], 1+m.IntN(4)
@@ -359,8 +374,9 @@ func (m *groupModel) settle(b *modelBatch, isKept, isRevoked bool) {
 		return
 	}
 	if isKept {
-		m.require(m.streams[b.Stream] != s || isCurrent && (!isLate || m.isRewound), "%+v of %+v was not revoked", b, s)
-		b.validUntil = m.now.Add(modelLease)
+		mayBeLate := m.isRewound || m.group().LeaseChange.FirstTTL != 0
+		m.require(m.streams[b.Stream] != s || isCurrent && (!isLate || mayBeLate), "%+v of %+v was not revoked", b, s)
+		b.validUntil = m.leaseEnd()
 	}
 	if isCurrent && b.next >= s.earliest && m.group().Phase != subs.Claimed {
 		m.note("late ack", isLate && b.next > s.next)
@@ -372,10 +388,11 @@ func (m *groupModel) receive(grants []subs.Grant) (batches []*modelBatch) {
 	for _, g := range grants {
 		s := m.streams[g.Stream]
 		b := &modelBatch{Lease: g.Lease, of: s, next: m.indexAt(g.Stream, g.From) + g.Done, end: m.indexAt(g.Stream, g.To),
-			validUntil: m.now.Add(modelLease)}
+			validUntil: m.leaseEnd()}
 		m.checkUnleased(s)
 		m.require(b.next == max(s.next, s.earliest) && (g.Trimmed || b.next == s.next), "got %+v at %d for %+v", g, b.next, s)
 		m.require(g.Token == s.token || g.Token > m.lastToken, "the token of %+v does not rise", g)
+		m.require(g.Token == s.token || !m.group().IsPaused(), "%+v began during a pause", g)
 		m.require(!g.Closed || b.end == s.tail, "%+v reports the close before the end of %+v", g, s)
 		m.note("lease again", g.Token == s.token)
 		m.note("inside an append", g.Done > 0)

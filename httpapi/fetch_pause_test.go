@@ -85,9 +85,10 @@ func TestFetchAfterAChangeOfTheLeasePeriod(t *testing.T) {
 		waiting := g.await("early", acks(a.keptAt(0)))
 		g.post("lease", `{"lease_ttl_ms":2000}`).want(g, 204)
 		g.equal((<-waiting).parse().Lease, 30000)
-		for ms, status := range map[string]int{"30000": 200, "2000": 200, "5000": 409} {
-			do(g.s, "PUT", groupPath, strings.Replace(wakeGroup, "{", `{"lease_ttl_ms":`+ms+",", 1)).want(g, status)
+		for _, ms := range []string{"30000", "2000", "5000"} {
+			do(g.s, "PUT", groupPath, strings.Replace(wakeGroup, "{", `{"lease_ttl_ms":`+ms+",", 1)).want(g, 200)
 		}
+		do(g.s, "PUT", groupPath, strings.Replace(wakeGroup, `"*"`, `"a/*"`, 1)).want(g, 409)
 		g.equal(g.fetch("early", acks(a.keptAt(0))).parse().Lease, 2000) // This response is lost.
 		g.write("b", "0")
 		g.fetch("late").has("b 0-1 [0]")
@@ -100,6 +101,42 @@ func TestFetchAfterAChangeOfTheLeasePeriod(t *testing.T) {
 		g.fetch("next", acks(b.done())).has()
 		g.pass(14 * time.Second)
 		g.fetch("last").has("a 0-1 [0] attempt 2")
+	})
+}
+
+func TestARevocationOutlastsALongerLeasePeriod(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.write("a", "[0,1]")
+		a := g.fetch("frozen").has("a 0-2 [0,1]")
+		g.post("skip", `{"stream":"a"}`).want(g, 200)
+		g.post("lease", `{"lease_ttl_ms":60000}`).want(g, 204)
+		g.pass(45 * time.Second)
+		g.fetch("other").has()
+		g.equal(g.fetch("frozen", acks(a.keptAt(0))).parse().Revoked, []uint64{a.Lease})
+		g.pass(15 * time.Second)
+		g.fetch("other").has("a 1-2 [1]")
+	})
+}
+
+func TestARawWakeKeepsItsLongerLeasePeriod(t *testing.T) {
+	withGroup(t, wakeGroup, func(g *testGroup) {
+		g.write("a", "0")
+		var claim map[string]any
+		ack := func(members string) *response {
+			return do(g.s, "POST", groupPath+"/ack", fmt.Sprintf(`{"wake_id":%q,"generation":%v%s}`, claim["wake_id"], claim["generation"], members),
+				"Authorization", fmt.Sprint("Bearer ", claim["token"]))
+		}
+		claim = g.post("claim", `{"worker":"w"}`).parseJSON(g.T)
+		g.post("lease", `{"lease_ttl_ms":10000}`).want(g, 204)
+		g.post("lease", `{"lease_ttl_ms":2000}`).want(g, 204)
+		for range 3 {
+			time.Sleep(25 * time.Second)
+			ack("").want(g, 200)
+		}
+		ack(`,"done":true`).want(g, 200)
+		claim = g.post("claim", `{"worker":"w"}`).parseJSON(g.T)
+		time.Sleep(2 * time.Second)
+		ack("").wantRejection(g.T, 409, "FENCED")
 	})
 }
 

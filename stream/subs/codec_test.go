@@ -67,7 +67,7 @@ func sampleCommands() []Command {
 // samplePausedSubscription adds the fields of stream.ConsumerPolicyFeatureLevel.
 func samplePausedSubscription() *Subscription {
 	s := sampleSubscription()
-	s.RequiresSubscribe, s.PausedAt, s.LeaseChange, s.OfferedSince, s.Lost = true, 1, LeaseChange{2, 3, 4}, 5, Loss{6, 7, 8}
+	s.RequiresSubscribe, s.PausedAt, s.LeaseChange, s.OfferedSince, s.Lost = true, 1, LeaseChange{2, 3, 4, 9}, 5, Loss{6, 7, 8}
 	s.Group.FetchedAt, s.Group.StuckLinks, s.Group.ReadySuspects = 9, 10, 11
 	return s
 }

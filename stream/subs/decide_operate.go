@@ -24,11 +24,13 @@ type SetLease struct {
 }
 
 // LeaseChange is what a subscription keeps of its earlier lease periods. A worker relies on the old period until a response with
-// the new one arrives, so no lease up to LastToken ends before Until.
+// the new one arrives, so no lease up to LastToken ends before Until. Nor does a revocation.
 type LeaseChange struct {
 	FirstTTL  time.Duration // the period in Subscription.Hash
 	LastToken uint64
 	Until     stream.Time
+	// WakeTTL is the longest earlier period of the current wake. The protocol states the period only in the response to a claim.
+	WakeTTL time.Duration `json:",omitempty"`
 }
 
 // pauseGrace is how long the worker of a wake can advance after a pause; see ignoresPause.
@@ -66,14 +68,19 @@ func (d *decision) setLease(c SetLease) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	if old := s.Config.LeaseTTL; old != c.TTL {
-		s.LeaseChange = LeaseChange{cmp.Or(s.LeaseChange.FirstTTL, old), d.view.LastAllocated(), max(s.LeaseChange.Until, d.now.Add(old))}
-		s.Config.LeaseTTL = c.TTL
-		if s.LeaseUntil > d.now { // The response to an earlier renewal can already state the new period.
-			s.extendLease(d.now)
+		change := &s.LeaseChange
+		change.FirstTTL, change.LastToken = cmp.Or(change.FirstTTL, old), d.view.LastAllocated()
+		change.Until, s.Config.LeaseTTL = max(change.Until, d.now.Add(max(old, c.TTL))), c.TTL
+		if s.LeaseUntil > d.now {
+			change.WakeTTL = max(change.WakeTTL, old)
+			s.extendLease(d.now) // The response to an earlier renewal can already state the new period.
 		}
 	}
 	return Outcome{Number: s.Number}, nil
 }
+
+// wakeTTL returns the lease period of the current wake.
+func (s *Subscription) wakeTTL() time.Duration { return max(s.Config.LeaseTTL, s.LeaseChange.WakeTTL) }
 
 // leaseEnd returns when the lease with a token ends after a renewal.
 func (s *Subscription) leaseEnd(token uint64, renewedAt stream.Time) stream.Time {

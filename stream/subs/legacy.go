@@ -1,6 +1,7 @@
 package subs
 
 import (
+	"math/bits"
 	"time"
 
 	"mainstem/stream"
@@ -17,6 +18,10 @@ func (w *Work) countLegacyCrash() (pause time.Duration) {
 	}
 	w.Singles = singlesAfterRepeatedExpiry
 	return Backoff(uint32(w.Attempts), 0) * time.Duration(scatter(w.Lease, 1000)) / 1000
+}
+
+func (w *Work) legacyBackoff(token uint64) time.Duration {
+	return Backoff(uint32(w.Attempts), scatter(token, 2*JitterMax+1)-JitterMax)
 }
 
 // isLegacySuspect reports whether a link must be the only one in its response.
@@ -36,4 +41,10 @@ func (d *decision) legacyLeftoverMax(s *Subscription, w *Worker) int {
 
 func (w *Worker) isLegacyDraining(s *Subscription, now stream.Time) bool {
 	return w.TriedAt != 0 && now < w.TriedAt.Add(s.Config.LeaseTTL)
+}
+
+// scatter maps consecutive numbers evenly to 0 to n-1 (Fibonacci hashing). It gives each link its own jitter.
+func scatter(number uint64, n int) int {
+	high, _ := bits.Mul64(number*0x9E3779B97F4A7C15, uint64(n))
+	return int(high)
 }

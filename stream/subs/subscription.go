@@ -71,13 +71,12 @@ func (s *Subscription) Pattern() (p Pattern, ok bool) {
 }
 
 // hasConfig reports whether c is the configuration of the subscription. The hash cannot follow a new
-// URL or lease period, because it also covers the streams of the creation. Workers repeat the first lease period at each start.
+// URL, because it also covers the streams of the creation. Once an operator has changed the lease period, any period matches:
+// workers repeat theirs at each start.
 func (s *Subscription) hasConfig(c Config) bool {
 	isSameURL := c.URL == s.Config.URL
 	c.URL = cmp.Or(s.FirstURL, c.URL)
-	if c.LeaseTTL == s.Config.LeaseTTL {
-		c.LeaseTTL = cmp.Or(s.LeaseChange.FirstTTL, c.LeaseTTL)
-	}
+	c.LeaseTTL = cmp.Or(s.LeaseChange.FirstTTL, c.LeaseTTL)
 	return isSameURL && c.Hash() == s.Hash
 }
 
@@ -149,25 +148,23 @@ func (s *Subscription) startWake(now stream.Time, wakeID string, phase Phase) {
 	}
 	s.Generation++
 	s.WakeID, s.Phase, s.Holder = wakeID, phase, ""
-	s.LeaseUntil, s.NextAttempt = 0, 0
+	s.LeaseUntil, s.NextAttempt, s.LeaseChange.WakeTTL = 0, 0, 0
 }
 
 // endWake removes the wake, its worker and its lease.
 func (s *Subscription) endWake() {
 	s.WakeID, s.Phase, s.Holder = "", Idle, ""
-	s.LeaseUntil, s.NextAttempt = 0, 0
+	s.LeaseUntil, s.NextAttempt, s.LeaseChange.WakeTTL = 0, 0, 0
 }
 
 // extendLease starts or extends the lease.
-func (s *Subscription) extendLease(now stream.Time) {
-	s.LeaseUntil = max(s.LeaseUntil, now.Add(s.Config.LeaseTTL))
-}
+func (s *Subscription) extendLease(now stream.Time) { s.LeaseUntil = now.Add(s.wakeTTL()) }
 
 // limitTimes brings forward the times that were computed before a stream.Rewind. It changes nothing
 // while the time of the log does not decrease.
 func (s *Subscription) limitTimes(now stream.Time) {
 	s.LeaseChange.Until = min(s.LeaseChange.Until, now.Add(LeaseTTLMax))
-	s.LeaseUntil = min(s.LeaseUntil, max(now.Add(s.Config.LeaseTTL), s.LeaseChange.Until))
+	s.LeaseUntil = min(s.LeaseUntil, now.Add(s.wakeTTL()))
 	s.PausedAt, s.OfferedSince, s.Group.FetchedAt = min(s.PausedAt, now), min(s.OfferedSince, now), min(s.Group.FetchedAt, now)
 	s.NotBefore = min(s.NotBefore, now.Add(s.Config.MinInterval))
 	s.PendingSince, s.Rounds.Since, s.Rounds.NextSince = min(s.PendingSince, now), min(s.Rounds.Since, now), min(s.Rounds.NextSince, now)

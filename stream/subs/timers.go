@@ -76,6 +76,9 @@ func (d *decision) checkLink(s *Subscription, name stream.Name) {
 		d.setLink(s, name, l.released())
 	case l.At > d.now: // After a stream.Rewind, the revocation must still outlast the worker's deadline.
 		d.setLink(s, name, d.moveCursor(s, l, l.Acked, l.Done))
+	case d.now < s.LeaseChange.Until: // The same applies after a SetLease, or the worker could renew the lease as an orphaned one.
+		l.At = s.LeaseChange.Until
+		d.setLink(s, name, l)
 	default:
 		d.endLease(s, name, l)
 	}

@@ -1,7 +1,6 @@
 package subs
 
 import (
-	"math/bits"
 	"time"
 
 	"mainstem/stream"
@@ -89,7 +88,7 @@ func (d *decision) moveCursor(s *Subscription, l Link, to stream.Offset, done ui
 	work := Work{Done: done}
 	switch l.Hold {
 	case Leased, Revoked:
-		work.Hold, work.Lease, work.At = Revoked, l.Lease, s.leaseEnd(l.Lease, d.now)
+		work.Hold, work.Lease, work.At = Revoked, l.Lease, d.now.Add(s.Config.LeaseTTL)
 	case BackingOff:
 		l = l.released()
 	}
@@ -120,18 +119,13 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 // retryLink ends a lease whose handler has failed.
 func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	pause := a.RetryAfter
-	if pause == 0 {
-		pause = Backoff(uint32(l.Attempts), scatter(a.Token, 2*JitterMax+1)-JitterMax)
-		if !d.isLegacy() {
-			l.Errors++
-		}
+	switch {
+	case d.isLegacy():
+		pause = l.legacyBackoff(a.Token)
+	case pause == 0:
+		pause = Backoff(uint32(l.Attempts), 0)
+		l.Errors++
 	}
 	l.Lease = 0
 	d.failLink(s, a.Stream, l, pause, a.Error)
-}
-
-// scatter maps consecutive numbers evenly to 0 to n-1 (Fibonacci hashing). It gives each link its own jitter.
-func scatter(number uint64, n int) int {
-	high, _ := bits.Mul64(number*0x9E3779B97F4A7C15, uint64(n))
-	return int(high)
 }
