@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -17,9 +18,15 @@ func TestConsumerIncidents(t *testing.T) {
 	for name, incident := range map[string]func(*simulation){
 		"database outage":            databaseOutage,
 		"rate limit":                 rateLimit,
+		"rate limit without a delay": rateLimitWithoutADelay,
 		"crash loop":                 crashLoop,
+		"endless crash loop":         endlessCrashLoop,
 		"kill during a backlog":      killDuringABacklog,
 		"kill before a long queue":   killBeforeALongQueue,
+		"two kills":                  twoKillsBeforeALongQueue,
+		"many bad streams":           manyBadStreams,
+		"failures after a deploy":    failuresBesideADeadWorker,
+		"CPU-bound handlers":         cpuBoundHandlers,
 		"failures beside a long job": failuresBesideALongJob,
 		"worker that fails at once":  func(m *simulation) { brokenWorker(m, simTick, 100) },
 		"worker that fails slowly":   func(m *simulation) { brokenWorker(m, 10*time.Second, 100) },
@@ -30,7 +37,7 @@ func TestConsumerIncidents(t *testing.T) {
 			workers, isExclusive, seed := 1+2*int(variant&1), variant&2 != 0, variant/4
 			t.Run(fmt.Sprintf("%s/workers=%d,exclusive=%t,seed=%d", name, workers, isExclusive, seed), func(t *testing.T) {
 				withGroup(t, fetchGroup, func(g *testGroup) {
-					m := &simulation{testGroup: g, Rand: rand.New(rand.NewPCG(seed, 13)), isExclusive: isExclusive}
+					m := &simulation{testGroup: g, Rand: rand.New(rand.NewPCG(seed, 13)), isExclusive: isExclusive, crashesMax: simCrashesMax}
 					for id := range workers {
 						m.workers = append(m.workers, &simWorker{id: id, cancel: func() {}})
 					}
@@ -57,24 +64,38 @@ func databaseOutage(m *simulation) {
 	m.finish(m.streams, 80*time.Second)
 }
 
-func rateLimit(m *simulation) {
-	const window = 30 * time.Second
+const rateWindow = 30 * time.Second
+
+// limitRate allows 100 calls in each window, and counts the calls by window.
+func (m *simulation) limitRate(choosesDelay bool) map[time.Duration]int {
 	calls := map[time.Duration]int{}
-	m.handler = func(*simWorker, *simStream) simCall {
-		calls[m.now/window]++
-		if calls[m.now/window] > 100 {
-			return simCall{fails: true, retryAfter: window - m.now%window}
+	m.handler = func(*simWorker, *simStream) (call simCall) {
+		calls[m.now/rateWindow]++
+		call.fails = calls[m.now/rateWindow] > 100
+		if call.fails && choosesDelay {
+			call.retryAfter = rateWindow - m.now%rateWindow
 		}
-		return simCall{}
+		return call
 	}
-	m.add("mail", 100, 20)
-	m.run(window / 2)
-	m.wantNoFailingWorker()
-	m.equal(calls[0], 200) // one refusal for each stream
-	m.finish(m.streams, 19*window)
+	return calls
 }
 
-func crashLoop(m *simulation) {
+func rateLimit(m *simulation) {
+	calls := m.limitRate(true)
+	m.add("mail", 100, 20)
+	m.run(rateWindow / 2)
+	m.wantNoFailingWorker()
+	m.equal(calls[0], 200) // one refusal for each stream
+	m.finish(m.streams, 19*rateWindow)
+}
+
+func rateLimitWithoutADelay(m *simulation) {
+	m.limitRate(false)
+	m.finish(m.add("mail", 100, 5), 12*rateWindow)
+}
+
+// addPoison returns the valid streams around one whose fourth message kills its worker.
+func (m *simulation) addPoison() (valid []*simStream) {
 	m.handler = func(_ *simWorker, s *simStream) simCall {
 		if s.is("poison") {
 			return simCall{kills: s.next == 3}
@@ -84,11 +105,21 @@ func crashLoop(m *simulation) {
 		}
 		return simCall{takes: m.about(2 * time.Second)}
 	}
-	m.add("valid", 8, 2)
+	valid = m.add("valid", 8, 2)
 	m.add("poison", 1, 6)
-	m.add("valid", 30, 2)
+	return slices.Concat(valid, m.add("valid", 30, 2))
+}
+
+func crashLoop(m *simulation) {
+	m.addPoison()
 	m.finish(m.streams, 20*time.Minute)
 	m.equal(m.deadLetters, "[poison8:3]")
+}
+
+// endlessCrashLoop has no dead letters, like a projection.
+func endlessCrashLoop(m *simulation) {
+	m.crashesMax = math.MaxInt
+	m.finish(m.addPoison(), 20*time.Minute)
 }
 
 // killOne returns the streams of a killed worker when their leases have expired.
@@ -124,6 +155,53 @@ func killBeforeALongQueue(m *simulation) {
 	m.handler = func(*simWorker, *simStream) simCall { return simCall{takes: m.about(2 * time.Second)} }
 	m.add("job", 2000, 1)
 	m.finish(m.killOne(), 8*time.Second)
+}
+
+// After the second kill, the streams are suspects and take turns. They must still not wait for the whole queue.
+func twoKillsBeforeALongQueue(m *simulation) {
+	var held []*simStream
+	m.handler = func(_ *simWorker, s *simStream) simCall {
+		return simCall{takes: m.about(2 * time.Second), kills: s.crashes == 1 && s == held[0]}
+	}
+	m.add("job", 1000, 1)
+	held = m.killOne()
+	m.finish(held, 85*time.Second)
+}
+
+func failBadStreams(_ *simWorker, s *simStream) simCall {
+	if s.is("bad") {
+		return simCall{fails: true}
+	}
+	return simCall{takes: time.Minute}
+}
+
+func manyBadStreams(m *simulation) {
+	m.handler = failBadStreams
+	m.add("long", 1, 1)
+	m.run(time.Second)
+	m.add("bad", 200, 1)
+	m.finish(m.add("later", 10, 1), 65*time.Second)
+}
+
+// failuresBesideADeadWorker has an idle worker that a deploy has left behind, and that still counts as healthy.
+func failuresBesideADeadWorker(m *simulation) {
+	m.handler = failBadStreams
+	m.fetch("dead").has()
+	m.add("bad", 40, 1)
+	m.finish(m.add("later", 1, 1), 65*time.Second)
+}
+
+// cpuBoundHandlers has so few streams that they all fit into one worker.
+func cpuBoundHandlers(m *simulation) {
+	m.handler = func(w *simWorker, _ *simStream) simCall {
+		return simCall{takes: simTick * time.Duration(len(w.batches))}
+	}
+	m.run(time.Second)
+	limit := 75 * time.Second
+	if !m.isExclusive {
+		limit /= time.Duration(len(m.workers))
+	}
+	m.finish(m.add("video", 12, 50), limit)
 }
 
 func failuresBesideALongJob(m *simulation) {
@@ -167,12 +245,7 @@ func brokenWorker(m *simulation, takes time.Duration, jobs int) {
 }
 
 func badMessageBesideFullWorkers(m *simulation) {
-	m.handler = func(_ *simWorker, s *simStream) simCall {
-		if s.is("bad") {
-			return simCall{fails: true}
-		}
-		return simCall{takes: time.Minute}
-	}
+	m.handler = failBadStreams
 	if !m.isExclusive {
 		m.workers[0].restartsAt = time.Second
 		m.add("long", simSlots*(len(m.workers)-1), 1)

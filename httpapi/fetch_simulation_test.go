@@ -28,6 +28,7 @@ type simulation struct {
 	*testGroup
 	*rand.Rand
 	isExclusive bool
+	crashesMax  int
 	handler     func(w *simWorker, s *simStream) simCall // for the message s.next
 	now         time.Duration
 	streams     []*simStream
@@ -139,7 +140,7 @@ func (m *simulation) kill(w *simWorker, downtime time.Duration) {
 }
 
 func (m *simulation) startCall(w *simWorker, b *simBatch) {
-	if b.of.crashes >= simCrashesMax {
+	if b.of.crashes >= m.crashesMax {
 		b.call, m.deadLetters = simCall{}, append(m.deadLetters, fmt.Sprint(b.Stream, ":", b.of.next))
 	} else {
 		b.call = m.handler(w, b.of)

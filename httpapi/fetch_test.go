@@ -258,6 +258,23 @@ func TestFetchAfterAnExpiry(t *testing.T) {
 	})
 }
 
+func TestFetchSearchesFurtherAfterARepeatedExpiry(t *testing.T) {
+	for expiries, want := range map[int]int{1: 100, 2: 1000} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			g.write("a", "["+strings.Repeat("0,", 1100)+"0]")
+			for i := range expiries {
+				g.fetch(fmt.Sprint("dead", i)).want(g, 200)
+				g.pass(30 * time.Second)
+			}
+			singles := 0
+			for b := g.fetch("w").parse().Streams[0]; b.NextIndex == b.Index+1; singles++ {
+				b = g.fetch("w", acks(b.done())).parse().Streams[0]
+			}
+			g.equal(singles, want)
+		})
+	}
+}
+
 func TestFetchCountsTheMessageThatKillsItsWorker(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", `[0,1,2,3,4]`)

@@ -1,9 +1,11 @@
 package httpapi_test
 
 import (
+	"fmt"
 	"testing"
 
 	"mainstem/httpapi"
+	"mainstem/stream"
 )
 
 // createNumbers creates stream s with the messages 0 to 4, of which 1 to 3 share an append.
@@ -67,4 +69,58 @@ func TestTrimOfAForkAcceptsInheritedKeys(t *testing.T) {
 	wantTrim(t, s, "f", "through:f:1:4", 204, "[5]")
 	wantTrim(t, s, "f", "through:f:2:5", 204, "[]")
 	wantTrim(t, s, "s", "index:0", 204, "[0,1,2,3,4]")
+}
+
+func TestTrimAcceptsTheKeyOfAnEscapedName(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		do(g.s, "PUT", base+"%c3%a4:1", "[0]", "Content-Type", "application/json").want(g, 201)
+		b := g.fetch("w").parse().Streams[0]
+		wantTrim(g.T, g.s.(*httpapi.Server), b.Stream, "through:"+b.KeyPrefix+"0", 204, "[]")
+	})
+}
+
+func TestTrimOfAForkAfterAnErase(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	createNumbers(t, s)
+	do(s, "PUT", base+"f", "", "Stream-Forked-From", base+"s").want(t, 201)
+	do(s, "POST", base+"f", "[5]", "Content-Type", "application/json").want(t, 204)
+	do(s, "DELETE", base+"s", "").want(t, 204)
+	do(s, "PATCH", base+"s", "", "Stream-Erase", "true").want(t, 204)
+	for _, to := range []string{"index:2", "through:f:1:2", "through:f:1:4"} {
+		wantTrim(t, s, "f", to, 204, "[5]")
+	}
+	wantTrim(t, s, "f", "through:f:2:5", 204, "[]")
+}
+
+// After a restore, other messages have the indexes of the lost ones.
+func TestTrimByTheKeyOfALostMessageSparesItsSuccessor(t *testing.T) {
+	n := newNode(t)
+	s := n.serve(httpapi.Config{})
+	createNumbers(t, s)
+	n.apply(true, stream.Branch{Skip: 9})
+	tail := n.apply(true, appendTo("s", jsonType, "5"))
+	wantTrim(t, s, "s", "through:s:1:5", 204, "[0,1,2,3,4,5]")
+	wantTrim(t, s, "s", "through:s:1:4", 204, "[5]")
+	wantTrim(t, s, "s", fmt.Sprintf("through:s:%d:5", tail.Incarnation), 204, "[]")
+}
+
+func TestTrimByIndexLoadsNothingFromTheTier(t *testing.T) {
+	n, store := newNode(t), &textTier{data: "0,1,2,"}
+	n.apply(true, create("s", jsonType, "[0]"))
+	store.archive(n, n.apply(true, appendTo("s", jsonType, "[1,2]")))
+	s := n.serve(httpapi.Config{Tier: store})
+	do(s, "PATCH", base+"s", "", "Stream-Earliest-Offset", "index:2").want(t, 204)
+	if loads := store.loads.Load(); loads != 0 {
+		t.Fatalf("got %d loads, want none", loads)
+	}
+	wantText(t, do(s, "GET", base+"s", ""), "[1,2]")
+}
+
+func TestTrimByIndexRejectsACompactedStream(t *testing.T) {
+	const row = `[{"type":"t","key":"k","value":1,"headers":{"operation":"insert"}}]`
+	s := newNode(t).serve(httpapi.Config{})
+	do(s, "PUT", base+"s", row, "Content-Type", "application/json", "Stream-Compact", "state").want(t, 201)
+	stored := do(s, "GET", base+"s", "").text()
+	wantTrim(t, s, "s", "index:1", 400, stored)
+	wantTrim(t, s, "s", "through:s:1:0", 400, stored)
 }

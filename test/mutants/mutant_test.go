@@ -57,7 +57,7 @@ func (c catcher) seeded(s string) catcher { c.seed = s; return c }
 
 // allMutants returns the mutants of all files.
 func allMutants() []mutant {
-	return slices.Concat(storageMutants, machineMutants, ruleMutants, clusterMutants, httpMutants, tierMutants)
+	return slices.Concat(storageMutants, machineMutants, ruleMutants, clusterMutants, httpMutants, tierMutants, leaseMutants, policyMutants)
 }
 
 // root returns the root directory of the repository.

@@ -83,6 +83,12 @@ var ruleMutants = []mutant{
 		caught: []catcher{inUnit("stream", "TestOffsetsGrowAfterRecreation"), inBattery("TestReadYourWrites")},
 	},
 	{
+		name:   "rewind invents an ID table",
+		breaks: "a repair of the log's time corrupts a stream's message IDs",
+		edits:  []edit{{"stream/deduplication.go", "\t\tif record.exists() {\n\t\t\trecord.At", "\t\tif record.exists() || true {\n\t\t\trecord.At"}},
+		caught: []catcher{inUnit("stream", "TestARewindCreatesNoIDTable")},
+	},
+	{
 		name:   "labels of an append not stored",
 		breaks: "an append changes only the end of the stream, and its labels are lost",
 		edits:  []edit{{"stream/state.go", " && s.Labels == o.Labels", ""}},
