@@ -80,24 +80,24 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&a.file, "file", "f", "", "`FILE` with the data")
+	f.StringVarP(&a.file, "file", "f", "", "read the data from `FILE`")
 	f.StringVar(&a.contentType, "content-type", "",
 		"content `TYPE` of the data; json is short for application/json (default: the type of the stream)")
 	f.BoolVar(&a.createMissing, "create", false,
 		"create the stream if it does not exist, with --content-type or else as application/octet-stream")
-	f.BoolVar(&a.lines, "lines", false, "split the data at the ends of lines")
-	f.StringVar(&a.batchSize, "batch-size", "1MiB", "largest `SIZE` of one append; a longer line is sent in one append")
+	f.BoolVar(&a.lines, "lines", false, "split the data at line boundaries")
+	f.StringVar(&a.batchSize, "batch-size", "1MiB", "maximum `SIZE` of an append; a longer line is still sent whole")
 	f.BoolVar(&a.close, "close", false, "close the stream after the last append")
 	f.DurationVar(&a.lease, "lease", 0, "like --close, but if the command fails or is killed, the stream is closed as "+
 		"failed within this time, in whole seconds (Mainstem only)")
 	f.StringVar(&a.ifMatch, "if-match", "",
 		"append only if the tail is at this `OFFSET`, or -1 for an empty stream, or if the stream has this ETag; otherwise, the exit code is 4")
-	f.StringVar(&a.checkpoint, "checkpoint", "", "`NAME` for the offset at which the data begins; readers can begin there")
+	f.StringVar(&a.checkpoint, "checkpoint", "", "set a checkpoint with this `NAME` at the start of the data")
 	addLabelFlag(cmd, &a.labels, "set the label `KEY=VALUE` with the first append, or with --close at the end")
-	f.StringVar(&a.producer, "producer", "", "`ID` of this producer")
-	f.Uint64Var(&a.epoch, "epoch", 0, "epoch of the producer, a `NUMBER`; the server rejects lower epochs from then on")
-	f.StringVar(&a.resume, "resume", "", "`FILE` for the progress of the transfer; it is removed at the end")
-	f.StringVar(&a.seq, "seq", "", "`VALUE` of the header Stream-Seq; only for data that fits into one append")
+	f.StringVar(&a.producer, "producer", "", "producer `ID`, for deduplication")
+	f.Uint64Var(&a.epoch, "epoch", 0, "producer epoch `NUMBER`; fences off lower epochs")
+	f.StringVar(&a.resume, "resume", "", "save progress in `FILE`, which is removed on success")
+	f.StringVar(&a.seq, "seq", "", "Stream-Seq header `VALUE`; the data must fit in one append")
 	f.StringVar(&a.id, "id", "", "message `ID`: send all data as one append, which the stream ignores if it remembers this ID")
 	for _, other := range []string{"lines", "batch-size", "lease", "producer"} {
 		cmd.MarkFlagsMutuallyExclusive("id", other)

@@ -50,7 +50,7 @@ func (s *streamCommands) createCommand() *cobra.Command {
 		"keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data")
 	f.StringVar(&c.options.Compact, "compact", "", "with the value state, keep only the last version of each row")
 	f.DurationVar(&c.options.RetentionAge, "retain-age", 0, "delete data that is older than this, in whole seconds")
-	f.StringVarP(&c.file, "file", "f", "", "`FILE` with the first data")
+	f.StringVarP(&c.file, "file", "f", "", "read the initial data from `FILE`")
 	f.BoolVar(&c.options.Closed, "closed", false, "close the stream, so that it accepts no appends")
 	addLabelFlag(cmd, &c.options.Labels, "give a new stream the label `KEY=VALUE`")
 	return cmd
@@ -130,6 +130,6 @@ func (s *streamCommands) forkCommand() *cobra.Command {
 		"inherit this `NUMBER` of messages (JSON) or bytes after --offset, too")
 	f.DurationVar(&options.TTL, "ttl", 0,
 		"delete the new stream this long after its last read or write, in whole seconds")
-	addLabelFlag(cmd, &options.Labels, "give the new stream, which inherits none, the label `KEY=VALUE`")
+	addLabelFlag(cmd, &options.Labels, "set the label `KEY=VALUE`; a fork inherits no labels")
 	return cmd
 }

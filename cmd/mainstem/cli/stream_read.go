@@ -74,7 +74,7 @@ func (r *streamRead) addFlags(cmd *cobra.Command, from string) {
 	f.BoolVar(&r.lines, "lines", false, "print each JSON message on a line")
 	f.BoolVar(&r.raw, "raw", false, "pass control characters on to a terminal; files and pipes always receive the exact data")
 	f.StringVarP(&r.output, "output", "o", "", "write the data to `FILE` (default: the standard output)")
-	f.StringVar(&r.resume, "resume", "", "`FILE` for the offset that the command has reached")
+	f.StringVar(&r.resume, "resume", "", "save the offset in `FILE`, and resume from it")
 }
 
 func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (err error) {

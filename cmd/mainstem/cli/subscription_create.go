@@ -43,15 +43,15 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.pattern, "pattern", "", "`PATTERN` of the streams; * stands for one segment and ** for any number of segments")
-	f.StringSliceVar(&c.streams, "streams", nil, "`NAMES` of streams, in addition to the pattern or in its place")
+	f.StringVar(&c.pattern, "pattern", "", "stream name `PATTERN`; * matches one segment, and ** any number")
+	f.StringSliceVar(&c.streams, "streams", nil, "stream `NAMES`, in addition to or instead of the pattern")
 	f.StringVar(&c.webhook, "webhook", "", "`URL` that receives the wakes")
 	f.StringVar(&c.wakeStream, "wake-stream", "", "`NAME` of a JSON stream that receives the wakes; you create this stream")
 	f.StringSliceVar(&c.wakeOn, "wake-on", []string{"append"}, "`EVENTS` that cause a wake: append, close, or append,close")
-	f.DurationVar(&c.minInterval, "min-interval", 0, "minimum `DURATION` between the starts of two wakes, up to 24h")
-	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "`DURATION` in which a worker must acknowledge or renew its work, from 1s to 10m")
-	f.StringVar(&c.from, "from", "now", "`POSITION` at which the existing streams begin: now or start")
-	f.StringVar(&c.description, "description", "", "`TEXT` for operators")
+	f.DurationVar(&c.minInterval, "min-interval", 0, "minimum `DURATION` between wakes, up to 24h")
+	f.DurationVar(&c.lease, "lease", subs.LeaseTTLDefault, "lease `DURATION`, within which a worker must acknowledge or renew, from 1s to 10m")
+	f.StringVar(&c.from, "from", "now", "starting `POSITION` in existing streams: now or start")
+	f.StringVar(&c.description, "description", "", "free `TEXT` to show to operators")
 	return cmd
 }
 
