@@ -19,3 +19,10 @@ CREATE TABLE totals (
   total      bigint NOT NULL,
   PRIMARY KEY (projection, account)
 );
+
+CREATE TABLE ledger (
+  account text,
+  version integer,
+  amount  bigint NOT NULL,
+  PRIMARY KEY (account, version)
+);

@@ -17,7 +17,7 @@ import (
 func TestDocumentedOutboxIsTheExample(t *testing.T) {
 	root := harness.Root(t)
 	page := fileText(t, filepath.Join(root, "docs", "guides", "outbox.md"))
-	for _, name := range []string{"schema.sql", "deposit.mjs", "relay.mjs", "projection.mjs", "history.sql"} {
+	for _, name := range []string{"schema.sql", "deposit.mjs", "relay.mjs", "projection.mjs", "ledger.mjs", "history.sql"} {
 		if !strings.Contains(page, "\n"+fileText(t, filepath.Join(root, "examples", "outbox", name))+"```") {
 			t.Errorf("docs/guides/outbox.md differs from examples/outbox/%s; copy the file into the page", name)
 		}

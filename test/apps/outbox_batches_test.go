@@ -1,0 +1,128 @@
+package apps
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+const ledgerStreams = 4
+
+func TestBatchesDrainABacklogTenTimesAsFast(t *testing.T) {
+	harness.ReleaseTier(t)
+	app, rows := startOutboxApp(t), 2000
+	if harness.Speed() {
+		rows = 25000
+	}
+	app.fillStreams(rows, nil)
+	app.query("ALTER TABLE ledger ADD at timestamptz DEFAULT clock_timestamp()")
+	drain := func(script string) (rate, commits float64) {
+		app.query("TRUNCATE ledger")
+		worker := startScript(t, app.node.URL(), script, "DATABASE_URL="+app.url())
+		defer worker.Kill()
+		app.await(fmt.Sprintf("SELECT count(*) = %d FROM pg_sleep(0.5), ledger WHERE account IN ('a0', 'a1', 'a2', 'a3') AND version = %d",
+			ledgerStreams, rows))
+		app.checkLedger(rows, "false")
+		figures := app.query("SELECT count(*) / extract(epoch FROM max(at) - min(at)), count(DISTINCT xmin::text) FROM ledger")
+		if _, err := fmt.Sscanf(figures, "%f|%f", &rate, &commits); err != nil {
+			t.Fatal(err)
+		}
+		return rate, commits
+	}
+	singleRate, singleCommits := drain("test/apps/outbox-single-rows.mjs")
+	batchRate, batchCommits := drain("examples/outbox/ledger.mjs")
+	t.Logf("consume: %.0f rows/s in %.0f commits; batches: %.0f rows/s in %.0f commits", singleRate, singleCommits, batchRate, batchCommits)
+	if batchCommits > singleCommits/10 {
+		t.Errorf("got %.0f commits, want at most a tenth of %.0f", batchCommits, singleCommits)
+	}
+	if harness.Speed() && batchRate < 10*singleRate {
+		t.Errorf("got %.1f times the rate of consume, want at least 10", batchRate/singleRate)
+	}
+}
+
+// slowLedger keeps each statement open, so that a killed worker leaves rows that are committed but not acknowledged. It
+// counts how often a stored row is offered again.
+const slowLedger = `CREATE SEQUENCE repeats;
+CREATE FUNCTION watch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+  IF TG_LEVEL = 'STATEMENT' THEN PERFORM pg_sleep(0.3);
+  ELSE PERFORM nextval('repeats') FROM ledger WHERE account = NEW.account AND version = NEW.version;
+  END IF;
+  RETURN NEW;
+END $$;
+CREATE TRIGGER slow AFTER INSERT ON ledger EXECUTE FUNCTION watch();
+CREATE TRIGGER repeated BEFORE INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION watch()`
+
+func TestBatchesStoreEachValidRowOnceThroughKills(t *testing.T) {
+	harness.ReleaseTier(t)
+	const rows, bad = 5000, 1234
+	app := startOutboxApp(t)
+	app.fillStreams(rows, func(stream, version int) bool { return stream == 0 && version == bad })
+	app.query(slowLedger)
+	for kills := range 3 {
+		before := app.query("SELECT count(*) FROM ledger")
+		worker := app.start("ledger.mjs")
+		app.await("SELECT count(*) > " + before + " FROM ledger")
+		if kills == 0 {
+			commandAt(t, app.node, "subscription set-lease ledger 3s")
+		}
+		app.await("SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+		worker.Kill()
+		app.await("SELECT count(*) = 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+	}
+	app.query("DROP TRIGGER slow ON ledger")
+	app.start("ledger.mjs")
+	app.start("ledger.mjs")
+
+	harness.Eventually(t, stepTimeout, "the bad row to fail alone", func() error {
+		stuck := stuckStreams(t, app.node, "ledger")
+		if len(stuck) != 1 || stuck[0].Stream != "deposits/a0" || stuck[0].Index != bad-1 || !strings.Contains(stuck[0].Error, "oops") {
+			return fmt.Errorf("got %v", stuck)
+		}
+		return nil
+	})
+	app.checkLedger(rows, fmt.Sprintf("account = 'a0' AND version >= %d", bad))
+	commandAt(t, app.node, "subscription skip ledger deposits/a0")
+	app.checkLedger(rows, fmt.Sprintf("account = 'a0' AND version = %d", bad))
+	if app.query("SELECT is_called FROM repeats") != "t" {
+		t.Error("no kill caused a redelivery")
+	}
+}
+
+// fillStreams appends deposits whose amount is their version, 100 at a time. isBad can be nil.
+func (a outboxApp) fillStreams(rows int, isBad func(stream, version int) bool) {
+	c, json := a.node.Client(), harness.Headers("Content-Type", "application/json")
+	defer c.CloseIdle()
+	for stream := range ledgerStreams {
+		var events []string
+		send := c.Create
+		for version := 1; version <= rows; version++ {
+			amount := strconv.Itoa(version)
+			if isBad != nil && isBad(stream, version) {
+				amount = `"oops"`
+			}
+			events = append(events, fmt.Sprintf(`{"account":"a%d","version":%d,"amount":%s}`, stream, version, amount))
+			if len(events) < 100 && version < rows {
+				continue
+			}
+			answer, err := send(fmt.Sprint("deposits/a", stream), json, "["+strings.Join(events, ",")+"]")
+			if err != nil || answer.Status >= http.StatusMultipleChoices {
+				a.t.Fatalf("got %s, %v", answer, err)
+			}
+			events, send = nil, c.Append
+		}
+	}
+}
+
+// checkLedger waits until the table has exactly the rows of fillStreams, except those that match a condition.
+func (a outboxApp) checkLedger(rows int, missing string) {
+	a.t.Helper()
+	a.await(fmt.Sprintf(`WITH
+		every AS (SELECT 'a' || s AS account, version, version FROM generate_series(0, %d) s, generate_series(1, %d) version),
+		want AS (SELECT * FROM every e (account, version, amount) WHERE NOT (%s)),
+		got AS (SELECT account, version, amount FROM ledger)
+		SELECT NOT EXISTS ((TABLE want EXCEPT ALL TABLE got) UNION ALL (TABLE got EXCEPT ALL TABLE want))`, ledgerStreams-1, rows, missing))
+}
