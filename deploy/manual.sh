@@ -11,7 +11,7 @@ root=$(dirname "$0")/..
 # The examples install the npm package from ../sdk/js. release.sh builds it first.
 package=sdk/js/package.json
 [ ! -d "$root/sdk/js/dist" ] || package+=" sdk/js/dist"
-tar -C "$root" -cf - --exclude node_modules --exclude '*.go' --exclude __pycache__ \
+tar -C "$root" -cf - --exclude node_modules --exclude 'docs/*.go' --exclude __pycache__ \
   --exclude docs/ARCHITECTURE.md --exclude docs/design \
   --exclude examples/setup.sh --exclude examples/chat/dist --exclude .data --exclude .next --exclude next-env.d.ts \
   CHANGELOG.md docs examples $package deploy/compose/compose.yaml \

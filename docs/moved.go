@@ -166,6 +166,11 @@ var movedSections = map[string]map[string]string{
 	},
 	"guides/subscriptions.md": {
 		"wake-workers-with-webhooks-and-pull-wake": "guides/subscriptions.md",
+		"consumers-and-webhooks":                   "guides/subscriptions.md",
+		"without-a-package":                        "guides/other-languages.md#a-worker-in-ruby",
+		"where-webhooks-can-go":                    "guides/webhooks.md#where-webhooks-can-go",
+		"private-hosts-and-networks":               "guides/webhooks.md#private-hosts-and-networks",
+		"signing-keys":                             "guides/webhooks.md#signing-keys",
 		"process-each-message":                     "guides/subscriptions.md",
 		"if-a-worker-gets-no-wakes":                "guides/subscriptions.md#troubleshooting",
 		"respond-to-a-wake":                        "http-api.md#respond-to-a-webhook",
