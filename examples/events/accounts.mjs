@@ -44,7 +44,9 @@ export async function book(account, amount, id, { to, from } = {}) {
   if (!Number.isSafeInteger(amount) || !id) {
     throw new TypeError("Pass a whole amount and an ID.")
   }
-  if (to && amount >= 0) throw new TypeError("A transfer needs a negative amount.")
+  if (to !== undefined && (!to || amount >= 0)) {
+    throw new TypeError("A transfer needs a recipient and a negative amount.")
+  }
   const name = path`accounts/${account}`
   for (;;) {
     const { state, events, offset } = await load(name)

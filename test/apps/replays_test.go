@@ -1,6 +1,11 @@
 package apps
 
 import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,6 +50,81 @@ func TestALateReplayDoublesNoReceiptTransferOrBooking(t *testing.T) {
 	}
 	if balance != 18 {
 		t.Errorf("got the balance %d, want 18", balance)
+	}
+}
+
+// The steps of event-log.md for the restore of one account.
+func TestARestoredAccountGetsOnlyItsLostDeposits(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	url, c := startSingleNode(t)
+	backups := t.TempDir()
+	run := func(args ...string) { harness.Output(t, t.TempDir(), harness.Binary(t), append(args, "--url", url)...) }
+	book := func(args string) { outputAfterSuccess(t, startScript(t, url, "examples/events/book.mjs "+args)) }
+	awaitDeposit := func(amount int) (amounts []int) {
+		for _, m := range awaitAccount(t, c, "accounts/bob", "a deposit", func(m accountMessage) bool { return m.Amount == amount }) {
+			amounts = append(amounts, m.Amount)
+		}
+		return amounts
+	}
+	worker := startScript(t, url, "examples/events/transfers.mjs")
+	book("ada 60 pay")
+	book("ada -1 kept bob")
+	awaitDeposit(1)
+	run("backup", "create", backups)
+	book("ada -2 lost bob")
+	awaitDeposit(2)
+
+	worker.Kill()
+	book("ada -4 meanwhile bob")
+	run("backup", "restore", backups, "--streams", "accounts/bob", "--on-conflict", "replace")
+	run("subscription", "rewind", "transfers", "--all")
+	startScript(t, url, "examples/events/transfers.mjs")
+	if got, want := awaitDeposit(4), []int{1, 2, 4}; !slices.Equal(got, want) {
+		t.Errorf("got the deposits %v, want %v", got, want)
+	}
+}
+
+// An empty recipient would otherwise turn the transfer into a plain withdrawal.
+func TestATransferNeedsARecipient(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	url, _ := startSingleNode(t)
+	p := startProgram(t, []string{"DS_URL=" + url}, "node", "../../examples/events/book.mjs", "ada", "-1", "gift", "")
+	p.waitOutput(t, "needs a recipient")
+}
+
+func TestJobLogsEndVisiblyAfterARestore(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	n, dir, backups := harness.StartCluster(t, 1).Leader(), t.TempDir(), t.TempDir()
+	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "mainstem")); err != nil {
+		t.Fatal(err)
+	}
+	env := []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "DS_URL=" + n.URL(), "LEASE=1h"}
+	start := func(id string) program {
+		job := startProgram(t, env, "examples/job-logs/run-job.sh", id, "sh", "-c", "while echo line; do sleep 0.1; done")
+		harness.Eventually(t, stepTimeout, "a line of "+id, func() error {
+			if content, err := n.Client().ReadAll("jobs/"+id, "-1", nil); err != nil || len(content.Bytes()) == 0 {
+				return fmt.Errorf("got no line, error %v", err)
+			}
+			return nil
+		})
+		return job
+	}
+	older := start("older")
+	commandAt(t, n, "backup create", backups)
+	newer := start("newer")
+	restoreInPlace(t, n, backups)
+
+	for _, job := range []program{older, newer} {
+		if code, err := job.Wait(stepTimeout); code == 0 || err != nil || fileText(t, job.logPath) == "" {
+			t.Errorf("got the exit code %d, error %v and output %q, want a reported failure", code, err, fileText(t, job.logPath))
+		}
+	}
+	commandAt(t, n, "stream tail -q jobs/older")
+	if got, err := n.Client().Head("jobs/older", nil); err != nil || got.Header.Get("Stream-Close-Reason") != "lease_expired" {
+		t.Errorf("got %v, error %v, want the close reason lease_expired", got, err)
+	}
+	if got, err := n.Client().Head("jobs/newer", nil); err != nil || got.Status != http.StatusNotFound {
+		t.Errorf("got %v, error %v, want no log that lacks its first lines", got, err)
 	}
 }
 
