@@ -180,10 +180,7 @@ func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record
 // withHeader calls fn with the stored record that contains pos, if there is one. fn must not use its data.
 func withHeader(e *storage.Engine, incarnation, pos uint64, fn func(*stream.Record)) error {
 	return e.ReadHeaders(func(h storage.Headers) error {
-		r, ok, err := h.At(incarnation, pos)
-		if !ok && err == nil {
-			r, ok, err = h.Containing(incarnation, pos)
-		}
+		r, ok, err := h.Containing(incarnation, pos)
 		if ok {
 			fn(&r)
 		}

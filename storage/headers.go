@@ -23,7 +23,7 @@ func (e *Engine) ReadHeaders(fn func(Headers) error) error {
 	return cmp.Or(wrapError("search records", e.cfg.Dir, err), fnErr)
 }
 
-// At returns the record that begins at pos. It is much cheaper than Containing, because the Bloom filters rule out
+// At returns the record that begins at pos. It is much cheaper than a range seek, because the Bloom filters rule out
 // the other tables.
 func (h Headers) At(incarnation, pos uint64) (r stream.Record, ok bool, err error) {
 	var key [dataKeyLen]byte
@@ -41,6 +41,9 @@ const nearRecordBytes = 128 << 10
 
 // Containing returns the record that contains the byte after pos.
 func (h Headers) Containing(incarnation, pos uint64) (r stream.Record, ok bool, err error) {
+	if r, ok, err = h.At(incarnation, pos); ok || err != nil { // Most offsets are the start of a record.
+		return r, ok, err
+	}
 	var low, high [dataKeyLen]byte
 	upper := appendDataKey(high[:0], incarnation, pos+1)
 	h.it.SetBounds(appendDataKey(low[:0], incarnation, pos-min(pos, nearRecordBytes)), upper)
