@@ -55,6 +55,7 @@ func sections() []section {
 	return []section{
 		steadySection(),
 		growthSection(),
+		writeOnceSection(),
 		replicatedSection(),
 		consumersSection(),
 		groupsSection(),

@@ -132,6 +132,8 @@ func servers(dir string) map[string]startFunc {
 		fewPending:    startPending(2000),
 		manyPending:   startPending(1_000_000),
 
+		withoutWriteOnce: starter(oneNode, "", "--write-once-above", "1TiB"),
+
 		delayedNodes:       starter(delayedNodes, ""),
 		delayedWithKey:     starter(delayedWithKey, ""),
 		delayedWithIDs:     startWithIDs,
