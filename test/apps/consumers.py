@@ -14,7 +14,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
-import mainstem as package  # Earlier releases lack some of its names.
+import mainstem as package  # Earlier releases lack some of its names and options.
 from mainstem import Mainstem, MessageInfo, blocking
 
 is_async = sys.argv[1] == "async"
@@ -82,9 +82,9 @@ def start(name: str, command: dict[str, Any]) -> None:
     clients.append(mainstem)
     options = {
         "concurrency": command["concurrency"],
-        "timeout_seconds": command.get("timeoutSeconds"),
         "on_error": lambda error, info: emit("error", name, info, text=str(error)),
     }
+    options |= {"timeout_seconds": command["timeoutSeconds"]} if "timeoutSeconds" in command else {}
     if command["seconds"]:
         routes[name] = mainstem.webhook(subscription, handler, seconds=command["seconds"], **options)
         return
@@ -92,7 +92,8 @@ def start(name: str, command: dict[str, Any]) -> None:
     stops[name] = partial(loop.call_soon_threadsafe, stop.set)
     options |= {"start": "now"} if command["fromNow"] else {}
     options |= {"wake_on": "close"} if command["onClose"] else {}
-    options |= {"lease_seconds": command["leaseSeconds"], "shared": command["shared"], "stop": stop}
+    options |= {"shared": True} if command["shared"] else {}
+    options |= {"lease_seconds": command["leaseSeconds"], "stop": stop}
     consume = partial(mainstem.consume_batches, batch_size=size) if (size := command["batchSize"]) else mainstem.consume
     in_background(partial(consume, subscription, command["pattern"], handler, **options), "end", name)
 

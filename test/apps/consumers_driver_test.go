@@ -92,6 +92,8 @@ type runningConsumer struct {
 type consumerLog struct {
 	mu     sync.Mutex
 	events []consumerEvent
+	// mayOverlap leaves overlapping calls to the test.
+	mayOverlap bool
 }
 
 func startConsumerProcess(t *testing.T, language string) *consumerProcess {
@@ -111,7 +113,7 @@ func startConsumerProcess(t *testing.T, language string) *consumerProcess {
 
 func runConsumerProcess(t *testing.T, language string, cmd *exec.Cmd) *consumerProcess {
 	t.Helper()
-	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(os.Environ(), consumerVariable+"=1"), os.Stderr, harness.OwnGroup()
+	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(cmd.Environ(), consumerVariable+"=1"), os.Stderr, harness.OwnGroup()
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
@@ -160,7 +162,7 @@ func (p *consumerProcess) start(t *testing.T, log *consumerLog, s consumerSettin
 		if s.Seconds == 0 {
 			c.stop()
 		}
-		if len(log.of("overlap", "")) > 0 {
+		if len(log.of("overlap", "")) > 0 && !log.mayOverlap {
 			t.Error("the handler had two calls for one stream, or more calls than its concurrency")
 		}
 		if failures := log.of("error", ""); t.Failed() {

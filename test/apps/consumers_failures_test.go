@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"mainstem/test/harness"
@@ -13,6 +15,58 @@ import (
 
 // pastGrace outlasts the five seconds that a worker gives a cancelled call.
 const pastGrace = 7 * time.Second
+
+// One message kills the process of each call that contains it, until the handler gives up at its third crash.
+func TestBatchesNarrowDownAfterCrashes(t *testing.T) {
+	harness.ReleaseTier(t)
+	harness.Parallel(t, harness.Busy)
+	cluster := harness.StartCluster(t, 1)
+	c := clusterClient(t, cluster)
+	var running sync.WaitGroup
+	for _, language := range consumerLanguages {
+		running.Go(func() {
+			t.Run(language, func(t *testing.T) {
+				scene{T: t, consumerLog: new(consumerLog), name: language, url: cluster.URLs()[0], client: c}.crashLoop(language)
+			})
+		})
+	}
+	running.Wait()
+}
+
+func (s scene) crashLoop(language string) {
+	const poison, crashesMax = 13, 3
+	end := s.append("s", numbers(0, 20)...)
+	isFatal := func(e consumerEvent) bool { return slices.Contains(e.Messages, poison) && e.Crashes < crashesMax }
+	for kills := 0; s.acknowledged(s.name+"/s") != end; kills++ {
+		s.equal("the loop ends", kills < 10, true)
+		s.process = startConsumerProcess(s.T, language)
+		s.start(consumerSettings{BatchSize: 8, LeaseSeconds: 4}, func(e consumerEvent) bool {
+			if isFatal(e) {
+				s.add(consumerEvent{Kind: "fatal"})
+				s.waitFor(nil)
+			}
+			return false
+		})
+		harness.Eventually(s, stepTimeout, "a fatal call, or the end", func() error {
+			if len(s.of("fatal", "")) == kills && s.acknowledged(s.name+"/s") != end {
+				return errors.New("the worker has not got there")
+			}
+			return nil
+		})
+		s.process.kill()
+	}
+	var handled, givenUp []int
+	for _, e := range s.of("success", "") {
+		if e.Crashes < crashesMax {
+			handled = append(handled, e.Messages...)
+		} else {
+			givenUp = append(givenUp, e.Messages...)
+		}
+	}
+	slices.Sort(handled)
+	s.equal("the dead letters", slices.Compact(givenUp), []int{poison})
+	s.equal("the other messages", slices.Compact(handled), append(numbers(0, poison), numbers(poison+1, 20)...))
+}
 
 // With one slot, the other stream must wait too. The driver detects each overlap.
 func (s scene) rewindDuringASlowCall(concurrency int) {
@@ -53,7 +107,7 @@ func (s scene) webhookRequestsShareTheirSlots() {
 	s.append("slow", 0)
 	gate := make(chan struct{})
 	s.start(consumerSettings{Seconds: 3, Concurrency: 1}, func(e consumerEvent) bool { return e.Message == 0 && s.waitFor(gate) })
-	request, last := s.serveWebhook()
+	request, last := s.serveWebhook(2 * time.Minute)
 	s.await(s.T, 1, "call", "")
 	end := s.append("other", 1)
 	wake := last.Load()
@@ -128,8 +182,8 @@ func (s scene) batchesNarrowDownAfterATimeout() {
 	s.equal("the attempts", attemptsOf(s.of("call", "")[:2]), []int{1, 1})
 }
 
-// The worker must not start its second message, although it has already downloaded it.
-func (s scene) pauseAndNewLease() {
+// The worker must not start its second message, although it has already downloaded it with the same append.
+func (s scene) pauseAndNewLease(isShared bool) {
 	end := s.append("s", 0, 1)
 	gate := make(chan struct{})
 	var fetches atomic.Int64
@@ -139,7 +193,7 @@ func (s scene) pauseAndNewLease() {
 		}
 		return 0
 	})
-	through.start(consumerSettings{Shared: true, LeaseSeconds: 60}, func(consumerEvent) bool { return s.waitFor(gate) })
+	through.start(consumerSettings{Shared: isShared, LeaseSeconds: 60}, func(consumerEvent) bool { return s.waitFor(gate) })
 	s.await(s.T, 1, "call", "")
 	s.manage(http.MethodPost, "/lease", `{"lease_ttl_ms":40000}`)
 	s.manage(http.MethodPost, "/pause", "")

@@ -44,7 +44,8 @@ var groupScenes = map[string]func(scene){
 	"batchdelay":  func(s scene) { s.chosenRetryDelay(8) },
 	"batches":     scene.batchesNarrowDownToTheBadMessage,
 	"hungbatch":   scene.batchesNarrowDownAfterATimeout,
-	"pause":       scene.pauseAndNewLease,
+	"pause":       func(s scene) { s.pauseAndNewLease(false) },
+	"pauseshared": func(s scene) { s.pauseAndNewLease(true) },
 	"access":      scene.newSubscriptionRequiresSubscribe,
 	"pace":        func(s scene) { s.slowHandlerGetsSmallBatches(false) },
 	"paceoffset":  func(s scene) { s.slowHandlerGetsSmallBatches(true) },
@@ -226,7 +227,7 @@ func (s scene) stoppingWorker() {
 func (s scene) hungWebhookCall() {
 	s.append("hung", 0, 1, 2)
 	s.start(consumerSettings{Seconds: 3, OnCancel: "end"}, func(e consumerEvent) bool { return e.Message == 1 && s.hang(e) })
-	s.serveWebhook()
+	s.serveWebhook(2 * time.Minute)
 	s.awaitStuckAt(1)
 	for _, n := range []int{10, 11} {
 		s.awaitAcknowledged("other", s.append("other", n))

@@ -346,7 +346,7 @@ func (s scene) webhook() {
 		time.Sleep(200 * time.Millisecond)
 		return e.Message == -1 && !isFixed.Load()
 	})
-	request, last := s.serveWebhook()
+	request, last := s.serveWebhook(2 * time.Minute)
 	s.equal("the backlog", messagesOf(s.await(s.T, count, "success", "/long")), numbers(0, count))
 	s.await(s.T, 2, "response", "") // The backlog outlasts the time limit of a request.
 	s.await(s.T, 2, "error", "/bad")
@@ -375,7 +375,7 @@ func (s scene) webhook() {
 
 // serveWebhook creates the subscription, and relays its wakes to the route. It returns a function that calls a route, and
 // the signature and body of the last wake.
-func (s scene) serveWebhook() (func(name, signature, body string) int, *atomic.Pointer[[2]string]) {
+func (s scene) serveWebhook(lease time.Duration) (func(name, signature, body string) int, *atomic.Pointer[[2]string]) {
 	var requests atomic.Int64
 	request := func(name, signature, body string) int {
 		c := consumerCommand{Kind: "request", ID: requests.Add(1), Signature: signature, Body: body}
@@ -397,8 +397,8 @@ func (s scene) serveWebhook() (func(name, signature, body string) int, *atomic.P
 		w.WriteHeader(request(s.name, wake[0], wake[1]))
 	}))
 	s.Cleanup(server.Close)
-	s.manage(http.MethodPut, "", `{"type":"webhook","pattern":"`+s.name+`/*","from":"start","lease_ttl_ms":120000,`+
-		`"webhook":{"url":"`+server.URL+`"}}`)
+	s.manage(http.MethodPut, "", fmt.Sprintf(`{"type":"webhook","pattern":"%s/*","from":"start","lease_ttl_ms":%d,"webhook":{"url":%q}}`,
+		s.name, lease.Milliseconds(), server.URL))
 	return request, &last
 }
 
