@@ -74,6 +74,7 @@ func restoreInPlace(t *testing.T, n *harness.Node, backups string) {
 }
 
 func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
+	harness.ReleaseTier(t)
 	app := startOutboxApp(t)
 	relay, worker := app.start("relay.mjs"), app.start("projection.mjs")
 	app.add("VALUES ('big', 1, 1234567890123456789), ('gap', 1, 10), ('gap', 3, 20), ('gap', 2, 50)")
@@ -101,6 +102,7 @@ func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
 
 // The test takes the steps, their order and their SQL from the page.
 func TestOutboxRestoreStepsKeepTheOrder(t *testing.T) {
+	harness.ReleaseTier(t)
 	app, backups := startOutboxApp(t), t.TempDir()
 	app.install("history.sql")
 	relay := app.start("relay.mjs")
