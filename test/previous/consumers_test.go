@@ -34,3 +34,23 @@ for (const [step, result] of Object.entries(results)) await fetch(url + "/" + st
 func javaScriptConsumers(t *testing.T, p pair) attempt {
 	return compareBodies(t, p.stage(t, "sdk/js/node_modules"), p.stagePackages(t), nodeJS(t), "--input-type=module", "-e", javaScriptConsumer)
 }
+
+// javaScriptAdditionsScript posts whether the package has each newer name, and the ID that a writer sends.
+const javaScriptAdditionsScript = `import * as sdk from "./sdk/js/src/index.ts"
+const url = process.argv[1], results = { "writer-id": "none" }
+for (const name of ["consumeBatches", "trim"]) results[name] = typeof sdk.Mainstem.prototype[name]
+for (const name of ["RetryAfterError", "rawJson"]) results[name] = typeof sdk[name]
+async function respond(target, { method, headers }) {
+  const sent = new Headers(headers), id = sent.get("Stream-Message-Id") ?? sent.get("Stream-Message-Ids")
+  if (id) results["writer-id"] = "sent"
+  const reply = { "Stream-Next-Offset": "0", "Stream-Extensions": "message-ids", "Stream-Duplicate": "false" }
+  return new Response(null, { status: method === "PUT" ? 201 : 200, headers: reply })
+}
+const writer = await new sdk.Mainstem({ url, fetch: respond }).writer("s", { leaseSeconds: 0 })
+await writer.write(1, { id: "one" })
+await writer.close()
+for (const [step, result] of Object.entries(results)) await fetch(url + "/" + step, { method: "POST", body: result })`
+
+func javaScriptAdditions(t *testing.T, p pair) attempt {
+	return compareBodies(t, p.stage(t, "sdk/js/node_modules"), p.stagePackages(t), nodeJS(t), "--input-type=module", "-e", javaScriptAdditionsScript)
+}

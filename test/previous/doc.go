@@ -17,13 +17,16 @@
 //	tiers_test.go        narrows this selection for CI, unless the flag -release is set
 //	selection_test.go    tests this selection
 //
-// bodies_test.go compares the appends that both versions of a package send.
+// bodies_test.go and consumers_test.go compare the requests that both versions of a package send. operator_test.go pauses
+// and reconfigures the workers of released libraries.
 //
 // The others replay scenarios with both programs:
 //
 //	replay_test.go       runs a scenario, and compares the transcripts
 //	transcript_test.go   turns responses and output into lines, without what is random or a time
 //	requests_test.go     requests, commands and settings
+//	groups_test.go       a consumer group
+//	restores_test.go     a restore beside old nodes
 //	live_test.go         live reads in which time passes
 //	container_test.go    loads in a small container
 //	slow_test.go         slow clients beside fast ones

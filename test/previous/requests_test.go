@@ -285,12 +285,8 @@ func accessRequests(s *session) {
 
 // serveWithAccessControl starts a node that accepts the results of jwt, and the API key that it returns.
 func (s *session) serveWithAccessControl(args ...string) (key string) {
-	output, _ := s.execute("", "auth", "new-key", "--json", "--name=app", "--scopes=read,append,create,delete", "--streams=**")
-	var created struct{ Key, Entry string }
-	if err := json.Unmarshal(output, &created); err != nil {
-		s.t.Fatal(err)
-	}
-	keys := writeFile(s.t, filepath.Join(s.dir, "keys.toml"), created.Entry)
+	key, entry := s.newKey("app", "read,append,create,delete")
+	keys := writeFile(s.t, filepath.Join(s.dir, "keys.toml"), entry)
 	keySet := writeFile(s.t, filepath.Join(s.dir, "jwks.json"),
 		fmt.Sprintf(`{"keys":[{"kty":"oct","alg":"HS256","k":%q}]}`, base64.RawURLEncoding.EncodeToString([]byte(secret))))
 	config := writeFile(s.t, filepath.Join(s.dir, "access.toml"), fmt.Sprintf(`[auth.jwt]
@@ -301,7 +297,7 @@ streams = ["users/{sub}/**"]
 scopes = ["read", "append", "create", "delete"]
 `, keySet))
 	s.serve(append(args, "--auth-keys="+keys, "--config="+config)...)
-	return created.Key
+	return key
 }
 
 // jwt returns a JWT with claims.
@@ -343,7 +339,7 @@ func commands(s *session) {
 	s.note("the end of doctor", regexp.MustCompile(`(?m)^Summary:`).FindAllString(string(findings), -1))
 }
 
-// restores records what a stream with a lease becomes in both kinds of restores.
+// restores records what a stream with a lease becomes in both kinds of restores, and the choice of a backup.
 func restores(s *session) {
 	s.serve()
 	n, backups := s.node, s.t.TempDir()
@@ -362,6 +358,15 @@ func restores(s *session) {
 	n.WaitReady()
 	s.client.CloseIdleConnections()
 	note("lease in a restored cluster", "answer")
+
+	n.Kill()
+	n.Dir = s.t.TempDir()
+	n.Start()
+	n.WaitReady()
+	time.Sleep(time.Second) // IDs sort by the second of their backup.
+	s.execute("", "backup", "create", backups, "--url", n.URL())
+	_, code := s.execute("", "backup", "restore", backups, "--data-dir", s.t.TempDir(), "--node-id", n.ID)
+	s.note("restore after a reinstall", []string{fmt.Sprint("exit code ", code)})
 }
 
 // defaults records the value of each setting, on this machine and in a small container.
