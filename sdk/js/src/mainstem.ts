@@ -237,8 +237,7 @@ export class Mainstem extends Reader {
     if ((before === undefined) === (through === undefined)) {
       throw new InvalidRequestError("Pass either { before } or { through } to trim.")
     }
-    const position =
-      typeof before === "number" ? `index:${before}` : (before ?? `through:${encodeURIComponent(through!)}`)
+    const position = typeof before === "number" ? `index:${before}` : (before ?? `through:${through}`)
     const headers = checkedHeaders({ "Stream-Earliest-Offset": position })
     await this.connection.stream(name, { method: "PATCH", headers }).catch(ignore(NotFoundError))
   }

@@ -634,7 +634,7 @@ class Mainstem:
         if (before is None) == (through is None):
             raise InvalidRequestError("Pass either before or through to trim.")
         if before is None:
-            position = "through:" + quote(str(through), safe="/:")
+            position = f"through:{through}"
         elif isinstance(before, str):
             position = before
         else:
