@@ -57,6 +57,12 @@ func TestConsoleListsAndStopsRuns(t *testing.T) {
 	startConsole(t, "runs.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
+func TestConsoleShowsBacklogsAndPausesSubscriptions(t *testing.T) {
+	harness.ReleaseTier(t)
+	harness.Parallel(t, harness.Busy)
+	startConsole(t, "subscriptions.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
 func TestConsoleOpensTheManual(t *testing.T) {
 	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)

@@ -142,7 +142,7 @@ const foreign = await browser.newPage(), Origin = `http://localhost:${site.addre
 await foreign.goto(Origin)
 for (const [method, path, want] of [["GET", "/v1/streams", 200], ["GET", "/ui/session", 403],
   ["GET", "/v1/cluster/overview", 403], ["GET", "/v1/cluster/%6fverview", 403], ["GET", "/v1/cluster/doctor", 403],
-  ["POST", "/v1/stream/__ds/subscriptions/s/wake", 403]]) {
+  ...["wake", "pause", "resume"].map((action) => ["POST", `/v1/stream/__ds/subscriptions/s/${action}`, 403])]) {
   const url = nodes[0] + path, headers = { Origin, Authorization: `Bearer ${adminToken}` }
   assert.equal((await fetch(url, { method, headers })).status, want, path)
   const canRead = ([url, method]) => fetch(url, { method }).then(() => true, () => false)

@@ -3,7 +3,7 @@
 import { h } from "./dom.js"
 
 const PART_OF_CHAT = /^(.*\/)(?:answers|files|claims)\/[^/]*$/, LEASE = /\/[0-9a-f]{32}\.(\d+|new)$/, SUBAGENT = /\/subagents%2F[^/]*$/
-const ANSWER = /\/answers\/[^/]*$/
+const ANSWER = /\/answers\/[^/]*$/, WAKE_STREAM = /^_wakes\/[^/]*$/
 
 export const inner = { isShown: false }
 
@@ -19,6 +19,7 @@ export function findInner(entries) {
     || (answered.has(s.name) && s.content_type === "application/json")).map((s) => s.name))
   return new Set(entries.filter((s) => logs.has(`${PART_OF_CHAT.exec(s.name)?.[1]}log`)
     || (LEASE.test(s.name) && (s.lease_seconds || s.closed))
+    || WAKE_STREAM.test(s.name)
     || (SUBAGENT.test(s.name) && s.labels?.transcript)).map((s) => s.name))
 }
 
@@ -30,5 +31,5 @@ export function innerSwitch(changed) {
   } })
   box.checked = inner.isShown
   return h("div.bar", h("label.check", box, "Show inner streams",
-    h("small", "The packages keep answers, files, claims, leases and the transcripts of subagents in them.")))
+    h("small", "The packages keep answers, files, claims, leases, notifications for consumers and the transcripts of subagents in them.")))
 }

@@ -12,16 +12,17 @@ import { followFolder, writtenAt } from "../lib/folder.js"
 import { bytes, count, curl, duration, number, quote, relative } from "../lib/format.js"
 import { findInner, inner, innerSwitch } from "../lib/inner.js"
 import { titleLink } from "../lib/labels.js"
+import { listSubscriptions, problemsOf } from "../lib/subscription.js"
 import { since, summary } from "./cluster.js"
 import { createStream, stateBadge } from "./streams.js"
 
-const RECENT_SHOWN = 6, RECENT_KEPT = 50
+const RECENT_SHOWN = 6, RECENT_KEPT = 50, SUBSCRIPTIONS_SHOWN = 10, LOSS_SHOWN_MS = 24 * 3600_000
 
 export default async function home({ poll, signal }) {
   const totals = h("div.stack.current"), charts = h("div.columns.current"), start = h("div.stack")
   const usage = h("div.stack.current")
   const withStatus = session.serves.cluster && maySeeStatus(), recent = may("read") && recentStreams(signal)
-  let wasEmpty, findings = [], doctorDue = 0
+  let wasEmpty, findings = [], doctorDue = 0, subscriptions = [], listDue = 0
   await poll(async () => {
     let isEmpty = false
     if (recent) recent.update()
@@ -29,11 +30,16 @@ export default async function home({ poll, signal }) {
       doctorDue = Date.now() + 15_000
       getCluster("doctor").then((report) => (findings = report.findings), () => (findings = []))
     }
+    if (withStatus && session.serves.streams && Date.now() > listDue) { // Without a quorum, this request waits.
+      listDue = Date.now() + 10_000
+      listSubscriptions().then((page) => (subscriptions = page.subscriptions), () => (subscriptions = []))
+    }
     if (withStatus) {
       const [status, overview] = await getStatusAndOverview()
       const plot = (title, key, ...axis) => chart(title, overview.history.map((p) => p[key] ?? 0), overview.step_seconds, ...axis)
       isEmpty = overview.streams === 0
-      refill(totals, summary(status, []), problems(status, overview, findings), !(isEmpty && may("create")) && numbers(overview),
+      refill(totals, summary(status, []), problems(status, overview, findings, subscriptions),
+        !(isEmpty && may("create")) && numbers(overview),
         overview.missing.length > 0 && h("p.muted", `Totals and charts do not include ${overview.missing.join(", ")}.`))
       refill(usage, mostRefused(overview), !isEmpty && limits(overview))
       refill(charts, plot("Appends per second", "appends_per_second", number),
@@ -54,18 +60,30 @@ export default async function home({ poll, signal }) {
     needsKey, totals, charts, start, usage]
 }
 
-function problems(status, { failing_subscriptions: failing }, findings) {
-  const more = failing?.count - failing?.oldest.length
+// The overview has the failures of all subscriptions. The first page of their list adds the other problems.
+function subscriptionProblems(failing, listed) {
+  const pageOf = (s) => `subscription/${encodeURIComponent(s.id)}`, more = failing?.count - failing?.oldest.length
+  const isShown = (s, kind) => kind === "lost" ? Date.now() - s.lost_at < LOSS_SHOWN_MS : kind !== "delivery" && kind !== "failing"
+  const others = listed.map((s) => [s, problemsOf(s).filter((p) => isShown(s, p.kind))]).filter(([, all]) => all.length)
+    .sort(([a], [b]) => Boolean(a.paused_at) - Boolean(b.paused_at))
+  const shown = others.slice(0, SUBSCRIPTIONS_SHOWN)
+  const isExplained = ({ id }) => shown.some(([s]) => s.id === id && (s.paused_at || s.unattended_since))
+  return [...shown.map(([s, all]) => [`Subscription ${s.id}`, all.map((p) => p.text).join(" "), pageOf(s)]),
+    others.length > SUBSCRIPTIONS_SHOWN && [count(others.length - SUBSCRIPTIONS_SHOWN, "further subscription"), "", "subscriptions"],
+    ...(failing?.oldest ?? []).filter((s) => !isExplained(s)).map((s) => [`Subscription ${s.id} fails`,
+      [s.reason || "the next attempt gives the reason", s.failures > 0 && ` (${count(s.failures, "attempt")})`], pageOf(s)]),
+    more > 0 && [count(more, "further failing subscription"), "", "subscriptions"]]
+}
+
+function problems(status, overview, findings, subscriptions) {
   const checks = new Set(findings.filter((f) => /warning|critical/.test(f.level)).map((f) => f.check))
   const rows = [...status.summary.problems.map((p) => [p.message + since(p), p.fix, "cluster"]),
     status.tier?.failing && ["The tier fails", "run mainstem tier status for the reason", "cluster"],
-    ...(failing?.oldest ?? []).map((s) => [`Subscription ${s.id} fails`,
-      [s.reason || "the next attempt gives the reason", s.failures > 0 && ` (${count(s.failures, "attempt")})`], "subscriptions"]),
-    more > 0 && [count(more, "further failing subscription"), "", "subscriptions"],
+    ...subscriptionProblems(overview.failing_subscriptions, subscriptions),
     checks.size > 0 && ["The doctor has findings", [...checks].join(", "), "health"]].filter(Boolean)
   const untaken = status.conditions?.find((c) => c.kind === "runs_not_taken")
   return (rows.length > 0 || untaken) && card("Problems", untaken && untakenRuns(untaken), rows.map(([what, detail, page]) => h("p.bar.problem",
-    page === "subscriptions" && !session.serves.streams ? h("strong", what) : h("a", { href: `#/${page}` }, what),
+    page.startsWith("subscription") && !session.serves.streams ? h("strong", what) : h("a", { href: `#/${page}` }, what),
     " ", h("span.muted", detail))))
 }
 

@@ -6,9 +6,9 @@ import {
 } from "../lib/dom.js"
 import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js"
 import { isJSON } from "../lib/messages.js"
+import { subscriptionLink, subscriptionState } from "../lib/subscription.js"
 import { Tail } from "../lib/tail.js"
 import { breadcrumbs, createAndOpen, deleteStream, stateBadge } from "./streams.js"
-import { subscriptionLink, subscriptionState } from "./subscriptions.js"
 
 const DOWNLOAD_BYTES_MAX = 256 << 20
 
@@ -99,7 +99,7 @@ const producers = (s) => s.producers.length
 const subscriptions = (s) => s.subscriptions.length
   ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", subscriptionLink(l)), State: subscriptionState,
     Lag: (l) => bytes(l.lag_bytes), Acknowledged: (l) => h("code", l.acked_offset) }), truncated(s.more_subscriptions)]
-  : empty("No subscriptions", "A subscription wakes a worker when this stream has new data.")
+  : empty("No subscriptions", "The consumers and webhooks of this stream appear here.")
 
 // forkList searches only on request, because the server must read the list of all streams.
 function forkList(name, signal) {

@@ -1,13 +1,18 @@
-import { getJSON, session } from "../lib/api.js"
 import { badge, card, empty, facts, h, heading, refill, streamLink, table } from "../lib/dom.js"
 import { count, duration, number, relative } from "../lib/format.js"
-import { subscriptionState } from "./subscriptions.js"
+import { getSubscription, kindOf, pauseButton, problemsOf, subscriptionState } from "../lib/subscription.js"
 
-const workerState = (w) => w.stopping ? badge("Stopping") : w.failing ? badge("Failing", "warning")
-  : w.streams ? badge("Busy", "ok") : badge("Idle")
+const STREAMS_SHOWN = 100
 
-const stuckState = (s) => s.worker ? [h("p", "Running on ", s.worker), h("small", "began ", relative(s.running_since))]
-  : s.retry_at ? ["Retry ", relative(s.retry_at)] : "Waiting for a worker"
+function problemBanner(s) {
+  const problems = problemsOf(s), isDown = s.unattended_since || s.status === "failed"
+  return problems.length > 0 && h(`div.banner.${isDown ? "critical" : "warning"}`,
+    problems.map((p) => h("p", h("strong", p.text), " ", p.fix)),
+    h("p", h("a", { href: "/docs/runbooks/Consumers.md", target: "_blank" }, "Runbook")))
+}
+
+const workerState = (w) => w.absent ? badge("Absent", "warning") : w.stopping ? badge("Stopping")
+  : w.failing ? badge("Failing", "warning") : w.streams ? badge("Busy", "ok") : badge("Idle")
 
 // The server sorts the workers by name, which keeps those of a host together.
 const workerTable = ({ workers }) => workers ? table("Workers", workers, {
@@ -16,28 +21,51 @@ const workerTable = ({ workers }) => workers ? table("Workers", workers, {
   State: workerState,
   Streams: (w) => number(w.streams),
   "Last active": (w) => relative(w.active_at),
-}) : empty("No workers", "Workers appear here when they fetch messages. Those that use raw wakes are not listed.")
+}) : empty("No workers", "Workers appear here when they fetch messages.")
 
-function stuckTable({ stuck, failing_streams: failing }) {
-  if (!stuck) return empty("No stuck streams", "No worker has reported a failure, or has held a stream for five seconds without progress.")
-  const more = failing - stuck.filter((s) => s.attempts).length
-  return [table("Stuck streams", stuck, {
-    Stream: (s) => h("p", streamLink(s.stream)),
-    Message: (s) => s.index?.toString(),
-    "Failed attempts": (s) => number(s.attempts),
-    State: stuckState,
-    "Last error": (s) => s.error && h("p", s.error),
-  }), more > 0 && h("p.bar", `And ${count(more, "more failing stream")}.`)]
+// A pending stream whose lag is unknown comes between the lagging and the finished streams.
+const urgency = (s) => (s.lag ?? 0) + (s.pending ? 1 : 0)
+
+// streamRows puts the stuck streams first, and orders the others by their lag.
+function streamRows({ stuck = [], streams }) {
+  const names = new Set(stuck.map((s) => s.stream))
+  return [...stuck.map((s) => ({ ...s, path: s.stream, pending: true })),
+    ...streams.filter((s) => !names.has(s.path)).sort((a, b) => urgency(b) - urgency(a))]
+}
+
+function streamState(s) {
+  if (s.worker) return [h("p", "Running on ", s.worker), h("small", "began ", relative(s.running_since))]
+  if (s.retry_at) return ["Retry ", relative(s.retry_at)]
+  if (s.attempts) return "Waiting for a worker"
+  if (s.pending) return "Pending"
+  if (s.lag === undefined) return h("p", "At ", h("code", s.acked_offset)) // The stream has no indexes, or the node is older.
+  return s.lag > 0 ? "Waiting for the close" : "Up to date"
+}
+
+function streamTable(subscription) {
+  const all = streamRows(subscription), rows = all.slice(0, STREAMS_SHOWN), hasFailures = rows.some((s) => s.attempts)
+  if (!all.length) return empty("No streams", "Streams appear here when they match the pattern. Of more than 10,000, only those with a backlog do.")
+  const more = Math.max(all.length, subscription.pending_streams ?? 0) - rows.length
+  return [table("Streams", rows, {
+    Stream: (s) => h("p", streamLink(s.path)),
+    Position: (s) => s.index?.toString(),
+    Lag: (s) => s.lag === undefined ? undefined : count(s.lag, "message"),
+    State: streamState,
+    Failures: hasFailures && ((s) => s.attempts ? [number(s.attempts), s.crashes && h("small", ` (${number(s.crashes)} crashed)`)] : undefined),
+    "Last error": hasFailures && ((s) => s.error && h("p", s.error)),
+  }), h("p.bar.muted", more > 0 && `And ${count(more, "more stream")}. `, "The position is the index of the next message to handle.")]
 }
 
 export default async function subscription({ argument, poll }) {
-  const id = decodeURIComponent(argument), content = h("div.stack")
-  await poll(async () => {
-    const s = await getJSON(`${session.base_path}/__ds/subscriptions/${encodeURIComponent(id)}`, { admin: session.auth_required })
-    refill(content, card("Status", facts({
-      State: subscriptionState(s), Type: s.type, Pattern: s.pattern, Lease: duration(s.lease_ttl_ms / 1000),
-      Backlog: s.pending_streams && count(s.pending_streams, "stream"), "Last error": s.last_error,
-    })), card("Stuck streams", stuckTable(s)), card("Workers", workerTable(s)))
-  }, 5000) // The response also lists up to 10,000 cursors.
-  return [heading(id, "The workers of this subscription, and the streams that fail or make no progress."), content]
+  const id = decodeURIComponent(argument), content = h("div.stack"), actions = h("div.row")
+  const update = async () => {
+    const s = await getSubscription(id), pending = s.pending_streams ?? s.streams.filter((l) => l.pending).length
+    refill(actions, pauseButton(s, update))
+    refill(content, h("div.stack", problemBanner(s)), card("Status", facts({
+      State: subscriptionState(s), Backlog: pending ? count(pending, "stream") : "None", Type: kindOf(s), Pattern: s.pattern,
+      Webhook: s.webhook?.url, Lease: duration(s.lease_ttl_ms / 1000),
+    })), card("Streams", streamTable(s)), (s.workers || kindOf(s) === "consumer") && card("Workers", workerTable(s)))
+  }
+  await poll(update, 5000) // The response lists up to 10,000 cursors.
+  return [heading(id, "The problems, lag and workers of this subscription.", actions), content]
 }

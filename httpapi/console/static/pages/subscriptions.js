@@ -1,45 +1,55 @@
-import { getJSON, request, session } from "../lib/api.js"
-import { badge, button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
+import { button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
 import { count, duration, relative } from "../lib/format.js"
-
-export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical")
-  : s.failing_streams || s.attempts ? badge("Failing", "warning") : badge("Active", "ok")
-export const subscriptionLink = (s, text = s.id) => h("a", { href: `#/subscription/${encodeURIComponent(s.id)}` }, text)
+import {
+  change, isGroup, kindOf, listSubscriptions, pauseButton, problemsOf, subscriptionLink, subscriptionState,
+} from "../lib/subscription.js"
 
 // Workers that fetch never claim the wake of a pull-wake subscription.
-const awaitsWake = (s) => s.can_wake && (s.type === "webhook" || !s.worker_count)
+const awaitsWake = (s) => s.can_wake && (!isGroup(s) || s.status === "failed")
+const wake = (s) => change("POST", s, "/wake").then(() => toast(`A new wake of ${s.id} starts.`))
+const remove = (s) => confirmByName("Delete", s.id, "The subscription and its positions are deleted.",
+  () => change("DELETE", s).then(() => go()))
+
+const needsAttention = (s) => !s.paused_at && problemsOf(s).some((p) => p.kind !== "lost")
 
 // The line is always there, so that the buttons below it do not move.
-function longestLag(page) {
+function overview(page) {
+  const troubled = page.filter(needsAttention)
   const [s] = page.filter((s) => s.pending_streams).sort((a, b) => a.pending_since - b.pending_since)
-  return h("p.bar", s ? [h("strong", s.id), " has the longest lag on this page. It began ", relative(s.pending_since), "."]
-    : "No subscription on this page lags.")
+  return h("p.bar", troubled.length > 0 && h("strong", count(troubled.length, "subscription needs", "subscriptions need"), " attention. "),
+    s ? [subscriptionLink(s), " has the longest lag on this page. It began ", relative(s.pending_since), "."]
+      : "No subscription on this page lags.")
 }
 
+function workers(s) {
+  const present = (s.worker_count ?? 0) - (s.absent_workers ?? 0)
+  return s.holder ? h("p", h("small", `claimed by ${s.holder}`)) : present > 0 && h("p", h("small", count(present, "worker")))
+}
+
+const problems = (s) => problemsOf(s).map((p) => p.kind === "delivery"
+  ? [h("p", s.last_error), h("small", count(s.retries, "attempt"), s.next_attempt_at && [", next ", relative(s.next_attempt_at)])]
+  : h("p", p.text))
+
 export default async function subscriptions({ argument: after, poll }) {
-  const list = h("div.card"), root = `${session.base_path}/__ds/subscriptions`
-  const send = (method, s, action = "") =>
-    request(`${root}/${encodeURIComponent(s.id)}${action}`, { method, admin: session.auth_required })
-  const wake = (s) => send("POST", s, "/wake").then(() => toast(`A new wake of ${s.id} starts.`))
-  const remove = (s) => confirmByName("Delete", s.id, "The subscription and its positions are deleted.",
-    () => send("DELETE", s).then(() => go()))
-  await poll(async () => {
-    const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: session.auth_required })
-    refill(list, page.subscriptions.length > 0 && longestLag(page.subscriptions), page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
-      Subscription: (s) => [h("p", h("strong", subscriptionLink(s))), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`,
+  const list = h("div.card")
+  let first // The problems at the time of loading come first. A later change of the order would move the buttons.
+  const update = async () => {
+    const { subscriptions: page, next } = await listSubscriptions(after)
+    first ??= new Set(page.filter(needsAttention).map((s) => s.id))
+    page.sort((a, b) => first.has(b.id) - first.has(a.id))
+    refill(list, page.length ? [overview(page), table("Subscriptions", page, {
+      Subscription: (s) => [h("p", h("strong", subscriptionLink(s))), h("p", h("small", kindOf(s), s.pattern && ` · ${s.pattern}`,
         s.wake_on && ` · on ${s.wake_on.join(" and ")}`,
         s.min_interval_ms && ` · at most every ${duration(s.min_interval_ms / 1000)}`))],
-      State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`)),
-        s.worker_count && h("p", h("small", count(s.worker_count, "worker")))],
-      Lag: (s) => s.pending_streams
+      State: (s) => [subscriptionState(s), workers(s)],
+      Problems: (s) => problemsOf(s).length ? problems(s) : undefined,
+      Backlog: (s) => s.pending_streams
         ? [h("div", count(s.pending_streams, "stream")), h("small", "began ", relative(s.pending_since))] : "None",
-      "Last error": (s) => s.last_error ? [h("p", s.last_error), h("small", count(s.retries, "attempt"))]
-        : s.failing_streams && subscriptionLink(s, count(s.failing_streams, "failing stream")),
-      "Next retry": (s) => relative(s.next_attempt_at),
-      Actions: (s) => h("div.row", awaitsWake(s) && button("Wake", () => wake(s), "plain", s.id),
+      Actions: (s) => h("div.row", awaitsWake(s) && button("Wake", () => wake(s), "plain", s.id), pauseButton(s, update),
         button("Delete", () => remove(s), "danger", s.id)),
-    }) : empty("No subscriptions", "Applications create subscriptions with the HTTP API. They appear here."),
-    page.next && h("p.bar", h("a", { href: `#/subscriptions/${page.next}` }, "Next page")))
-  })
-  return [heading("Subscriptions", "A subscription wakes a webhook or a worker when streams have new data."), list]
+    })] : empty("No subscriptions", "A subscription appears here when its first worker starts, or when you create a webhook."),
+    next && h("p.bar", h("a", { href: `#/subscriptions/${next}` }, "Next page")))
+  }
+  await poll(update)
+  return [heading("Subscriptions", "A subscription tracks how far a consumer or a webhook has got in each stream."), list]
 }
