@@ -1,7 +1,7 @@
 // The client for servers: it creates, appends to and deletes streams.
 import { Connection, type ConnectionOptions } from "./connection.ts"
 import { batchConsumerOf, consume, consumerOf, webhook } from "./consumer/consume.ts"
-import type { CallInfo, Consumer, Handler, UncheckedHandler } from "./consumer/handler.ts"
+import type { AnyHandler, CallInfo, Consumer, Handler, UncheckedHandler } from "./consumer/handler.ts"
 import type { BatchOptions, ConsumeOptions, WebhookOptions } from "./consumer/options.ts"
 import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { lacks } from "./extensions.ts"
@@ -335,7 +335,9 @@ export class Mainstem extends Reader {
    * is deleted or has a different pattern, type or `wakeOn`.
    */
   consume<T = unknown>(name: string, pattern: string, handler: Handler<T>, options?: ConsumeOptions): Promise<void>
-  /** This overload lets a test double pass its handler only some fields of `info`. */
+  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
+  consume<T = unknown>(name: never, pattern: string, handler: AnyHandler<T>, options?: ConsumeOptions): Promise<void>
+  /** This overload does the same for spies and wrappers, which use `Parameters`. */
   consume<T = unknown>(
     name: string,
     pattern: string,
@@ -395,7 +397,13 @@ export class Mainstem extends Reader {
     handler: Handler<T>,
     options?: WebhookOptions,
   ): (request: WebhookRequest) => Promise<Response>
-  /** This overload lets a test double pass its handler only some fields of `info`. */
+  /** This overload cannot be called. It lets a test double pass its handler only some fields of `info`. */
+  webhook<T = unknown>(
+    name: never,
+    handler: AnyHandler<T>,
+    options?: WebhookOptions,
+  ): (request: WebhookRequest) => Promise<Response>
+  /** This overload does the same for spies and wrappers, which use `Parameters`. */
   webhook<T = unknown>(
     name: string,
     handler: UncheckedHandler<T>,

@@ -9,9 +9,7 @@ export interface MessageInfo {
   stream: string
   /** The index of the message in its stream. */
   index: number
-  /**
-   * An idempotency key that is stable across redeliveries and unique within the cluster.
-   */
+  /** An idempotency key that is stable across redeliveries and unique within the cluster. */
   key: string
   /** Whether this was the last message of the stream when the consumer read it. */
   upToDate: boolean
@@ -39,6 +37,10 @@ export type CallInfo = Required<MessageInfo & CrashCount>
 export type Handler<T> = ((message: T, info: Required<MessageInfo> & CrashCount) => unknown) & {
   readonly name?: string
 }
+
+// An implementation of overloads gets the union of their parameter types, which is then `any`.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any, @typescript-eslint/no-redundant-type-constituents
+export type AnyHandler<T> = Handler<T> | any
 
 // Spies and wrappers take their types from the last overload. Those written for 0.5.0 pass only four fields, and those
 // written for 0.6.0 rely on all, so only `any` serves both.
