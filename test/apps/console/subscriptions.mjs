@@ -7,9 +7,9 @@ const work = async (id, request) => (await fetch(`${nodes[0]}/v1/stream/__ds/sub
   { method: "POST", body: JSON.stringify({ worker: "pod/1", wait_ms: 0, ...request }) })).json()
 const seeNoWakes = async () => assert.doesNotMatch(await page.innerText("main"), /wake|generation/i)
 
-// The worker handles two messages, and dies while it is idle. The subscription is the kind that `consume` creates.
+// The worker handles two streams, and dies while it is idle. The subscription is the kind that `consume` creates.
 await send("PUT", "_wakes/mailer")
-await send("PUT", "orders/a", [1, 2])
+for (const name of ["orders/a", "orders/c"]) await send("PUT", name, [1, 2])
 await subscribe("mailer", "orders/*", { type: "pull-wake", wake_stream: "_wakes/mailer", lease_ttl_ms: 2000 })
 for (let isDone = false; !isDone;) { // The lease can expire on a busy machine.
   const [batch] = (await work("mailer", { wait_ms: 1000 })).streams
@@ -20,7 +20,6 @@ await page.goto(`${nodes[0]}/ui/#/subscriptions`)
 await seeRow(/^mailer consumer · orders\/\* Active 1 worker – None/)
 await send("POST", "orders/a", [3])
 await send("PUT", "orders/b", [1, 2, 3, 4, 5])
-await send("PUT", "orders/c")
 await seeRow(/^mailer .* No workers No worker has taken work for \d+ \w+\. 2 streams /)
 await see("1 subscription needs attention")
 await seeNoWakes()
@@ -32,7 +31,7 @@ await seeNoWakes()
 await page.getByRole("link", { name: "Subscription mailer" }).click()
 await see("Check that the workers are running", ".banner")
 assert.deepEqual(await texts("[aria-label=Streams] tbody tr"),
-  ["orders/b05 messagesPending", "orders/a21 messagePending", "orders/c00 messagesUp to date"])
+  ["orders/b05 messagesPending", "orders/a21 messagePending", "orders/c20 messagesUp to date"])
 await seeRow(/^pod pod\/1 Absent 0 /)
 await seeNoWakes()
 await inspect("subscription without workers")

@@ -44,7 +44,9 @@ function streamState(s) {
 
 function streamTable(subscription) {
   const all = streamRows(subscription), rows = all.slice(0, STREAMS_SHOWN), hasFailures = rows.some((s) => s.attempts)
-  if (!all.length) return empty("No streams", "Streams appear here when they match the pattern. Of more than 10,000, only those with a backlog do.")
+  if (!all.length) {
+    return empty("No streams", "Matching streams appear here once they have data. Above 10,000 streams, only those with a backlog do.")
+  }
   const more = Math.max(all.length, subscription.pending_streams ?? 0) - rows.length
   return [table("Streams", rows, {
     Stream: (s) => h("p", streamLink(s.path)),
