@@ -95,6 +95,9 @@ func newOutputProgress(to io.Writer, quiet bool, file string, out io.Writer) pro
 
 // isTerminal reports whether a reader or writer is a terminal.
 func isTerminal(stream any) bool {
+	if text, ok := stream.(textWriter); ok {
+		stream = text.out
+	}
 	if queue, ok := stream.(*logqueue.Writer); ok {
 		stream = queue.Unwrap()
 	}

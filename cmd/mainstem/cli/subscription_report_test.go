@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -46,6 +47,17 @@ func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
 			t.Fatalf("got %d lines, want at most 22:\n%s", len(lines), got)
 		}
 	})
+}
+
+func TestSubscriptionCommandsRecogniseATerminal(t *testing.T) {
+	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil || !isTerminal(terminal) {
+		t.Skip("this machine has no pseudo-terminal")
+	}
+	defer terminal.Close()
+	if !isTerminal(newNodeClient(Invocation{Stdout: terminal}).out) {
+		t.Fatal("a terminal would get the layout for scripts")
+	}
 }
 
 func TestShowKeepsItsOutputInAPipe(t *testing.T) {
