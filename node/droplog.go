@@ -16,7 +16,9 @@ const conditionPause = 100 * time.Millisecond
 // dropLog replaces the snapshot, and deletes the files of the Raft log with the entries up to index, also on an idle
 // cluster. It keeps them if a member has a logClaim. dropLog needs a leader, and can be repeated after an error.
 func (r *reclaimer) dropLog(ctx context.Context, index uint64, isErase bool) (dropped bool, _ error) {
-	isAway := func(m cluster.Member) bool { return isAwayVoter(m) || !m.Reachable && !isErase }
+	isAway := func(m cluster.Member) bool { // While this node itself catches up, it would time out waiting for its empty entries.
+		return isAwayVoter(m) || !isErase && (!m.Reachable || m.NodeID == r.cfg.ID && m.Stalled != "")
+	}
 	if slices.ContainsFunc(r.members(ctx), isAway) { // The replaced tables need not wait for it.
 		if err := r.snapshot(ctx); err != nil || !isErase && !r.appendsNeedLog() {
 			return false, err

@@ -53,6 +53,7 @@ func TestTheLogIsKeptForMembersThatNeedIt(t *testing.T) {
 	}{
 		"current":                       {cluster.Member{Reachable: true, Applied: 11}, false, false},
 		"behind":                        {cluster.Member{Reachable: true, Applied: 10, Lag: 1}, true, true},
+		"this node, catching up":        {cluster.Member{Reachable: true, Applied: 11, Stalled: "behind"}, false, true},
 		"read replica behind":           {cluster.Member{Reachable: true, ReadReplica: true, Lag: 1}, true, true},
 		"read replica away":             {cluster.Member{ReadReplica: true, UnreachableSeconds: 59}, false, true},
 		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, true},

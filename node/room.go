@@ -168,7 +168,7 @@ func (c logClaim) isHeldBy(m cluster.Member) bool {
 	away := time.Duration(m.UnreachableSeconds) * time.Second
 	switch {
 	case !c.isErase: // The budget of the log limits this claim; see consensus/trailing.go.
-		return !m.Reachable || m.Applied <= c.end
+		return !m.Reachable || m.Stalled != "" || m.Applied <= c.end
 	case m.Applied > c.end, c.waited > c.grace:
 		return false
 	case m.LogEnd > 0 && max(m.LogEnd, m.Snapshot.Index)+1 < c.first: // It needs a snapshot anyway.
