@@ -86,7 +86,7 @@ func TestRestoreAfterABackupOfAnEmptyCluster(t *testing.T) {
 	backUpAndWipe()
 
 	mustFail(t, "--backup "+good, restore...)
-	if _, warning, code := tryCommand(t, "backup", "verify", backups); code != 0 || !strings.Contains(warning, "--backup "+good) {
+	if _, warning, code := tryCommand(t, "backup", "verify", backups, "--quiet"); code != 0 || !strings.Contains(warning, "--backup "+good) {
 		t.Fatalf("verify: got exit code %d and %q, want 0 and a warning", code, warning)
 	}
 	runCommand(t, append(restore, "--backup", good)...)

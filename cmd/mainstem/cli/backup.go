@@ -332,7 +332,7 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 				}
 				// The backup is valid in any case, so a scheduled verification must not fail here.
 				if rival, _ := c.Rival(cmd.Context()); rival != nil && rival.IsLarger {
-					b.note("warning: %s", describeRival(c.Manifest(), rival))
+					b.warnOfRival(c, rival)
 				}
 				return b.printVerified(c.Manifest().ID, v)
 			})

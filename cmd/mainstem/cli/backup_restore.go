@@ -133,8 +133,13 @@ func (r *backupRestore) checkChoice(ctx context.Context, c *backup.Chain) error 
 	case rival.IsLarger:
 		return fmt.Errorf("nothing was restored: %s", describeRival(c.Manifest(), rival))
 	}
-	r.note("warning: %s", describeRival(c.Manifest(), rival))
+	r.warnOfRival(c, rival)
 	return nil
+}
+
+// warnOfRival ignores --quiet, which scheduled jobs often have.
+func (n *notes) warnOfRival(c *backup.Chain, rival *backup.Rival) {
+	fmt.Fprintln(textWriter{n.progress}, "warning:", describeRival(c.Manifest(), rival))
 }
 
 func describeRival(newest backup.Manifest, rival *backup.Rival) string {
