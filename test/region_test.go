@@ -43,6 +43,8 @@ func TestLostRegion(t *testing.T) {
 	t.Log("append latency without the replica:", appendLatency(t, voters.Leader()))
 	start(setUp)
 	t.Log("append latency with the replica:", appendLatency(t, voters.Leader()))
+	createOrders(t, voters.Leader(), "")
+	appendOrder(t, voters.Leader(), "false")
 	replicated := l.waitAcks(t, appendsBeforeKill)
 	l.read(t, standby) // A read waits until the replica has these lines.
 	began, before := time.Now(), l.total()
@@ -71,6 +73,7 @@ func TestLostRegion(t *testing.T) {
 		}
 		lost += max(0, acked-held[w])
 	}
+	appendOrder(t, standby, "true")
 	t.Logf("lost %d of %d acknowledged appends: %.0f ms of writes at %.0f appends/s", lost, l.total(), 1000*float64(lost)/rate, rate)
 	t.Logf("the failover took %v, including %v to stop the replica", took.Round(time.Millisecond), stopped.Round(time.Millisecond))
 
@@ -90,6 +93,15 @@ func TestLostRegion(t *testing.T) {
 	a, err := fresh.Client().Append(lineStream(0), harness.Headers("Content-Type", text), "more\n")
 	if err != nil || a.Status != http.StatusNoContent {
 		t.Fatalf("append after the failover: %s, %v", a, err)
+	}
+}
+
+// appendOrder appends with the same message ID in each call.
+func appendOrder(t *testing.T, n *harness.Node, wantDuplicate string) {
+	t.Helper()
+	a, err := n.Client().Append("orders", harness.Headers("Content-Type", text, "Stream-Message-Id", "order-1"), "paid")
+	if err != nil || a.Header.Get("Stream-Duplicate") != wantDuplicate {
+		t.Fatalf("%s: got %s, %v, want Stream-Duplicate: %s", n.ID, a, err, wantDuplicate)
 	}
 }
 
