@@ -59,6 +59,7 @@ func TestTheLogFollowsAnAbsenceUnderRetention(t *testing.T) {
 	away.Kill()
 	peak := write(database / 2)
 	began := time.Now()
+	load.leavesRoom.Store(true)
 	away.Start()
 	away.WaitReadyWithin(15 * time.Minute)
 	t.Logf("%s is ready after %v, from a log of %d MiB", away.ID, time.Since(began).Round(time.Second), peak>>20)
@@ -106,6 +107,8 @@ type retainedLoad struct {
 	ctx   context.Context // ends with the first error
 	stop  func()          // fails the test after an error
 	bytes atomic.Int64
+	// leavesRoom keeps the load below half of what a busy machine can do. No follower gains on writes that saturate the cluster.
+	leavesRoom atomic.Bool
 }
 
 func startRetainedLoad(t *testing.T, n *harness.Node, retained int64) *retainedLoad {
@@ -129,10 +132,14 @@ func startRetainedLoad(t *testing.T, n *harness.Node, retained int64) *retainedL
 			}
 			h.Del("Stream-Retention-Bytes")
 			for tick := time.Tick(interval); ctx.Err() == nil; <-tick {
+				began := time.Now()
 				if a, err := client.Append(name, h, body); err != nil || a.Status != http.StatusNoContent {
 					return errors.Join(&harness.Refused{Answer: a}, err)
 				}
 				l.bytes.Add(appendBytes)
+				if l.leavesRoom.Load() {
+					time.Sleep((2*streams - 1) * time.Since(began))
+				}
 			}
 			return nil
 		})
