@@ -62,7 +62,11 @@ func (h subscriptionHealth) problems() (lines []string) {
 	add(h.hasSlowCall(), "A handler call has been running for %s, and may be hanging.", ageOf(h.RunningSince))
 	add(h.LostAt != 0, "A TTL or retention removed %s of unhandled data, most recently %s ago.",
 		cluster.FormatBytes(h.LostBytes), ageOf(h.LostAt))
-	add(h.Failing > 0, "The handler is failing on %s.", withUnit(h.Failing, "stream"))
+	failing := "The handler is failing on %s."
+	if h.UnattendedSince != 0 { // Expired leases count too.
+		failing = "The last attempt failed or lost its worker on %s."
+	}
+	add(h.Failing > 0, failing, withUnit(h.Failing, "stream"))
 	return lines
 }
 

@@ -113,7 +113,7 @@ func (r subscriptionReport) printFacts(w io.Writer) {
 	if r.Webhook != nil {
 		fmt.Fprintf(w, "webhook\t%s\n", cellText(r.Webhook.URL))
 	}
-	if r.WakeStream != nil && len(r.Workers) == 0 {
+	if r.WakeStream != nil && len(r.Workers) == 0 && !strings.HasPrefix(*r.WakeStream, "_wakes/") { // The libraries manage these.
 		fmt.Fprintf(w, "wake stream\t%s\n", cellText(*r.WakeStream))
 	}
 	if slices.Contains(r.WakeOn, "close") {

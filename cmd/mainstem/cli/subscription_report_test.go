@@ -42,7 +42,7 @@ func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
 				Error: fmt.Sprint("\x1b\n", i, strings.Repeat("x", 250))})
 		}
 		got := newSubscriptionReport(d, io.Discard).screen()
-		wantText(t, got, `on 100 streams. orders/0: \\u001b\\u000a0x+ .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
+		wantText(t, got, `lost its worker on 100 streams. orders/0: \\u001b\\u000a0x+ .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
 		if lines := regexp.MustCompile(`.{1,80}\n?|\n`).FindAllString(got, -1); len(lines) > 22 {
 			t.Fatalf("got %d lines, want at most 22:\n%s", len(lines), got)
 		}
