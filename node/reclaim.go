@@ -34,11 +34,12 @@ const (
 	removedBytesMin   = 1 << 20
 	removedShare      = 8
 	removedBytesLarge = 64 << 20
-	// Rounds without an erase have roundSpacing between them. Small ones have smallRoundSpacing unless the stored
-	// bytes have not changed for idleTime.
-	roundSpacing      = 5 * time.Second
-	smallRoundSpacing = 30 * time.Second
-	idleTime          = 5 * time.Second
+	// Rounds without an erase have roundSpacing between them. While the stored bytes keep changing, they have
+	// busyRoundSpacing unless removedBytesUrgent are waiting: under retention, each round rewrites all retained records.
+	roundSpacing       = 5 * time.Second
+	busyRoundSpacing   = 30 * time.Second
+	idleTime           = 5 * time.Second
+	removedBytesUrgent = 256 << 20
 
 	// The pause after a round is pauseFactor times as long as it has compacted, at most pauseMax. Even the shortest erase
 	// empties the caches and drops the log, so after eraseBurst of them, one starts in each eraseSpacing. The erases of a
@@ -83,8 +84,7 @@ type backlog struct {
 }
 
 func (b backlog) nextRound() roundKind {
-	isLarge := b.sinceLast >= removedBytesLarge
-	isTimely := isLarge || b.isIdle || b.disk == diskspace.Low || b.rested >= smallRoundSpacing
+	isTimely := b.sinceLast >= removedBytesUrgent || b.isIdle || b.disk == diskspace.Low || b.rested >= busyRoundSpacing
 	// The cluster rejects appends for a member that returns with a full disk.
 	isRested := b.rested >= roundSpacing || b.isFirst && b.disk == diskspace.Full
 	isFullDue := isRested &&
@@ -96,7 +96,7 @@ func (b backlog) nextRound() roundKind {
 		return noRound
 	case isFullDue:
 		return fullRound
-	case isLarge, b.canDropLog:
+	case b.sinceLast >= removedBytesLarge && isTimely, b.canDropLog:
 		return largeRound
 	}
 	return noRound
