@@ -56,6 +56,7 @@ func runBacklog(t *testing.T, s running, c bench.Config) (*bench.Result, error) 
 		return r, err
 	}
 	awaitRest(t, s)
+	profileLeader(t, s)
 	return consume(t, s, int(r.Rates["appends"]))
 }
 

@@ -17,7 +17,7 @@ import (
 	"mainstem/test/harness"
 )
 
-var leaderProfile = flag.String("leader-profile", "", "absolute path for a CPU profile of the leader, in the second half of a steady load")
+var leaderProfile = flag.String("leader-profile", "", "absolute path for a CPU profile of the leader, in the second half of a steady load or during a backlog")
 
 const steadyText = `**Plan with these figures.** They include retention, compactions and idle streams, which short runs never meet.
 Three nodes share one disk, without added delays. Each of 256 writers sends JSON order events to random streams of its own,
@@ -141,7 +141,7 @@ func watchUsage(t *testing.T, s running) (stop func() map[string][]float64) {
 
 // profileLeader saves a profile in the background, if the flag asks for one.
 func profileLeader(t *testing.T, s running) {
-	if *leaderProfile == "" {
+	if *leaderProfile == "" || len(s.nodes) == 0 {
 		return
 	}
 	var profiling sync.WaitGroup
