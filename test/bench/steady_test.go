@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
@@ -160,7 +161,7 @@ func saveProfile(t *testing.T, n node, length time.Duration) error {
 		return err
 	}
 	url := fmt.Sprintf("%s/debug/pprof/profile?seconds=%.0f", n.admin, length.Seconds())
-	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	req, _ := http.NewRequestWithContext(context.WithoutCancel(t.Context()), http.MethodGet, url, nil) // A short load ends first.
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	res, err := http.DefaultClient.Do(req) // download would time out.
 	if err != nil {
