@@ -294,8 +294,10 @@ func (e *Endpoint) logRefusal(c net.Conn, h Hello, err error) {
 			e.cfg.Log.Warn("a node with an older version was refused", "remote", remote, "err", err)
 		}
 	case own != "" && h.ClusterID != "" && h.ClusterID != own:
-		e.cfg.Log.Warn("a node of another cluster was refused", "from", h.From, "its_cluster", h.ClusterID,
-			"cluster", own, "remote", remote)
+		if e.refusals.Allow("other cluster at " + hostOf(c)) {
+			e.cfg.Log.Warn("a node of another cluster was refused", "from", h.From, "its_cluster", h.ClusterID,
+				"cluster", own, "remote", remote)
+		}
 	}
 }
 
