@@ -27,6 +27,7 @@ func TestBackupCommandsNameTheLocationAndTheNextStep(t *testing.T) {
 	check(1, dir+" --backup "+id, "backup", "verify", folders[0])
 	check(0, "of 1 backup,", "backup", "verify", dir, "--backup", id)
 	check(0, "mainstem serve --data-dir", "backup", "restore", dir, "--node-id=a", "--data-dir", t.TempDir())
+	check(0, "must add --join", "backup", "restore", dir, "--node-id=a", "--data-dir", t.TempDir())
 	check(0, "add the usual settings", "backup", "restore", dir, "--node-id=a", "--data-dir", t.TempDir())
 	check(0, "--data-dir path", "serve", "--help")
 }

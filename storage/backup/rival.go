@@ -10,21 +10,51 @@ import (
 )
 
 // Rival is the last backup of another cluster at the same location, from which the newest backup does not descend.
-// Nodes that have lost all their disks form an empty cluster, and a scheduled job then backs that up as usual.
+// A scheduled job backs up whatever runs: the empty cluster of nodes that have lost all their disks, or an old site
+// that has restarted after a failover.
 type Rival struct {
 	Manifest
+	// IsSuccessor is true if the rival's cluster has replaced that of the newest backup through a recovery or restore.
+	IsSuccessor bool
 	// IsLarger is true if the rival has more than twice the data or streams of the newest backup. A smaller difference
 	// is normal for scripts that reuse a location for one disposable cluster after another.
 	IsLarger bool
 }
 
-// Rival returns the newest larger rival, or else the newest rival. It returns nil if there is none, or if the chain was
-// selected by its ID. It reads data only if the location has backups of several clusters.
-func (c *Chain) Rival(ctx context.Context) (*Rival, error) {
-	others, err := c.unrelated(ctx)
-	if err != nil || len(others) == 0 {
-		return nil, err
+// NeedsChoice reports whether the newest backup is probably the wrong one to restore.
+func (r *Rival) NeedsChoice() bool { return r.IsSuccessor || r.IsLarger }
+
+// Rival returns the newest successor, or else the newest larger rival, or else any other. It returns nil if there
+// is none, or if the chain was selected by its ID. It reads data only if the location has backups of several clusters.
+// supersedes reports whether recoveries created one cluster from another.
+func (c *Chain) Rival(ctx context.Context, supersedes func(newer, older string) bool) (*Rival, error) {
+	own := c.Manifest()
+	var others, drills []Manifest
+	for _, m := range c.lastOfOtherClusters() {
+		isRestored := c.isRestoredFromOwn(ctx, m)
+		switch {
+		case supersedes(m.ClusterID, own.ClusterID), isRestored && !c.hasOutlived(m):
+			return &Rival{Manifest: m, IsSuccessor: true}, nil
+		case isRestored:
+			drills = append(drills, m)
+		case !supersedes(own.ClusterID, m.ClusterID):
+			others = append(others, m)
+		}
 	}
+	others, err := c.withoutSources(ctx, others)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(others) > 0:
+		return c.rivalBySize(ctx, others)
+	case len(drills) > 0:
+		return &Rival{Manifest: drills[0]}, nil
+	}
+	return nil, nil
+}
+
+// rivalBySize returns the first larger rival, or else the first one.
+func (c *Chain) rivalBySize(ctx context.Context, others []Manifest) (*Rival, error) {
 	ownBytes, ownStreams, err := c.sizeOf(ctx, c.Manifest())
 	if err != nil {
 		return nil, err
@@ -36,36 +66,61 @@ func (c *Chain) Rival(ctx context.Context) (*Rival, error) {
 			isLarger = ownBytes == 0
 		}
 		if isLarger {
-			return &Rival{m, true}, nil
+			return &Rival{Manifest: m, IsLarger: true}, nil
 		}
 	}
 	return &Rival{Manifest: others[0]}, nil
 }
 
-// unrelated returns the last backup of each cluster from which the chain does not descend, newest first. A restore or
-// recovery leaves a mark in the database, and continues the log index of its source.
-func (c *Chain) unrelated(ctx context.Context) (others []Manifest, err error) {
-	own := c.Manifest()
-	if !slices.ContainsFunc(c.listed, func(m Manifest) bool { return m.ClusterID != own.ClusterID }) {
-		return nil, nil
-	}
-	branch, err := c.stateValue(ctx, own, storage.BranchKey())
-	if err != nil {
-		return nil, err
-	}
-	skip := map[string]bool{own.ClusterID: true}
-	for _, m := range c.listed {
-		if branch != nil && m.Index < own.Index {
-			skip[m.ClusterID] = true
-		}
-	}
+// lastOfOtherClusters returns the last backup of each cluster except the chain's own, newest first.
+func (c *Chain) lastOfOtherClusters() (others []Manifest) {
+	seen := map[string]bool{c.Manifest().ClusterID: true}
 	for _, m := range slices.Backward(c.listed) {
-		if !skip[m.ClusterID] {
-			skip[m.ClusterID] = true
+		if !seen[m.ClusterID] {
+			seen[m.ClusterID] = true
 			others = append(others, m)
 		}
 	}
-	return others, nil
+	return others
+}
+
+// isRestoredFromOwn reports whether the cluster of m appears to be restored from a backup of the chain's cluster. A
+// restored cluster has a random ID, but has a mark in its database and continues the log index of its source.
+func (c *Chain) isRestoredFromOwn(ctx context.Context, m Manifest) bool {
+	source, first := c.firstOf(c.Manifest().ClusterID), c.firstOf(m.ClusterID)
+	if source.ID > first.ID || source.Index >= first.Index {
+		return false
+	}
+	branch, err := c.stateValue(ctx, m, storage.BranchKey())
+	return err == nil && branch != nil // An unreadable backup is no alternative to the newest.
+}
+
+// hasOutlived reports whether the chain's cluster has passed the log index of m, and has two backups that are newer.
+// That is what production looks like after a restore drill. A replaced cluster has no clients, and the backups of its
+// successor continue.
+func (c *Chain) hasOutlived(m Manifest) bool {
+	own := c.Manifest()
+	return own.Index > m.Index && slices.ContainsFunc(c.listed, func(b Manifest) bool {
+		return b.ClusterID == own.ClusterID && m.ID < b.ID && b.ID < own.ID
+	})
+}
+
+// withoutSources removes the backups of clusters from which the chain's cluster can have been restored.
+func (c *Chain) withoutSources(ctx context.Context, others []Manifest) ([]Manifest, error) {
+	if len(others) == 0 {
+		return nil, nil
+	}
+	own := c.Manifest()
+	branch, err := c.stateValue(ctx, own, storage.BranchKey())
+	if err != nil || branch == nil {
+		return others, err
+	}
+	return slices.DeleteFunc(others, func(m Manifest) bool { return c.firstOf(m.ClusterID).Index < own.Index }), nil
+}
+
+// firstOf returns the oldest backup of a listed cluster.
+func (c *Chain) firstOf(clusterID string) Manifest {
+	return c.listed[slices.IndexFunc(c.listed, func(m Manifest) bool { return m.ClusterID == clusterID })]
 }
 
 // sizeOf returns the size and number of the streams that a backup restores, whether it is full or incremental.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ func (n nightly) backUp(t *testing.T, store Store, day int) string {
 
 func TestRival(t *testing.T) {
 	const none, larger, similar = "none", "a at 100, larger: true", "a at 100, larger: false"
+	supersedes := func(newer, older string) bool { return strings.HasPrefix(newer, older+".") }
 	for name, c := range map[string]struct {
 		later  []nightly
 		isCold bool // the data of the first backup
@@ -65,6 +67,16 @@ func TestRival(t *testing.T) {
 		"a new cluster of similar size":   {later: []nightly{{"b", 50, 900, false}}, want: similar},
 		"cold, and an empty cluster":      {later: []nightly{{"b", 3, 0, false}}, isCold: true, want: larger},
 		"cold, and a cluster with data":   {later: []nightly{{"b", 3, 1, false}}, isCold: true, want: similar},
+
+		"a failover":                 {later: []nightly{{"a.1", 90, 10, true}}, want: none},
+		"the old site returns":       {later: []nightly{{"a.1", 150, 10, true}, {"a", 102, 1000, false}}, want: "successor a.1"},
+		"the old site stays ahead":   {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a", 300, 1000, false}}, want: "successor a.1"},
+		"the new site follows":       {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a.1", 160, 10, true}}, want: none},
+		"a restore's source returns": {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}}, want: "successor b"},
+		"the source stays idle":      {later: []nightly{{"b", 150, 1000, true}, {"a", 102, 1000, false}, {"a", 104, 1000, false}}, want: "successor b"},
+		"an old drill":               {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}, {"a", 300, 10, false}}, want: "b at 150, larger: false"},
+
+		"two independent clusters": {later: []nightly{{"b", 150, 1000, false}, {"a", 102, 1000, false}}, want: "b at 150, larger: false"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := objectstore.Directory(t.TempDir())
@@ -82,8 +94,10 @@ func TestRival(t *testing.T) {
 					t.Fatal(err)
 				}
 				got := none
-				r, err := chain.Rival(t.Context())
-				if r != nil {
+				r, err := chain.Rival(t.Context(), supersedes)
+				if r != nil && r.IsSuccessor {
+					got = "successor " + r.ClusterID
+				} else if r != nil {
 					got = fmt.Sprintf("%s at %d, larger: %t", r.ClusterID, r.Index, r.IsLarger)
 				}
 				if err != nil || got != want {

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/time/rate"
 
+	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/oldnames"
 	"mainstem/internal/resources"
@@ -331,7 +332,7 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 					return err
 				}
 				// The backup is valid in any case, so a scheduled verification must not fail here.
-				if rival, _ := c.Rival(cmd.Context()); rival != nil && rival.IsLarger {
+				if rival, _ := c.Rival(cmd.Context(), cluster.Supersedes); rival != nil && rival.NeedsChoice() {
 					b.warnOfRival(c, rival)
 				}
 				return b.printVerified(c.Manifest().ID, v)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/cluster"
 	"mainstem/cmd/mainstem/migrate"
 	"mainstem/node/recovery"
 	"mainstem/node/settings"
@@ -124,13 +125,13 @@ func (r *backupRestore) check() (err error) {
 	return r.onConflict.check()
 }
 
-// checkChoice refuses to default to the newest backup if that probably comes from an accidentally empty cluster.
+// checkChoice refuses to default to the newest backup if that probably comes from a replaced or accidentally empty cluster.
 func (r *backupRestore) checkChoice(ctx context.Context, c *backup.Chain) error {
-	rival, err := c.Rival(ctx)
+	rival, err := c.Rival(ctx, cluster.Supersedes)
 	switch {
 	case err != nil || rival == nil:
 		return err
-	case rival.IsLarger:
+	case rival.NeedsChoice():
 		return fmt.Errorf("nothing was restored: %s", describeRival(c.Manifest(), rival))
 	}
 	r.warnOfRival(c, rival)
@@ -143,13 +144,15 @@ func (n *notes) warnOfRival(c *backup.Chain, rival *backup.Rival) {
 }
 
 func describeRival(newest backup.Manifest, rival *backup.Rival) string {
-	size := ""
-	if rival.IsLarger {
-		size = " and has far less data, as after a reinstall with empty disks"
+	relation := "was not restored from cluster %s"
+	switch {
+	case rival.IsSuccessor:
+		relation = "appears to have been replaced by cluster %s in a recovery or restore"
+	case rival.IsLarger:
+		relation += " and has far less data, as after a reinstall with empty disks"
 	}
-	return fmt.Sprintf("the newest backup is from cluster %s, which was not restored from the earlier cluster %s%s; "+
-		"select --backup %s for the earlier cluster, or --backup %s for the newest",
-		newest.ClusterID, rival.ClusterID, size, rival.ID, newest.ID)
+	return fmt.Sprintf("the newest backup is from cluster %s, which %s; select --backup %s for cluster %s, or --backup %s for the newest",
+		newest.ClusterID, fmt.Sprintf(relation, rival.ClusterID), rival.ID, rival.ClusterID, newest.ID)
 }
 
 // newProgress also shows progress without a terminal, because restores often run through kubectl exec or ssh.
@@ -189,6 +192,8 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 	}
 	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
 		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s%s\n"+
+		"if the old cluster had other nodes, you must add --join with their gossip addresses: without it, this node "+
+		"does not detect old nodes that are still running, and both clusters accept writes\n"+
 		"add the usual settings of the node, because a backup has none: without them, it has no access control, "+
 		"no join token and no cluster.max_feature_level",
 		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr, tierFlag)
