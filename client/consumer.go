@@ -79,6 +79,7 @@ type consumer struct {
 	// handleSeveral takes the calls with 2 to callSize messages.
 	handleSeveral func(ctx context.Context, messages [][]byte, infos []MessageInfo) error
 	callSize      int
+	suspects      suspects
 
 	// mu guards the remaining fields, the workers and their batches. A worker's loop holds it except while it waits.
 	mu          sync.Mutex
@@ -128,17 +129,21 @@ func Consume[T any](
 // call, for example for a bulk insert. It never waits to fill a batch. infos[i] describes messages[i]. A batchSize of 0
 // selects 100.
 //
-// If a call fails or times out, OnError gets the error without info, and the worker retries with half as many messages
-// until one fails alone. Only that failure counts as an attempt, and that message is then retried alone. A
-// RetryAfterError delays the stream without this search.
+// If a call fails, OnError gets the error without info, and the worker retries with half as many messages until one
+// fails alone. After a timeout, it goes straight to single messages. Only the failure of a single message counts as an
+// attempt, and the worker then retries that message alone. A RetryAfterError delays the stream, and does not shrink the
+// batch. Attempt and Crashes describe the first message of a call.
 //
 // Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets one message.
 func ConsumeBatches[T any](
 	ctx context.Context, c *Client, name, pattern string, batchSize int,
 	handler func(ctx context.Context, messages []T, infos []MessageInfo) error, options ConsumeOptions,
 ) error {
-	if handler == nil || batchSize < 0 {
-		return errors.New("the handler is nil, or batchSize is negative; check the arguments")
+	if handler == nil {
+		return errors.New("the handler is nil; pass a function")
+	}
+	if batchSize < 0 {
+		return errors.New("batchSize is negative; pass 1 or more, or 0 for the default")
 	}
 	k, err := newConsumer(c, name, func(ctx context.Context, message T, info MessageInfo) error {
 		return handler(ctx, []T{message}, []MessageInfo{info})

@@ -19,7 +19,6 @@ type batch struct {
 	worker    *worker
 	start     func()
 	interrupt context.CancelCauseFunc
-	suspects  suspects
 
 	// consumer.mu guards these fields.
 	next                             uint64        // index of the first message that is not done
@@ -29,17 +28,11 @@ type batch struct {
 	isSkipped                        bool
 }
 
-// suspects are the messages before end, one of which has failed. A call gets at most size of them.
-type suspects struct{ end, size uint64 }
-
 func (b *batch) run(ctx context.Context) {
 	defer b.finish()
 	w, messages := b.worker, b.messages
 	if !b.awaitStray(ctx) {
 		return
-	}
-	if b.Attempt > 1 {
-		b.suspects = suspects{end: b.Index + 1, size: 1}
 	}
 	if b.Offset != "" {
 		messages = b.read(ctx)
@@ -54,8 +47,8 @@ func (b *batch) run(ctx context.Context) {
 			continue
 		}
 		count := min(end-index, uint64(w.callSize))
-		if index < b.suspects.end {
-			count = min(count, b.suspects.end-index, b.suspects.size)
+		if count > 1 {
+			count = w.suspects.limit(b.KeyPrefix, index, count)
 		}
 		switch err := b.call(ctx, index, messages[index-b.Index:][:count]); {
 		case err == nil:
@@ -63,9 +56,13 @@ func (b *batch) run(ctx context.Context) {
 		case count == 1, ctx.Err() != nil, errors.As(err, new(*RetryAfterError)):
 			b.fail(err, new(b.infoAt(index)))
 			return
-		default: // This failure identifies no message, so it only halves the next calls.
+		default: // This failure identifies no message, so it only shrinks the next calls.
 			w.report(fmt.Errorf("messages %d to %d of %s: %w", index, index+count-1, b.Stream, err), nil)
-			b.suspects = suspects{end: index + count, size: (count + 1) / 2}
+			size := (count + 1) / 2
+			if errors.Is(err, errHandlerTimeout) {
+				size = 1 // Each halving would cost another timeout, and leave another hung call.
+			}
+			w.suspects.narrow(b.KeyPrefix, index, count, size)
 		}
 	}
 }
@@ -123,13 +120,13 @@ func (b *batch) infoAt(index uint64) MessageInfo {
 }
 
 func (b *batch) call(ctx context.Context, index uint64, messages [][]byte) error {
+	if index == b.Index && b.Attempt > 1 {
+		ctx = WithCounts(ctx, b.Attempt, b.Crashes)
+	}
 	if len(messages) > 1 {
 		return b.callWithSeveral(ctx, index, messages)
 	}
 	w, message, info := b.worker, messages[0], b.infoAt(index)
-	if index == b.Index && b.Attempt > 1 {
-		ctx = WithCounts(ctx, b.Attempt, b.Crashes)
-	}
 	if w.options.Timeout == 0 {
 		return w.handle(ctx, message, info)
 	}
@@ -169,10 +166,14 @@ func (b *batch) callWithSeveral(ctx context.Context, index uint64, messages [][]
 // fail records and reports the first failure. An error after a cancellation is not the fault of the message.
 func (b *batch) fail(err error, info *MessageInfo) {
 	w, f := b.worker, failureOf(err)
+	isSuspect := info != nil && w.callSize > 1 && !errors.As(err, new(*RetryAfterError))
 	w.mu.Lock()
 	counts := !b.isCancelled
 	if counts {
 		b.failure = f
+	}
+	if counts && isSuspect {
+		w.suspects.narrow(b.KeyPrefix, info.Index, 1, 1)
 	}
 	if counts && errors.Is(err, errHandlerTimeout) {
 		b.cancel(err)

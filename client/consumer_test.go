@@ -264,3 +264,27 @@ func TestAFailureKeepsItsRootCauseAndDelay(t *testing.T) {
 		t.Errorf("got %+v for a nil pointer", got)
 	}
 }
+
+func TestSuspectsAreBoundedAndEndWithARewind(t *testing.T) {
+	var s suspects
+	for i := range suspectStreamsMax + 1 {
+		s.narrow(fmt.Sprint(i), 10, 5, 3)
+	}
+	last := fmt.Sprint(suspectStreamsMax)
+	got := fmt.Sprint(len(s.ranges), s.limit(last, 10, 8), s.limit(last, 13, 8), s.limit(last, 0, 8), s.limit(last, 10, 8))
+	if want := fmt.Sprint(suspectStreamsMax, 3, 2, 8, 8); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestConsumeBatchesNamesTheWrongArgument(t *testing.T) {
+	handler := func(context.Context, []int, []MessageInfo) error { return nil }
+	for want, err := range map[string]error{
+		"the handler is nil;":    ConsumeBatches[int](t.Context(), nil, "c", "*", 1, nil, ConsumeOptions{}),
+		"batchSize is negative;": ConsumeBatches(t.Context(), nil, "c", "*", -1, handler, ConsumeOptions{}),
+	} {
+		if !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -171,15 +171,69 @@ func (s scene) batchesNarrowDownToTheBadMessage() {
 }
 
 func (s scene) batchesNarrowDownAfterATimeout() {
-	s.append("s", 0, 1)
+	s.append("s", numbers(0, 8)...)
 	s.start(consumerSettings{BatchSize: 8, TimeoutSeconds: 3, OnCancel: "ignore"}, func(e consumerEvent) bool {
 		return len(e.Messages) > 1 && s.hang(e)
 	})
 	s.awaitSuccess(s.T, 1)
 	s.awaitCancel("/s")
 	s.awaitError(s.T, "timed out")
-	s.equal("the calls", batchesOf(s.of("call", "")[:2]), [][]int{{0, 1}, {0}})
+	s.equal("the calls", batchesOf(s.of("call", "")[:2]), [][]int{numbers(0, 8), {0}})
 	s.equal("the attempts", attemptsOf(s.of("call", "")[:2]), []int{1, 1})
+}
+
+// The timeout uses up the turn of a shared worker, which then gives the stream back after one message.
+func (s scene) singleMessagesOutlastTheirTurn() {
+	end := s.append("s", numbers(0, 4)...)
+	s.start(consumerSettings{Shared: true, BatchSize: 4, TimeoutSeconds: 6, OnCancel: "end"}, func(e consumerEvent) bool {
+		return len(e.Messages) > 1 && s.hang(e)
+	})
+	s.awaitAcknowledged("s", end)
+	s.equal("the calls", batchesOf(s.of("call", "")), [][]int{numbers(0, 4), {0}, {1}, {2}, {3}})
+}
+
+// The first worker retries once itself, and then leaves the batch to another one.
+func (s scene) wholeBatchAfterAChosenDelay() {
+	end := s.append("s", numbers(0, 8)...)
+	settings := consumerSettings{Shared: true, BatchSize: 8, RetrySeconds: 1}
+	first := s.worker("a", settings, func(consumerEvent) bool { return true })
+	s.await(s.T, 2, "error", "/s")
+	first.stop()
+	s.await(s.T, 1, "end", "")
+	s.worker("b", settings, nil)
+	s.awaitAcknowledged("s", end)
+	for i, e := range s.of("call", "") {
+		s.equal("the batch", e.Messages, numbers(0, 8))
+		s.equal("the attempt", e.Attempt, i+1)
+	}
+}
+
+// The first call times out, and each later message is rate-limited once.
+func (s scene) searchOutlastsChosenDelays() {
+	end := s.append("s", 0, 1)
+	s.start(consumerSettings{BatchSize: 8, TimeoutSeconds: 3, RetrySeconds: 1, OnCancel: "ignore"}, func(e consumerEvent) bool {
+		if len(e.Messages) > 1 {
+			return s.hang(e)
+		}
+		return e.Attempt == 1
+	})
+	s.awaitAcknowledged("s", end)
+	s.equal("the calls", batchesOf(s.of("call", "")[:3]), [][]int{{0, 1}, {0}, {0}})
+}
+
+// The message is alone in its stream when it first fails, so no search has led to it.
+func (s scene) failedMessageIsRetriedAlone() {
+	s.append("s", 0)
+	gate := make(chan struct{})
+	s.start(consumerSettings{BatchSize: 8}, func(e consumerEvent) bool {
+		s.waitFor(gate)
+		return e.Message == 0 && e.Attempt == 1
+	})
+	s.await(s.T, 1, "call", "")
+	end := s.append("s", 1, 2)
+	close(gate)
+	s.awaitAcknowledged("s", end)
+	s.equal("the calls", batchesOf(s.of("call", "")), [][]int{{0}, {0}, {1, 2}})
 }
 
 // The worker must not start its second message, although it has already downloaded it with the same append.

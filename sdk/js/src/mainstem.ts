@@ -364,9 +364,10 @@ export class Mainstem extends Reader {
    * })
    * ```
    *
-   * If a call fails or times out, `onError` gets the error without `info`, and the worker retries with half as
-   * many messages until one fails alone. Only that failure counts as an attempt, and that message is then
-   * retried alone. A `RetryAfterError` delays the stream without this search.
+   * If a call fails, `onError` gets the error without `info`, and the worker retries with half as many messages
+   * until one fails alone. After a timeout, it goes straight to single messages. Only the failure of a single
+   * message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
+   * stream, and does not shrink the batch.
    *
    * Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
    * one message.

@@ -2,7 +2,9 @@
 import assert from "node:assert/strict"
 import { it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
+import { format } from "node:util"
 import type { Ack, Grant } from "../src/consumer/batch.ts"
+import { type Consumer, report } from "../src/consumer/handler.ts"
 import { Mainstem, type MessageInfo, RetryAfterError } from "../src/index.ts"
 import { setTimes } from "./times.ts"
 
@@ -170,6 +172,8 @@ for (const [seconds, max_retry_after_ms, sent] of [
   ["2", 9000, 2000],
   [Infinity, 9000, 9000],
   ["soon", 9000],
+  ["Fri, 31 Dec 2100 23:59:59 GMT", 9000, 9000],
+  ["Sun, 06 Nov 1994 08:49:37 GMT", 9000],
   [null, 9000],
   [-1, 9000],
   [1],
@@ -183,3 +187,27 @@ for (const [seconds, max_retry_after_ms, sent] of [
     assert.equal("whole_appends" in requests[1]!, !!max_retry_after_ms)
   })
 }
+
+it("a retry delay can be an HTTP date in any of its three forms", (t) => {
+  t.mock.method(Date, "now", () => Date.UTC(2027, 0, 4, 8, 0, 0, 500))
+  for (const date of ["Mon, 04 Jan 2027 08:00:30 GMT", "Monday, 04-Jan-27 08:00:30 GMT", "Mon Jan  4 08:00:30 2027"]) {
+    assert.equal(new RetryAfterError(date).seconds, 30)
+  }
+})
+
+it("the default log has one line for a retry delay, and the stack of any other error", (t) => {
+  const logged: string[] = []
+  t.mock.method(console, "error", (...parts: unknown[]) => logged.push(format(...parts)))
+  const consumer = { name: "c" } as Consumer
+  report(consumer, new RetryAfterError(2, { cause: new Error("too\nfast") }))
+  report(consumer, new Error("bad"))
+  assert.equal(logged[0], "The consumer c has an error: The handler asked for a retry in 2 s: too fast")
+  assert.match(logged[1]!, /bad\n +at /)
+})
+
+it("consumeBatches names the argument that is wrong", async () => {
+  const mainstem = new Mainstem({ url: "http://127.0.0.1:1", fetch: () => assert.fail("a request") })
+  const handler = () => {}
+  await assert.rejects(mainstem.consumeBatches("c", "*", {} as never), { message: /^The handler is not a function\./ })
+  await assert.rejects(mainstem.consumeBatches("c", "*", handler, { batchSize: 0 }), { message: /^batchSize is not/ })
+})

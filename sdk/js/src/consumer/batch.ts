@@ -75,8 +75,6 @@ export class LeasedBatch {
   #failure: Failure | undefined
   // The messages of the running call.
   #call: CallInfo[] | undefined
-  // A message before `end` has failed, so calls get at most `size` messages until there.
-  #suspects: { end: number; size: number } | undefined
   #handling: Promise<void> | undefined
   // The timeout of the running call, or its grace period after a cancellation.
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -87,7 +85,6 @@ export class LeasedBatch {
     this.owner = owner
     this.grant = grant
     this.next = grant.index
-    if (grant.attempt > 1) this.#suspects = { end: grant.index + 1, size: 1 }
   }
 
   ack(): Ack {
@@ -202,9 +199,9 @@ export class LeasedBatch {
 
   #nextCall(end: number): CallInfo[] {
     const { next } = this
-    const suspects = this.#suspects
-    end = Math.min(end, next + this.#consumer.callSize)
-    if (suspects && next < suspects.end) end = Math.min(end, suspects.end, next + suspects.size)
+    const { callSize, suspects } = this.#consumer
+    end = Math.min(end, next + callSize)
+    if (suspects) end = Math.min(end, next + suspects.limit(this.grant.key_prefix, next))
     const call = [this.#infoAt(next)]
     for (let index = next + 1; index < end; index++) call.push(this.#infoAt(index))
     return call
@@ -217,13 +214,15 @@ export class LeasedBatch {
     return messageInfo(stream, index, key_prefix, upToDate, attempt, crashes)
   }
 
-  /** Reports whether the call succeeded. Its failure identifies no message, so it only halves the next calls. */
+  /** Reports whether the call succeeded. Its failure identifies no message, so it only shrinks the next calls. */
   async #callWithSeveral(messages: unknown[], call: CallInfo[]): Promise<boolean> {
-    const { batchHandler, timeoutMs } = this.#consumer
+    const { batchHandler, timeoutMs, suspects } = this.#consumer
+    let nextSize = Math.ceil(call.length / 2)
     try {
       // A handler may change its messages, and the smaller calls after a failure need the originals.
       const result = Promise.resolve(batchHandler!(structuredClone(messages), [...call]))
       if (timeoutMs && !(await within(timeoutMs, result))) {
+        nextSize = 1 // Each halving would cost another timeout, and leave another hung call.
         const error = timeoutError(timeoutMs)
         cancelCall(call, error)
         await within(this.#graceMs, result)
@@ -234,7 +233,7 @@ export class LeasedBatch {
     } catch (error) {
       if (this.isCancelled || error instanceof RetryAfterError) throw error
       report(this.#consumer, error)
-      this.#suspects = { end: this.next + call.length, size: Math.ceil(call.length / 2) }
+      suspects?.narrow(this.grant.key_prefix, this.next, call.length, nextSize)
       return false
     }
   }
@@ -252,6 +251,9 @@ export class LeasedBatch {
 
   #fail(error: unknown): void {
     this.#failure = failureOf(error)
+    if (this.#call && !(error instanceof RetryAfterError)) {
+      this.#consumer.suspects?.narrow(this.grant.key_prefix, this.next, 1, 1)
+    }
     report(this.#consumer, error, this.#call?.[0])
   }
 

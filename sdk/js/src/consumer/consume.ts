@@ -12,6 +12,7 @@ import { exclusivePolicy, sharedPolicy, webhookPolicy } from "./policy.ts"
 import { Slots } from "./slots.ts"
 import { createWakeStream, subscribe } from "./subscription.ts"
 import { FetchSupport } from "./support.ts"
+import { Suspects } from "./suspects.ts"
 import { Worker } from "./worker.ts"
 
 type Client = Pick<Consumer, "reader" | "connection" | "acknowledger">
@@ -46,13 +47,15 @@ export function batchConsumerOf<T>(
   handler: (messages: T[], infos: CallInfo[]) => unknown,
   { batchSize = 100, ...options }: BatchOptions,
 ): Consumer {
-  if (typeof handler !== "function" || !Number.isInteger(batchSize) || batchSize < 1) {
-    throw new InvalidRequestError(
-      "The handler is not a function, or batchSize is not a positive whole number. Check the arguments.",
-    )
+  if (typeof handler !== "function") {
+    throw new InvalidRequestError("The handler is not a function. Pass it as the third argument.")
+  }
+  if (!Number.isInteger(batchSize) || batchSize < 1) {
+    throw new InvalidRequestError("batchSize is not a positive whole number. Pass 1 or more.")
   }
   const consumer = consumerOf<T>(client, name, (message, info) => handler([message], [info]), options)
-  return { ...consumer, callSize: batchSize, batchHandler: (messages, infos) => handler(messages as T[], infos) }
+  const batchHandler = (messages: unknown[], infos: CallInfo[]) => handler(messages as T[], infos)
+  return { ...consumer, callSize: batchSize, batchHandler, suspects: new Suspects() }
 }
 
 /** Handles the messages of a subscription until the signal is aborted. */

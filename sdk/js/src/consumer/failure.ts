@@ -12,8 +12,8 @@ import { MainstemError, shareWithCopies } from "../errors.ts"
  * ```
  *
  * The delay is limited to ten minutes, and the call counts as an attempt. `seconds` can be the text of a
- * `Retry-After` header. If it is not a positive number, or the cluster is below feature level 13, the normal
- * backoff applies.
+ * `Retry-After` header, with a number or a date. If it gives no positive delay, or the cluster is below feature
+ * level 13, the normal backoff applies.
  */
 export class RetryAfterError extends MainstemError {
   override name = "RetryAfterError"
@@ -21,7 +21,7 @@ export class RetryAfterError extends MainstemError {
   readonly seconds: number
 
   constructor(seconds: number | string | null | undefined, options: { cause?: unknown } = {}) {
-    const delay = Math.max(Number(seconds) || 0, 0)
+    const delay = Math.max(secondsOf(seconds) || 0, 0)
     super(`The handler asked for a retry${delay ? ` in ${delay} s` : ""}`, options)
     this.seconds = delay
   }
@@ -40,6 +40,13 @@ const causesMax = 8
 export function failureOf(error: unknown): Failure {
   const delayMs = error instanceof RetryAfterError ? Math.ceil(error.seconds * 1000) : 0
   return { text: shorten(describe(error)) || "The handler failed.", delayMs }
+}
+
+function secondsOf(retryAfter: number | string | null | undefined): number {
+  if (typeof retryAfter !== "string" || !Number.isNaN(Number(retryAfter))) return Number(retryAfter)
+  // An HTTP date is always in GMT, but one of its obsolete forms omits the zone.
+  const date = Date.parse(retryAfter.endsWith("GMT") ? retryAfter : `${retryAfter} GMT`)
+  return Math.ceil((date - Date.now()) / 1000)
 }
 
 /** Joins an error and its causes. */

@@ -1,7 +1,9 @@
 // What a handler receives, and where its errors go.
 import type { Connection } from "../connection.ts"
 import type { Reader } from "../reader.ts"
+import { failureOf, RetryAfterError } from "./failure.ts"
 import type { Pace } from "./pace.ts"
+import type { Suspects } from "./suspects.ts"
 
 /** The metadata that a handler receives with its message. */
 export interface MessageInfo {
@@ -61,6 +63,8 @@ export interface Consumer {
   handler: (message: unknown, info: CallInfo) => unknown
   /** Takes the calls with more than one message. */
   batchHandler?: (messages: unknown[], infos: CallInfo[]) => unknown
+  /** Is set together with `batchHandler`. */
+  suspects?: Suspects
   /** The most messages in a call. */
   callSize: number
   pace: Pace
@@ -117,7 +121,7 @@ export function report({ name, onError }: Consumer, error: unknown, info?: Messa
   const place = info ? ` at message ${info.index} of ${info.stream}` : ""
   const log = (cause: unknown) => console.error("%s", `The consumer ${name} has an error${place}:`, cause)
   if (onError) new Promise((resolve) => resolve(onError(error, info))).catch(log)
-  else log(error)
+  else log(error instanceof RetryAfterError ? failureOf(error).text.replace(/\s+/g, " ") : error)
 }
 
 /** Describes a property that is not enumerable until a program assigns its own value. */

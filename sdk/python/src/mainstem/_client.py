@@ -821,9 +821,10 @@ class Mainstem:
         await mainstem.consume_batches("totals", "orders/*", store)
         ```
 
-        If a call fails or times out, `on_error` gets the error without an info, and the worker retries with half as
-        many messages until one fails alone. Only that failure counts as an attempt, and that message is then retried
-        alone. A `RetryAfterError` delays the stream without this search.
+        If a call fails, `on_error` gets the error without an info, and the worker retries with half as many messages
+        until one fails alone. After a timeout, it goes straight to single messages. Only the failure of a single
+        message counts as an attempt, and the worker then retries that message alone. A `RetryAfterError` delays the
+        stream, and does not shrink the batch.
 
         Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets
         one message.
@@ -839,8 +840,10 @@ class Mainstem:
             on_error: As in [`Mainstem.consume`](#mainstemconsume).
             stop: As in [`Mainstem.consume`](#mainstemconsume).
         """
-        if not (callable(handler) and isinstance(batch_size, int) and batch_size > 0):
-            raise InvalidRequestError("The handler is not callable, or batch_size is not a positive int. Check both.")
+        if not callable(handler):
+            raise InvalidRequestError("The handler is not callable. Pass a function as the third argument.")
+        if not (isinstance(batch_size, int) and batch_size > 0):
+            raise InvalidRequestError("batch_size is not a positive whole number. Pass 1 or more.")
         consumer = Consumer(
             name, lambda one, info: handler([one], [info]), concurrency, on_error, timeout_seconds, shared
         )

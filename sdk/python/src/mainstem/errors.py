@@ -1,7 +1,10 @@
 """The errors of this package. Each message states the cause and the remedy."""
 
 import json
+import math
+import time
 from contextlib import suppress
+from email.utils import mktime_tz, parsedate_tz
 
 
 class MainstemError(Exception):
@@ -95,14 +98,16 @@ class RetryAfterError(MainstemError):
     """Raise this in a consumer's handler to choose when its message is retried.
 
     Only that stream waits, and it occupies no slot meanwhile. The delay is limited to ten minutes, and the call counts
-    as an attempt. `seconds` can be the text of a `Retry-After` header. If it is not a positive number, or the cluster
-    is below feature level 13, the normal backoff applies.
+    as an attempt. `seconds` can be the text of a `Retry-After` header, with a number or a date. If it gives no
+    positive delay, or the cluster is below feature level 13, the normal backoff applies.
     """
 
     def __init__(self, seconds: float | str | None) -> None:
         self.seconds: float = 0
         """The requested delay, or 0 for the normal backoff."""
-        with suppress(ValueError):
+        with suppress(ValueError, OverflowError):
+            if isinstance(seconds, str) and (date := parsedate_tz(seconds)):
+                seconds = math.ceil(mktime_tz(date) - time.time())
             self.seconds = max(0, float(seconds or 0))
         super().__init__("The handler asked for a retry" + (f" in {self.seconds:g} s" if self.seconds else ""))
 

@@ -1,11 +1,13 @@
 """What a consumer stores about a failure, and how it decodes a deep message."""
 
 import json
+import time
 
 import pytest
 
 from mainstem import RetryAfterError
 from mainstem._consumer.failure import failure_of
+from mainstem._consumer.handler import Consumer
 from mainstem._consumer.response import decode_without_recursion
 
 
@@ -21,6 +23,30 @@ def test_a_stored_error_keeps_its_type_and_root_cause() -> None:
 @pytest.mark.parametrize(("given", "delay"), [(1.5, 1.5), ("30", 30), (None, 0), ("soon", 0), ("nan", 0), (-1, 0)])
 def test_an_unusable_retry_delay_selects_the_normal_backoff(given: float | str | None, delay: float) -> None:
     assert failure_of(RetryAfterError(given)).delay_seconds == delay
+
+
+@pytest.mark.parametrize(
+    ("date", "delay"),
+    [
+        ("Mon, 04 Jan 2027 08:00:30 GMT", 30),
+        ("Monday, 04-Jan-27 08:00:30 GMT", 30),
+        ("Mon Jan  4 08:00:30 2027", 30),
+        ("Mon, 04 Jan 2027 07:00:00 GMT", 0),
+        ("Mon, 04 Jan 99999999999999999999 08:00:30 GMT", 0),
+    ],
+)
+def test_a_retry_delay_can_be_an_http_date(monkeypatch: pytest.MonkeyPatch, date: str, delay: float) -> None:
+    monkeypatch.setattr(time, "time", lambda: 1_799_049_600.5)  # 08:00 on that day
+    assert RetryAfterError(date).seconds == delay
+
+
+def test_the_default_log_has_one_line_for_a_retry_delay(caplog: pytest.LogCaptureFixture) -> None:
+    consumer, error = Consumer("c", print, 1, None, None), RetryAfterError(2)
+    error.__cause__ = ValueError("too\nfast")
+    consumer.report(error)
+    consumer.report(ValueError("bad"))
+    assert caplog.messages[0].endswith("The handler asked for a retry in 2 s: ValueError: too fast")
+    assert [bool(record.exc_info) for record in caplog.records] == [False, True]
 
 
 def test_both_decoders_agree() -> None:

@@ -194,6 +194,13 @@ async def test_a_failed_batch_leaves_no_changes_in_its_messages(client: Mainstem
     assert stored == [100, 200, 300, 400]
 
 
+async def test_consume_batches_names_the_argument_that_is_wrong(client: Mainstem) -> None:
+    with pytest.raises(InvalidRequestError, match=r"^The handler is not callable\."):
+        await client.consume_batches("c", "*", None)  # type: ignore[arg-type]
+    with pytest.raises(InvalidRequestError, match=r"^batch_size is not"):
+        await client.consume_batches("c", "*", print, batch_size=0)
+
+
 async def test_a_trim_keeps_later_messages_and_a_recreated_stream(client: Mainstem, name: str) -> None:
     stream, stop, keys = f"{name}/订单 100%", asyncio.Event(), []
 

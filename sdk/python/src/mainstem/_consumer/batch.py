@@ -52,8 +52,6 @@ class LeasedBatch:
         self.has_ended = self.is_cancelled = self.is_revoked = self.is_skipped = False
         self._owner = owner
         self._failure: Failure | None = None
-        # A message before this index has failed, so calls are limited to this size until there.
-        self._suspects_end, self._suspects_size = self.next + (grant["attempt"] > 1), 1
         # The first message of the running call.
         self._call: MessageInfo | None = None
         # None before the start, and once the task is cancelled or abandoned.
@@ -174,9 +172,12 @@ class LeasedBatch:
             info = self._call = MessageInfo(self.stream, index, f"{prefix}{index}", index == last)
             if index == first:
                 info.attempt, info.crashes = grant["attempt"], grant.get("crashes", 0)
-            count = self._call_size(end) if consumer.batch_handler else 1
+            count = 1
+            if consumer.batch_handler:
+                count = consumer.suspects.limit(prefix, index, min(end - index, consumer.call_size))
             if count > 1:
                 infos = [MessageInfo(self.stream, i, f"{prefix}{i}", i == last) for i in range(index, index + count)]
+                infos[0] = info
                 if not await self._call_with_several(messages[index - first : index - first + count], infos):
                     self._call = None
                     continue
@@ -193,35 +194,36 @@ class LeasedBatch:
             self._call, self.next = None, index + count
             owner.on_progress(time.monotonic())
 
-    def _call_size(self, end: int) -> int:
-        size = min(end - self.next, self._owner.consumer.call_size)
-        suspects: int = self._suspects_end - self.next
-        return min(size, suspects, self._suspects_size) if suspects > 0 else size
-
     async def _call_with_several(self, messages: list[Any], infos: list[MessageInfo]) -> bool:
-        """Reports whether the call succeeded. Its failure identifies no message, so it only halves the next calls."""
+        """Reports whether the call succeeded. Its failure identifies no message, so it only shrinks the next calls."""
         consumer, count = self._owner.consumer, len(messages)
+        next_size = (count + 1) // 2
         assert consumer.batch_handler
         try:
             # A handler may change its messages, and the smaller calls after a failure need the originals.
             copies = marshal.loads(marshal.dumps(messages))  # This is much faster than deepcopy.
             if inspect.isawaitable(result := consumer.batch_handler(copies, infos)):
-                await (self._within_timeout(result) if consumer.timeout else result)
+                if not consumer.timeout:
+                    await result
+                elif not await self._within_timeout(result):
+                    next_size = 1  # Each halving would cost another timeout, and leave another hung call.
+                    raise self._timeout_error()
         except (Exception, asyncio.CancelledError) as error:
             if self.is_cancelled or not self._task or isinstance(error, RetryAfterError):
                 raise
             consumer.report(error)
-            self._suspects_end, self._suspects_size = self.next + count, (count + 1) // 2
+            consumer.suspects.narrow(self.grant["key_prefix"], self.next, count, next_size)
             return False
         return True
 
-    async def _within_timeout(self, work: Awaitable[object]) -> None:
-        """Unlike `_time_out`, this keeps the lease, so it abandons a hung call itself."""
+    async def _within_timeout(self, work: Awaitable[object]) -> bool:
+        """Reports whether the call ended in time. Unlike `_time_out`, this keeps the lease, and abandons the call."""
         consumer, call = self._owner.consumer, asyncio.ensure_future(work)
         try:
             if not (await asyncio.wait([call], timeout=consumer.timeout))[0]:
-                raise self._timeout_error()
+                return False
             call.result()
+            return True
         finally:
             if not call.done():
                 if not consumer.is_blocking:
@@ -237,8 +239,10 @@ class LeasedBatch:
         return MainstemError(f"The handler timed out after {seconds} s. Speed it up, or raise timeout_seconds.")
 
     def _fail(self, error: BaseException) -> None:
-        self._failure = failure_of(error)
-        self._owner.consumer.report(error, self._call)
+        consumer, self._failure = self._owner.consumer, failure_of(error)
+        if self._call and consumer.batch_handler and not isinstance(error, RetryAfterError):
+            consumer.suspects.narrow(self.grant["key_prefix"], self.next, 1, 1)
+        consumer.report(error, self._call)
 
     async def _read(self) -> list[Any]:
         """Returns messages from the start of the batch, or none to give the stream back without a failed attempt."""

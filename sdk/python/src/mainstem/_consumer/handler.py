@@ -8,8 +8,10 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from .._tasks import keep
-from ..errors import InvalidRequestError
+from ..errors import InvalidRequestError, RetryAfterError
+from .failure import failure_of
 from .pace import Pace
+from .suspects import Suspects
 
 _logger = logging.getLogger("mainstem.consumer")
 
@@ -77,6 +79,7 @@ class Consumer:
     # Takes the calls with 2 to `call_size` messages.
     batch_handler: BatchHandler | None = None
     call_size: int = 1
+    suspects: Suspects = field(default_factory=Suspects)
     pace: Pace = field(default_factory=Pace)
     # The cluster's limit for retry delays. While it is 0, a node may reject `retry_after_ms` and `whole_appends`.
     retry_after_ms_max: int = 0
@@ -106,5 +109,8 @@ class Consumer:
 
         if self.on_error:
             keep(asyncio.create_task(call(self.on_error)))
+        elif isinstance(error, RetryAfterError):
+            text = " ".join(failure_of(error).text.split())
+            _logger.error("The consumer %s has an error%s: %s", self.name, place, text)
         else:
             _logger.error("The consumer %s has an error%s.", self.name, place, exc_info=error)
