@@ -120,7 +120,7 @@ func (a *API) skip(c *request.Context, id subs.ID) error {
 		err = subs.CursorNotMoved(name, "nothing is pending")
 	case q.Offset == "now", q.Offset == "" && link.Resume == link.Tail: // Only the close can be left.
 		cmd.To.Offset, cmd.To.Closed = link.Tail, link.Closed
-	case q.Offset == "" && link.Trimmed && (link.Work.Attempts > 0 || link.Work.Hold != subs.NotHeld):
+	case q.Offset == "" && link.Trimmed && (link.Work.Attempts > 0 || link.Work.Trimmed || link.Work.Hold != subs.NotHeld):
 		cmd.To.Offset = link.Resume // The failed or hung message is gone, and the next one has not been tried.
 	case index != nil && hasIndexes:
 		cmd.To.Offset, cmd.Done, err = a.Groups.FindMessage(name, index.Number)

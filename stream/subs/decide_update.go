@@ -49,6 +49,8 @@ func DecideStreamUpdate(v View, now stream.Time, u StreamUpdate, c *Change) {
 	d := decision{view: v, now: now, change: c}
 	d.countLoss(&u)
 	if u.onlyTrims() {
+		d.forgetRemovedFailures(&u)
+		d.noteOffers()
 		return
 	}
 	ended, before := u.Ended(), v.Feed(u.Name)

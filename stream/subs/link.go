@@ -69,7 +69,7 @@ func (l Link) Info(name stream.Name, s *stream.State, f Feed) LinkInfo {
 	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s), Work: l.Work}
 	if s != nil && !s.SoftDeleted {
 		info.Resume, info.Tail, info.TailIndex, info.Closed = l.resume(s), s.Tail(), s.NextIndex, s.Closed
-		info.Trimmed = s.IsTrimmed() && l.position(s) < s.Earliest
+		info.Trimmed = l.isOvertaken(s)
 	}
 	return info
 }

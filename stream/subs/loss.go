@@ -10,7 +10,7 @@ type Loss struct {
 	At      stream.Time
 }
 
-// lossLinksMax limits the subscriptions of one stream that count a removal.
+// lossLinksMax limits the subscriptions of one stream that count a removal, or forget a failure because of it.
 const lossLinksMax = 1000
 
 // countLoss must precede the removal of the links.
@@ -31,6 +31,26 @@ func (d *decision) countLoss(u *StreamUpdate) {
 				s.Lost.Streams++
 			}
 			s.Lost.Bytes, s.Lost.At = s.Lost.Bytes+end-start, d.now
+		}
+	}
+}
+
+// forgetRemovedFailures ends the backoff of each link whose failed message a trim has removed.
+func (d *decision) forgetRemovedFailures(u *StreamUpdate) {
+	if d.isLegacy() {
+		return
+	}
+	for _, linked := range d.view.LinksOf(u.Name, 0, lossLinksMax) {
+		l := linked.Link
+		if l.Attempts == 0 || !l.isOvertaken(u.After) {
+			continue
+		}
+		if l.Hold == BackingOff {
+			l = l.released()
+		}
+		l.forgetFailure()
+		if s := d.edit(linked.Number); s != nil {
+			d.setLink(s, u.Name, l)
 		}
 	}
 }

@@ -71,6 +71,15 @@ func (w Work) TimerAt() stream.Time {
 // clearAttempts is called when another message becomes the next one.
 func (w *Work) clearAttempts() { w.Attempts, w.Errors, w.Crashes = 0, 0, 0 }
 
+// forgetFailure is called when the failed message is gone. The cursor stays until the next lease, which reports the gap.
+func (w *Work) forgetFailure() {
+	w.clearAttempts()
+	w.Trimmed = true
+}
+
+// isOvertaken reports whether a trim has removed the next message.
+func (l Link) isOvertaken(s *stream.State) bool { return s.IsTrimmed() && l.position(s) < s.Earliest }
+
 // released returns the link without its hold. If it is pending, it goes to the end of the queue.
 func (l Link) released() Link {
 	l.Hold, l.At, l.Rank, l.SawClose, l.TurnEnd = NotHeld, 0, 0, false, 0
@@ -105,7 +114,9 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 		return
 	}
 	l.Attempts++
-	if pause > 0 {
+	if !d.isLegacy() && l.isOvertaken(d.view.Stream(name)) {
+		l.forgetFailure()
+	} else if pause > 0 {
 		l.Hold, l.At = BackingOff, d.now.Add(pause)
 	}
 	if pause > 0 || d.isLegacy() {
@@ -123,7 +134,7 @@ func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	case d.isLegacy():
 		pause = l.legacyBackoff(a.Token)
 	case pause == 0:
-		pause = Backoff(uint32(l.Attempts), 0)
+		pause = Backoff(uint32(l.Errors+l.Crashes), 0) // Attempts also counts chosen delays.
 		l.Errors++
 	}
 	l.Lease = 0
