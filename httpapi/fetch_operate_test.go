@@ -51,18 +51,25 @@ func TestFetchLosesOnlyTheSkippedMessage(t *testing.T) {
 }
 
 func TestFetchSkipsNothingIfATrimRemovedTheStuckMessage(t *testing.T) {
-	for _, isHung := range []bool{false, true} {
+	for _, c := range []struct {
+		level  byte
+		isHung bool
+		stuck  []any
+	}{
+		{level: stream.FetchFeatureLevel, stuck: []any{"a", nil, 1}},
+		{level: stream.FeatureLevel},
+		{level: stream.FeatureLevel, isHung: true},
+	} {
 		withGroup(t, fetchGroup, func(g *testGroup) {
+			g.n.log.level = c.level
 			end := g.write("a", "0")
 			a := g.fetch("w").has("a 0-1 [0]")
-			if !isHung {
+			if !c.isHung {
 				g.fetch("w", acks(a.failedAt(0))).has()
 			}
 			g.write("a", "[1,2]")
 			g.n.apply(true, stream.Trim{Name: "a", To: &end})
-			if !isHung {
-				g.equal(g.stuck("stream", "index", "attempts"), []any{"a", nil, 1})
-			}
+			g.equal(g.stuck("stream", "index", "attempts"), c.stuck)
 			g.equal(g.post("skip", `{"stream":"a"}`).parseJSON(g.T)["skipped"], 0)
 			g.fetch("w", acks(a.failedAt(0))).has("a 1-3 [1,2]")
 		})
@@ -116,5 +123,22 @@ func TestFetchShowsWorkersAndStuckStreams(t *testing.T) {
 		g.fetch("new", `"max_streams":0`).has()
 		g.equal(membersOf(g.status()["workers"], "worker"), "[new]")
 		g.equal(g.stuck("error")[1], "the lease of worker busy has expired")
+	})
+}
+
+func TestAWrongJSONTypeNamesTheFieldAndTheExpectedType(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		for _, c := range [][3]string{
+			{"lease", `[]`, "request: expected an object"},
+			{"lease", `{"lease_ttl_ms":"5s"}`, "lease_ttl_ms has an invalid value; expected a whole number"},
+			{"fetch", `{"whole_appends":1}`, "whole_appends has an invalid value; expected true or false"},
+			{"fetch", `{"acks":{}}`, "acks has an invalid value; expected an array"},
+			{"fetch", `{"acks":[{"retry_after_ms":-1}]}`, "acks.retry_after_ms has an invalid value; expected a non-negative whole number"},
+			{"skip", `{"stream":7}`, "stream has an invalid value; expected a string"},
+		} {
+			if got := g.post(c[0], c[1]).wantRejection(g.T, 400, "INVALID_REQUEST"); !strings.Contains(fmt.Sprint(got), c[2]) {
+				g.Errorf("got %v, want %q in it", got, c[2])
+			}
+		}
 	})
 }

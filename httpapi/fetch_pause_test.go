@@ -33,6 +33,20 @@ func TestFetchWaitsDuringAPause(t *testing.T) {
 	})
 }
 
+func TestPauseAndResumeRefuseFields(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		for _, action := range []string{"pause", "resume"} {
+			before := g.commands()
+			for _, body := range []string{`{"stream":"a"}`, "[]", "null", "{", "{}{}"} {
+				g.post(action, body).wantRejection(g.T, 400, "INVALID_REQUEST")
+			}
+			g.equal(g.commands(), before)
+			g.post(action, "{ }\n").want(g, 204)
+			g.equal(g.status()["paused_at"] != nil, action == "pause")
+		}
+	})
+}
+
 func TestAPauseHoldsBackWakes(t *testing.T) {
 	for _, config := range []string{wakeGroup, `{"type":"webhook","pattern":"*","webhook":{"url":"https://h.example/"}}`} {
 		withGroup(t, config, func(g *testGroup) {
@@ -149,6 +163,57 @@ func TestFetchWaitsForAChosenDelay(t *testing.T) {
 			g.fetch("w").has()
 			g.pass(time.Millisecond)
 			g.equal(g.fetch("w").has("a 0-1 [0] attempt 2").Crashes, 0)
+		})
+	}
+}
+
+func TestChosenDelaysDoNotLengthenTheBackoff(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.write("a", "0")
+		for range 7 {
+			g.fetch("w", acks(g.fetch("w").parse().Streams[0].ack(0, `,"error":"e","retry_after_ms":100`))).has()
+			g.pass(time.Second)
+		}
+		a := g.fetch("w").has("a 0-1 [0] attempt 8")
+		for i, backoff := range []time.Duration{time.Second, 2 * time.Second} {
+			g.fetch("w", acks(a.failedAt(0))).has()
+			g.pass(backoff - time.Millisecond)
+			g.fetch("w").has()
+			g.pass(time.Millisecond)
+			a = g.fetch("w").has(fmt.Sprint("a 0-1 [0] attempt ", 9+i))
+		}
+	})
+}
+
+func TestATrimOfTheFailedMessageEndsItsDelay(t *testing.T) {
+	const later = `,"error":"e","retry_after_ms":600000`
+	for _, isRetention := range []bool{false, true} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			c := create("a", jsonType, "[0]")
+			if isRetention {
+				c.Retention.Bytes = 2 // one message
+			}
+			trimTo := func(to stream.Offset) {
+				if isRetention {
+					g.n.apply(true, stream.Trim{Name: "a"})
+				} else {
+					g.n.apply(true, stream.Trim{Name: "a", To: &to})
+				}
+			}
+			first, second := g.n.apply(true, c), g.write("a", "1")
+			g.fetch("w", acks(g.fetch("w").has("a 0-2 [0,1]").ack(1, later))).has()
+			trimTo(first) // The failed message stays.
+			g.fetch("w").has()
+			g.equal(g.health("failing_streams"), "[1]")
+
+			third, waiting := g.write("a", "2"), g.await("w")
+			trimTo(second)
+			g.equal(g.status()["failing_streams"], nil)
+			a := g.ended(waiting).has("a 2-3 [2] trimmed")
+
+			g.write("a", "3")
+			trimTo(third) // during the call
+			g.fetch("w", acks(a.ack(2, later))).has("a 3-4 [3] trimmed")
 		})
 	}
 }

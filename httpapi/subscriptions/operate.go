@@ -1,7 +1,9 @@
 package subscriptions
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 
 	"mainstem/httpapi/request"
 	"mainstem/stream/subs"
@@ -47,6 +49,19 @@ func (a *API) setWebhook(c *request.Context, id subs.ID) error {
 		return rejection
 	}
 	return a.operate(c, subs.SetWebhook{ID: id, URL: q.URL})
+}
+
+// setPaused responds to POST of pause and resume. It refuses all fields, because a client may expect one to limit the effect.
+func (a *API) setPaused(c *request.Context, id subs.ID, isPaused bool) error {
+	body, err := readBody(c, subscriptionBodyMax)
+	if err != nil {
+		return err
+	}
+	var compact bytes.Buffer
+	if len(bytes.TrimSpace(body)) > 0 && (json.Compact(&compact, body) != nil || compact.String() != "{}") {
+		return invalidRequest("pause and resume apply to the whole subscription and take no fields; send an empty body or {}")
+	}
+	return a.operate(c, subs.SetPaused{ID: id, IsPaused: isPaused})
 }
 
 // setLease responds to POST of lease.

@@ -3,8 +3,10 @@ package subscriptions
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
+	"reflect"
 	"strings"
 
 	"mainstem/httpapi/admit"
@@ -152,9 +154,7 @@ func (a *API) Serve(c *request.Context) error {
 	case "webhook":
 		return post(a.setWebhook)
 	case "pause", "resume":
-		return post(func(c *request.Context, id subs.ID) error {
-			return a.operate(c, subs.SetPaused{ID: id, IsPaused: action == "pause"})
-		})
+		return post(func(c *request.Context, id subs.ID) error { return a.setPaused(c, id, action == "pause") })
 	case "lease":
 		return post(a.setLease)
 	case "release":
@@ -226,6 +226,14 @@ func parseJSON(c *request.Context, into any) error {
 }
 
 func readJSON(c *request.Context, bytesMax int) ([]byte, error) {
+	body, err := readBody(c, bytesMax)
+	if err == nil && len(body) == 0 {
+		return nil, invalidRequest("the body is empty; send a JSON object")
+	}
+	return body, err
+}
+
+func readBody(c *request.Context, bytesMax int) ([]byte, error) {
 	if c.Request().ContentLength > int64(bytesMax) {
 		return nil, problem.SubscriptionTooLarge
 	}
@@ -235,14 +243,41 @@ func readJSON(c *request.Context, bytesMax int) ([]byte, error) {
 		return nil, err
 	case len(body) > bytesMax:
 		return nil, problem.SubscriptionTooLarge
-	case len(body) == 0:
-		return nil, invalidRequest("the body is empty; send a JSON object")
 	}
 	return body, nil
 }
 
 func invalidJSON(err error) error {
-	return invalidRequest("the body is not a valid JSON object for this request: " + err.Error())
+	cause := err.Error()
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // Its text names Go types.
+		cause = "expected " + jsonTypeOf(wrong.Type)
+		if wrong.Field != "" {
+			cause = wrong.Field + " has an invalid value; " + cause
+		}
+	}
+	return invalidRequest("the body is not a valid JSON object for this request: " + cause)
+}
+
+// jsonTypeOf describes the JSON values that a field of a request accepts.
+func jsonTypeOf(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return jsonTypeOf(t.Elem())
+	case reflect.Bool:
+		return "true or false"
+	case reflect.String:
+		return "a string"
+	case reflect.Int, reflect.Int64:
+		return "a whole number"
+	case reflect.Uint32:
+		return "a whole number from 0 to 4294967295"
+	case reflect.Uint64:
+		return "a non-negative whole number"
+	case reflect.Slice:
+		return "an array"
+	default:
+		return "an object"
+	}
 }
 
 // submitInBulk is submit for a command that changes the links of a subscription.
