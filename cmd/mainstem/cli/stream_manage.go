@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -100,6 +102,9 @@ func (s *streamCommands) trimCommand() *cobra.Command {
 			"removes only whole appends, so earlier messages from the same append remain too. This cannot be undone.",
 		Example: "  mainstem stream trim orders/42 index:4200",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if strings.ContainsFunc(strings.Trim(args[1], "\t"), unicode.IsControl) {
+				return fmt.Errorf("the position %q contains a control character; use an offset or index:N", args[1])
+			}
 			info, err := c.Trim(ctx, args[0], args[1])
 			if err != nil {
 				return err

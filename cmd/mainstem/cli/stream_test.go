@@ -54,6 +54,15 @@ func TestErrorsForMissingStreamsContainTheSolution(t *testing.T) {
 	}
 }
 
+func TestTrimRefusesAControlCharacter(t *testing.T) {
+	s := httptest.NewServer(http.NotFoundHandler())
+	defer s.Close()
+	_, errOut, code := runCommand(t, nil, "stream", "trim", "x", "index:1\n", "--url", s.URL)
+	if code != 1 || !strings.Contains(errOut, `"index:1\n" contains a control character`) {
+		t.Errorf("got code %d, %q", code, errOut)
+	}
+}
+
 func TestCommandsFailAtOnceWithoutAServer(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	address := s.Listener.Addr().String()

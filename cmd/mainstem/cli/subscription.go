@@ -2,9 +2,11 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -68,12 +70,20 @@ func (s *subscriptionCommands) path(id string) string {
 // protocol defines the deletion of a missing subscription as a success.
 func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
 	if _, err := s.request(ctx, http.MethodGet, s.path(id), nil); err != nil {
-		return err
+		return explainMissingSubscription(err)
 	}
 	if _, err := s.request(ctx, http.MethodDelete, s.path(id), nil); err != nil {
 		return err
 	}
 	return s.printDone("deleted " + id)
+}
+
+// explainMissingSubscription replaces the server's remedy, which is meant for HTTP clients.
+func explainMissingSubscription(err error) error {
+	if e, ok := errors.AsType[*statusError](err); ok && e.status == http.StatusNotFound {
+		e.message = strings.Replace(e.message, "create it with PUT", "check the ID with `mainstem subscription list`", 1)
+	}
+	return err
 }
 
 func orDash(s *string) string {

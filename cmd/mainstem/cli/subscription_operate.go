@@ -64,7 +64,7 @@ func (s *subscriptionCommands) skipCommand() *cobra.Command {
 			}
 			response, err := s.request(cmd.Context(), http.MethodPost, s.path(args[0])+"/skip", body)
 			if err != nil {
-				return err
+				return explainMissingSubscription(err)
 			}
 			if err := json.Unmarshal(response, &moved); err != nil {
 				return fmt.Errorf("decode the response: %w", err)
@@ -119,7 +119,8 @@ func (s *subscriptionCommands) setLeaseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "set-lease ID DURATION", Short: "Change a subscription's lease period", Args: argCount(2, 2), SuggestFor: []string{"lease"},
 		Long: "Set a subscription's lease period, from 1s to 10m. A shorter lease hands over a dead worker's streams " +
-			"sooner, and a longer one tolerates longer stalls. Cursors are kept, and workers need no restart.",
+			"sooner, and a longer one tolerates longer stalls. Existing leases keep at least their old deadline. " +
+			"Cursors are kept, and workers need no restart.",
 		Example: "  mainstem subscription set-lease mailer 2m",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			lease, err := settings.ParseDuration(args[1])
@@ -135,7 +136,7 @@ func (s *subscriptionCommands) setLeaseCommand() *cobra.Command {
 // operate posts an action whose response has no result to print.
 func (s *subscriptionCommands) operate(ctx context.Context, id, action string, body any, done string) error {
 	if _, err := s.request(ctx, http.MethodPost, s.path(id)+"/"+action, body); err != nil {
-		return err
+		return explainMissingSubscription(err)
 	}
 	return s.printDone(done)
 }

@@ -15,13 +15,18 @@ const (
 	screenColumns = 80
 	screenLines   = 22
 	reportRowsMax = 12
+	screenTextMax = 120 // characters of an error or a description
 )
+
+// measuredLagsMax is the number of pending streams whose lag a node reports.
+const measuredLagsMax = 1000
 
 // subscriptionReport is the layout of `subscription show` for people. Each part lists its problems first, so that it can
 // be cut short.
 type subscriptionReport struct {
 	subscriptionDetails
-	rows []lagRow
+	rows           []lagRow
+	pendingStreams int // of Streams; Pending is missing for raw wakes
 }
 
 type lagRow struct {
@@ -41,6 +46,9 @@ func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionRep
 	}
 	byLag := func(a, b linkedStream) int { return cmp.Compare(b.urgency(), a.urgency()) }
 	for _, s := range slices.SortedStableFunc(slices.Values(d.Streams), byLag) {
+		if s.Pending {
+			r.pendingStreams++
+		}
 		if !isStuck[s.Path] {
 			r.rows = append(r.rows, lagRow{nameFor(out, s.Path), s.state(), "", s.Index, s.Lag})
 		}
@@ -54,6 +62,13 @@ func newSubscriptionReport(d subscriptionDetails, out io.Writer) subscriptionRep
 
 // screen returns the longest report that fits on a screen.
 func (r subscriptionReport) screen() string {
+	r.LastError, r.rows = shortCell(r.LastError), slices.Clone(r.rows)
+	for i, row := range r.rows {
+		r.rows[i].lastError = shortCell(row.lastError)
+	}
+	if r.Description != nil {
+		r.Description = new(shortCell(*r.Description))
+	}
 	for rows := reportRowsMax; ; rows-- {
 		if text := r.text(rows, (rows+2)/3); rows == 1 || screenHeight(text) <= screenLines {
 			return text
@@ -69,7 +84,7 @@ func (r subscriptionReport) text(streamsMax, othersMax int) string {
 		fmt.Fprint(w, strings.Join(problems, "\n"), "\n\n")
 	}
 	r.printFacts(w)
-	printLagRows(w, r.rows, streamsMax)
+	r.printLagRows(w, r.rows, streamsMax)
 	if len(r.Workers) > 0 {
 		fmt.Fprintln(w, "\nWORKER\tSTATE\tSTREAMS\tLAST ACTIVE")
 	}
@@ -88,7 +103,7 @@ func (r subscriptionReport) printNotes(out io.Writer) error {
 		fmt.Fprintln(w, problem)
 	}
 	lagging := slices.DeleteFunc(slices.Clone(r.rows), func(row lagRow) bool { return row.lag == nil || row.state == upToDate })
-	printLagRows(w, lagging, reportRowsMax)
+	r.printLagRows(w, lagging, reportRowsMax)
 	return w.Flush()
 }
 
@@ -124,7 +139,7 @@ func (r subscriptionReport) printFacts(w io.Writer) {
 	}
 }
 
-func printLagRows(w io.Writer, rows []lagRow, limit int) {
+func (r subscriptionReport) printLagRows(w io.Writer, rows []lagRow, limit int) {
 	if len(rows) > 0 {
 		fmt.Fprintln(w, "\nSTREAM\tPOSITION\tLAG\tSTATE")
 	}
@@ -132,6 +147,18 @@ func printLagRows(w io.Writer, rows []lagRow, limit int) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", row.name, numberOrDash(row.index), numberOrDash(row.lag), row.state)
 	}
 	printOmitted(w, len(rows)-limit, "stream")
+	if r.pendingStreams > measuredLagsMax {
+		fmt.Fprintln(w, "Only the first 1,000 pending streams were measured; others may lag more.")
+	}
+}
+
+// shortCell is cellText for a text that must leave room on the screen.
+func shortCell(text string) string {
+	runes := []rune(cellText(text))
+	if len(runes) > screenTextMax {
+		return string(runes[:screenTextMax]) + "..."
+	}
+	return string(runes)
 }
 
 func printOmitted(w io.Writer, count int, noun string) {

@@ -42,11 +42,32 @@ func TestReportFitsAScreenWithTheProblemFirst(t *testing.T) {
 				Error: fmt.Sprint("\x1b\n", i, strings.Repeat("x", 250))})
 		}
 		got := newSubscriptionReport(d, io.Discard).screen()
-		wantText(t, got, `lost its worker on 100 streams. orders/0: \\u001b\\u000a0x+ .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
+		wantText(t, got, `lost its worker on 100 streams. orders/0: \\u001b\\u000a0x+\.\.\. .* STATE orders/0 7 0 5 failures \(2 crashed\), waiting`)
 		if lines := regexp.MustCompile(`.{1,80}\n?|\n`).FindAllString(got, -1); len(lines) > 22 {
 			t.Fatalf("got %d lines, want at most 22:\n%s", len(lines), got)
 		}
 	})
+}
+
+func TestReportCutsLongTextsOnlyOnAScreen(t *testing.T) {
+	long := strings.Repeat("\x01", 255) + "end"
+	d := troubledSubscription()
+	d.LastError, d.Description, d.Stuck = long, &long, []stuckStream{{Stream: "orders/1", Attempts: 1, Error: long}}
+	report := newSubscriptionReport(d, io.Discard)
+	if got := report.screen(); screenHeight(got) > screenLines {
+		t.Fatalf("got %d lines:\n%s", screenHeight(got), got)
+	}
+	wantText(t, report.text(1, 1), `orders/1: (\\u0001)+end `)
+}
+
+func TestReportSaysIfSomeLagsWereNotMeasured(t *testing.T) {
+	for pending, want := range map[int]bool{1000: false, 1001: true} {
+		d := troubledSubscription()
+		d.Streams = d.Streams[:1+pending]
+		if got := newSubscriptionReport(d, io.Discard).screen(); strings.Contains(got, "Only the first 1,000") != want {
+			t.Errorf("with %d pending streams, got\n%s", pending, got)
+		}
+	}
 }
 
 func TestSubscriptionCommandsRecogniseATerminal(t *testing.T) {

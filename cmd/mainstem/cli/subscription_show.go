@@ -68,10 +68,10 @@ func (s *subscriptionCommands) showCommand() *cobra.Command {
 				path += "?view=lag"
 			}
 			var d subscriptionDetails
-			return s.show(cmd.Context(), path, &d, func() error { return s.printSubscription(d, all) })
+			return explainMissingSubscription(s.show(cmd.Context(), path, &d, func() error { return s.printSubscription(d, all) }))
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "list every stream and worker; with --json, add each stream's index and lag")
+	cmd.Flags().BoolVar(&all, "all", false, "list every stream and worker, and whole errors; with --json, add each stream's index and lag")
 	return cmd
 }
 

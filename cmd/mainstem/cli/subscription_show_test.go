@@ -3,10 +3,14 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mainstem/stream/subs"
 )
 
 func TestShowPrintsWorkersAndStuckStreamsAsText(t *testing.T) {
@@ -41,4 +45,18 @@ func TestShowPrintsWorkersAndStuckStreamsAsText(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAMissingSubscriptionHasARemedyForTheCommandLine(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusNotFound)
+		fmt.Fprintf(w, `{"detail":%q}`, (&subs.Rejection{Code: subs.SubscriptionNotFound}).Error())
+	}))
+	defer s.Close()
+	for _, args := range []string{"show g", "show g --json", "delete g", "pause g", "skip g a"} {
+		out, errOut, code := runCommand(t, nil, append([]string{"subscription", "--url", s.URL}, strings.Fields(args)...)...)
+		if code == 0 || out != "" || !strings.Contains(errOut, "does not exist; check the ID with `mainstem subscription list`") {
+			t.Errorf("%s: got code %d, %q, %q", args, code, out, errOut)
+		}
+	}
 }
