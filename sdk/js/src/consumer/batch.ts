@@ -220,7 +220,7 @@ export class LeasedBatch {
     let nextSize = Math.ceil(call.length / 2)
     try {
       // A handler may change its messages, and the smaller calls after a failure need the originals.
-      const result = Promise.resolve(batchHandler!(structuredClone(messages), [...call]))
+      const result = Promise.resolve(batchHandler!(messages.map(copyJson), [...call]))
       if (timeoutMs && !(await within(timeoutMs, result))) {
         nextSize = 1 // Each halving would cost another timeout, and leave another hung call.
         const error = timeoutError(timeoutMs)
@@ -271,6 +271,15 @@ export class LeasedBatch {
     if (!this.owner.isWindingDown) await sleep(times.beatMs, signal) // The next fetch can return the same batch.
     return []
   }
+}
+
+/** Copies parsed JSON. `structuredClone` takes several times as long. */
+function copyJson(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(copyJson)
+  if (typeof value !== "object" || value === null) return value
+  const copy: Record<string, unknown> = { ...value }
+  for (const key of Object.keys(copy)) if (typeof copy[key] === "object") copy[key] = copyJson(copy[key])
+  return copy
 }
 
 function timeoutError(timeoutMs: number): Error {
