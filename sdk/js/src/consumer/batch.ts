@@ -273,7 +273,7 @@ export class LeasedBatch {
   }
 }
 
-/** Copies parsed JSON. `structuredClone` takes several times as long. */
+/** Copies parsed JSON. `structuredClone` takes twice as long. */
 function copyJson(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(copyJson)
   if (typeof value !== "object" || value === null) return value
