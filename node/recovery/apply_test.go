@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"mainstem/cluster"
 	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
@@ -201,9 +202,14 @@ func TestRecoveryOfOneNodeDoesNotStopWorkingCluster(t *testing.T) {
 		c.WaitLeader("n1", "n2")
 		apply(t, makePlan(t, "hhhh", c.DataDir("n3")), c.DataDir("n3"))
 		n3 := c.Start("n3")
-		c.WaitReady()
 		time.Sleep(time.Minute)
+		if err := n3.Cluster.Ready(); !errors.Is(err, cluster.ErrSplit) {
+			t.Fatalf("got %v from the recovered node, want it to refuse clients", err)
+		}
 		for _, id := range []string{"n1", "n2"} {
+			if err := c.Node(id).Cluster.Ready(); err != nil {
+				t.Fatalf("%s is not ready: %v", id, err)
+			}
 			ask(t, c.Node(id), "POST", "kept", id, 204)
 			want += id
 		}
