@@ -12,24 +12,8 @@ import { times } from "../times.ts"
 import { type Failure, failureOf, RetryAfterError } from "./failure.ts"
 import { type CallInfo, cancelCall, type Consumer, messageInfo, report, usesSignal } from "./handler.ts"
 import type { Policy } from "./policy.ts"
-import { endOfAppend, readGrant } from "./reads.ts"
+import { endOfAppend, type Grant, readGrant } from "./reads.ts"
 import type { Slots } from "./slots.ts"
-
-/** One stream of a fetch response. It has either `messages` or the `offset` at which to read them. */
-export interface Grant {
-  stream: string
-  lease: number
-  index: number
-  next_index: number
-  attempt: number
-  crashes?: number
-  key_prefix: string
-  messages?: unknown[]
-  offset?: string
-  up_to_date?: boolean
-  trimmed?: boolean
-  error?: string
-}
 
 export interface Ack {
   stream: string

@@ -2,7 +2,22 @@
 import type { Connection } from "../connection.ts"
 import { InvalidRequestError } from "../errors.ts"
 import { escapeName } from "../names.ts"
-import type { Grant } from "./batch.ts"
+
+/** One stream of a fetch response. It has either `messages` or the `offset` at which to read them. */
+export interface Grant {
+  stream: string
+  lease: number
+  index: number
+  next_index: number
+  attempt: number
+  crashes?: number
+  key_prefix: string
+  messages?: unknown[]
+  offset?: string
+  up_to_date?: boolean
+  trimmed?: boolean
+  error?: string
+}
 
 // The largest `limit` of a request with view=appends.
 const describedMax = 1000

@@ -1,12 +1,20 @@
 // Limits the calls that run at once: `concurrency` in all, and one for each stream.
-import type { Grant, LeasedBatch } from "./batch.ts"
+import type { Grant } from "./reads.ts"
+
+/** What the slots need from a leased batch. */
+interface Occupant {
+  readonly grant: Grant
+  readonly owner: object
+  readonly next: number
+  isSkipped: boolean
+}
 
 /** The requests of a webhook share this. It has no promises, which Cloudflare Workers tie to one request. */
 export class Slots {
   readonly #concurrency: number
-  readonly #running = new Map<string, LeasedBatch>()
+  readonly #running = new Map<string, Occupant>()
   // A stray is a batch that has ended although its call still runs. It keeps its slot unless its message was skipped.
-  readonly #strays = new Map<string, LeasedBatch>()
+  readonly #strays = new Map<string, Occupant>()
 
   constructor(concurrency: number) {
     this.#concurrency = concurrency
@@ -24,7 +32,7 @@ export class Slots {
   }
 
   /** Reports whether a batch got a slot. It shares that of its stream's stray, for which it must then wait. */
-  take(batch: LeasedBatch): boolean {
+  take(batch: Occupant): boolean {
     const { stream } = batch.grant
     const stray = this.#strays.get(stream)
     const hasRoom = this.free > 0 || (stray && !stray.isSkipped)
@@ -33,18 +41,18 @@ export class Slots {
     return true
   }
 
-  release(batch: LeasedBatch): void {
+  release(batch: Occupant): void {
     const { stream } = batch.grant
     if (this.#running.get(stream) === batch) this.#running.delete(stream)
     const stray = this.#strays.get(stream)
     if (stray) stray.isSkipped ||= batch.isSkipped
   }
 
-  addStray(batch: LeasedBatch): void {
+  addStray(batch: Occupant): void {
     this.#strays.set(batch.grant.stream, batch)
   }
 
-  removeStray(batch: LeasedBatch): void {
+  removeStray(batch: Occupant): void {
     if (this.#strays.get(batch.grant.stream) === batch) this.#strays.delete(batch.grant.stream)
   }
 
@@ -58,7 +66,7 @@ export class Slots {
   }
 
   /** Forgets the calls of a worker that its host has terminated. */
-  evict(owner: LeasedBatch["owner"]): void {
+  evict(owner: object): void {
     for (const batches of [this.#running, this.#strays]) {
       for (const [stream, batch] of batches) if (batch.owner === owner) batches.delete(stream)
     }

@@ -5,10 +5,11 @@
 import { MainstemError, NotFoundError, PermissionError, UnavailableError, WrongUrlError } from "../errors.ts"
 import { noop, within } from "../streams.ts"
 import { backoffMs, consumerTimes, times } from "../times.ts"
-import { type Ack, type Grant, LeasedBatch, type Owner } from "./batch.ts"
+import { type Ack, LeasedBatch, type Owner } from "./batch.ts"
 import { type Consumer, json, report } from "./handler.ts"
 import { messagesMax } from "./pace.ts"
 import type { Policy } from "./policy.ts"
+import type { Grant } from "./reads.ts"
 import { leasesMax, Scheduler } from "./scheduler.ts"
 import { Slots } from "./slots.ts"
 
