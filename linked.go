@@ -13,6 +13,7 @@ import "embed"
 //go:embed deploy/compose/compose.yaml
 //go:embed deploy/grafana/mainstem.json deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md
 //go:embed examples/*.md examples/*.mjs examples/*.py examples/*/*.md examples/*/*.mjs examples/*/*.py examples/*/*.html
+//go:embed examples/dead-letters/resize.go
 //go:embed examples/load-balancer/*.cfg examples/load-balancer/*.conf examples/load-balancer/*.yml
 //go:embed examples/chat/page/*.tsx examples/chat/server/*.ts examples/database/*.ts examples/database/*.sql
 var Linked embed.FS
