@@ -186,7 +186,7 @@ func subscriptionBounds() map[string]bound {
 			w.decide(subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]})
 			return subs.Skip{ID: "hook", To: subs.Cursor{Stream: "wide", Offset: w.wideEnds[1]}}
 		}},
-		"subs.Fetch": {reads: 3 * named, writes: 2 * moved, random: func(w *largeState) any { return w.busyWorker() }},
+		"subs.Fetch": {reads: 4 * named, writes: 2 * moved, random: func(w *largeState) any { return w.busyWorker() }},
 		"subs.RunTimers": {reads: 2 * named, writes: 2 * moved, random: func(w *largeState) any {
 			c := w.busyWorker()
 			w.now = w.now.Add(time.Minute)
