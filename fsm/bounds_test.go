@@ -186,7 +186,8 @@ func subscriptionBounds() map[string]bound {
 			w.decide(subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]})
 			return subs.Skip{ID: "hook", To: subs.Cursor{Stream: "wide", Offset: w.wideEnds[1]}}
 		}},
-		"subs.Fetch": {reads: 4 * named, writes: 2 * moved, random: func(w *largeState) any { return w.busyWorker() }},
+		// A fetch runs the timers too. It rewrites the links that it settles, those that it leases, and the suspects that it passes.
+		"subs.Fetch": {reads: (2 + 4) * named, writes: 3 * moved, random: func(w *largeState) any { return w.busyWorker() }},
 		"subs.RunTimers": {reads: 2 * named, writes: 2 * moved, random: func(w *largeState) any {
 			c := w.busyWorker()
 			w.now = w.now.Add(time.Minute)
