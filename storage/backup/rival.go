@@ -14,7 +14,7 @@ import (
 // that has restarted after a failover.
 type Rival struct {
 	Manifest
-	// IsSuccessor is true if the rival's cluster has replaced that of the newest backup through a recovery or restore.
+	// IsSuccessor is true if the rival's cluster has replaced that of the newest backup through a recovery.
 	IsSuccessor bool
 	// IsLarger is true if the rival has more than twice the data or streams of the newest backup. A smaller difference
 	// is normal for scripts that reuse a location for one disposable cluster after another.
@@ -31,11 +31,10 @@ func (c *Chain) Rival(ctx context.Context, supersedes func(newer, older string) 
 	own := c.Manifest()
 	var others, drills []Manifest
 	for _, m := range c.lastOfOtherClusters() {
-		isRestored := c.isRestoredFromOwn(ctx, m)
 		switch {
-		case supersedes(m.ClusterID, own.ClusterID), isRestored && !c.hasOutlived(m):
+		case supersedes(m.ClusterID, own.ClusterID):
 			return &Rival{Manifest: m, IsSuccessor: true}, nil
-		case isRestored:
+		case c.isRestoredFromOwn(ctx, m): // A drill's copy looks like a replacement, and must not fail a script.
 			drills = append(drills, m)
 		case !supersedes(own.ClusterID, m.ClusterID):
 			others = append(others, m)
@@ -93,16 +92,6 @@ func (c *Chain) isRestoredFromOwn(ctx context.Context, m Manifest) bool {
 	}
 	branch, err := c.stateValue(ctx, m, storage.BranchKey())
 	return err == nil && branch != nil // An unreadable backup is no alternative to the newest.
-}
-
-// hasOutlived reports whether the chain's cluster has passed the log index of m, and has two backups that are newer.
-// That is what production looks like after a restore drill. A replaced cluster has no clients, and the backups of its
-// successor continue.
-func (c *Chain) hasOutlived(m Manifest) bool {
-	own := c.Manifest()
-	return own.Index > m.Index && slices.ContainsFunc(c.listed, func(b Manifest) bool {
-		return b.ClusterID == own.ClusterID && m.ID < b.ID && b.ID < own.ID
-	})
 }
 
 // withoutSources removes the backups of clusters from which the chain's cluster can have been restored.

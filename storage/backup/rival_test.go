@@ -68,13 +68,13 @@ func TestRival(t *testing.T) {
 		"cold, and an empty cluster":      {later: []nightly{{"b", 3, 0, false}}, isCold: true, want: larger},
 		"cold, and a cluster with data":   {later: []nightly{{"b", 3, 1, false}}, isCold: true, want: similar},
 
-		"a failover":                 {later: []nightly{{"a.1", 90, 10, true}}, want: none},
-		"the old site returns":       {later: []nightly{{"a.1", 150, 10, true}, {"a", 102, 1000, false}}, want: "successor a.1"},
-		"the old site stays ahead":   {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a", 300, 1000, false}}, want: "successor a.1"},
-		"the new site follows":       {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a.1", 160, 10, true}}, want: none},
-		"a restore's source returns": {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}}, want: "successor b"},
-		"the source stays idle":      {later: []nightly{{"b", 150, 1000, true}, {"a", 102, 1000, false}, {"a", 104, 1000, false}}, want: "successor b"},
-		"an old drill":               {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}, {"a", 300, 10, false}}, want: "b at 150, larger: false"},
+		"a failover":               {later: []nightly{{"a.1", 90, 10, true}}, want: none},
+		"the old site returns":     {later: []nightly{{"a.1", 150, 10, true}, {"a", 102, 1000, false}}, want: "successor a.1"},
+		"the old site stays ahead": {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a", 300, 1000, false}}, want: "successor a.1"},
+		"the new site follows":     {later: []nightly{{"a.1", 150, 10, true}, {"a", 200, 1000, false}, {"a.1", 160, 10, true}}, want: none},
+		"the night after a drill":  {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}}, want: "b at 150, larger: false"},
+		"the source stays idle":    {later: []nightly{{"b", 150, 1000, true}, {"a", 102, 1000, false}, {"a", 104, 1000, false}}, want: "b at 150, larger: false"},
+		"an old drill":             {later: []nightly{{"b", 150, 1000, true}, {"a", 200, 1000, false}, {"a", 300, 10, false}}, want: "b at 150, larger: false"},
 
 		"two independent clusters": {later: []nightly{{"b", 150, 1000, false}, {"a", 102, 1000, false}}, want: "b at 150, larger: false"},
 	} {

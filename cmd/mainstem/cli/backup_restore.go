@@ -147,7 +147,7 @@ func describeRival(newest backup.Manifest, rival *backup.Rival) string {
 	relation := "was not restored from cluster %s"
 	switch {
 	case rival.IsSuccessor:
-		relation = "appears to have been replaced by cluster %s in a recovery or restore"
+		relation = "was replaced by cluster %s in a recovery"
 	case rival.IsLarger:
 		relation += " and has far less data, as after a reinstall with empty disks"
 	}
