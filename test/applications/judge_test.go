@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// A failure is a check that today's code fails. It permits one wrong result, so it hides no other fault.
+// A failure is a check that today's code fails. It permits only the listed results, so it hides no other fault.
 type failure struct {
 	application, check string
-	got                string // as JSON without spaces, and with sorted keys
+	got                []string // as JSON without spaces, and with sorted keys
 	reason             string
 }
 
@@ -44,7 +45,7 @@ func judge(application, output string, expected []failure) (problems []string) {
 		switch passes := string(got) == string(want); {
 		case passes && isListed:
 			report("%q passes; remove it from expectedFailures", result.Check)
-		case isListed && string(got) != f.got:
+		case isListed && !slices.Contains(f.got, string(got)):
 			report("%q: got %s, want %s; it is expected to fail only with %s, because %s", result.Check, got, want, f.got, f.reason)
 		case !passes && !isListed:
 			report("%q: got %s, want %s", result.Check, got, want)
@@ -56,7 +57,7 @@ func judge(application, output string, expected []failure) (problems []string) {
 	return problems
 }
 
-func TestAnExpectedFailurePermitsOneResult(t *testing.T) {
+func TestAnExpectedFailurePermitsOnlyItsResults(t *testing.T) {
 	const passes, fails = `{"check":"b","got":[1],"want":[1.0]}` + "\n", `{"check":"a","got":400,"want":200}` + "\n"
 	for name, c := range map[string]struct {
 		application, output string
@@ -71,7 +72,7 @@ func TestAnExpectedFailurePermitsOneResult(t *testing.T) {
 		"another application": {"other", fails, 1},
 		"no check":            {"other", "", 1},
 	} {
-		if got := judge(c.application, c.output, []failure{{"app", "a", "400", "it is refused"}}); len(got) != c.problems {
+		if got := judge(c.application, c.output, []failure{{"app", "a", []string{"403", "400"}, "it is refused"}}); len(got) != c.problems {
 			t.Errorf("%s: got %q, want %d problems", name, got, c.problems)
 		}
 	}
