@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a group of suites, several at a time: test/run.sh quick|ci|release. Each suite is a make target, and the Makefile
-# builds their prerequisites first. The script continues after a failure, and ends with the time of each suite.
+# builds their prerequisites first. The script continues after a failure, and ends with the time of each suite and the failures.
 set -u
 cd "$(dirname "$0")/.."
 
@@ -66,14 +66,15 @@ trap 'trap - INT; kill 0' INT # Background jobs ignore Ctrl-C.
 "$1"
 wait
 
-failed=$(ls "$logs/open")
-for target in $failed; do
-  echo "The output of make $target ended with:"
-  tail -n 25 "$logs/$target"
-done
 sort -k 3,3nr "$logs/times" | awk -v elapsed=$SECONDS '
   function row(name, elapsed, cpu) { printf "%-26s %10s %10s\n", name, elapsed, cpu }
   BEGIN { row("target", "elapsed, s", "CPU, s") }
   { row($1, $2, $3); cpu += $3 }
   END { row("all", elapsed, cpu) }'
+# Failures come last, because CI systems keep the end of a long output. test/quiet.sh marks their causes.
+failed=$(ls "$logs/open")
+for target in $failed; do
+  echo "make $target failed with:"
+  { grep --text '^> ' "$logs/$target" || cat "$logs/$target"; } | tail -n 25
+done
 [ -z "$failed" ] || { echo "These targets failed:" $failed; exit 1; }
