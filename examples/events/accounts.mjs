@@ -47,6 +47,7 @@ export async function book(account, amount, id, { to, from } = {}) {
   if (to !== undefined && (!to || amount >= 0)) {
     throw new TypeError("A transfer needs a recipient and a negative amount.")
   }
+  if (to) path`accounts/${to}` // Refuse an invalid name before the money leaves.
   const name = path`accounts/${account}`
   for (;;) {
     const { state, events, offset } = await load(name)

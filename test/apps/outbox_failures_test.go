@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"mainstem/test/harness"
@@ -98,6 +100,26 @@ func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
 	if log := fileText(t, relay.logPath); strings.Count(log, "deposits/text is blocked") != 1 {
 		t.Errorf("got the log %q, want one line for the refusing stream", log)
 	}
+}
+
+// A stopped backend is as silent as the host of a database that has failed over.
+func TestOutboxRelayLeavesASilentConnection(t *testing.T) {
+	harness.ReleaseTier(t)
+	app := startOutboxApp(t)
+	app.start("relay.mjs")
+	app.add("VALUES ('ada', 1, 10)")
+	app.checkVersions("ada", 1)
+	backends := app.query("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()")
+	if backends == "" {
+		t.Fatal("the relay has no connection")
+	}
+	for backend := range strings.FieldsSeq(backends) {
+		pid, _ := strconv.Atoi(backend)
+		_ = syscall.Kill(pid, syscall.SIGSTOP) // It can have ended.
+		t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+	}
+	app.add("VALUES ('ada', 2, 20)")
+	app.checkVersions("ada", 2)
 }
 
 // The test takes the steps, their order and their SQL from the page.

@@ -54,7 +54,7 @@ func TestALateReplayDoublesNoReceiptTransferOrBooking(t *testing.T) {
 }
 
 // The steps of event-log.md for the restore of one account.
-func TestARestoredAccountGetsOnlyItsLostDeposits(t *testing.T) {
+func TestARestoredAccountGetsOnlyItsLostBookings(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	url, c := startSingleNode(t)
 	backups := t.TempDir()
@@ -73,14 +73,27 @@ func TestARestoredAccountGetsOnlyItsLostDeposits(t *testing.T) {
 	run("backup", "create", backups)
 	book("ada -2 lost bob")
 	awaitDeposit(2)
+	book("bob -3 paid eve") // Only the lost deposit covers it.
+	awaitEve := func(amount int) []accountMessage {
+		return awaitAccount(t, c, "accounts/eve", "a deposit", func(m accountMessage) bool { return m.Amount == amount })
+	}
+	awaitEve(3)
+	book("bob 5 cash")
 
 	worker.Kill()
+	book("bob -5 unpaid eve")
 	book("ada -4 meanwhile bob")
 	run("backup", "restore", backups, "--streams", "accounts/bob", "--on-conflict", "replace")
 	run("subscription", "rewind", "transfers", "--all")
 	startScript(t, url, "examples/events/transfers.mjs")
 	if got, want := awaitDeposit(4), []int{1, 2, 4}; !slices.Equal(got, want) {
 		t.Errorf("got the deposits %v, want %v", got, want)
+	}
+	book("bob -3 paid")
+	book("bob 5 cash")
+	book("bob -5 unpaid eve")
+	if got, want := awaitDeposit(-5), []int{1, 2, 4, -3, 5, -5}; !slices.Equal(got, want) || len(awaitEve(5)) != 2 {
+		t.Errorf("got the bookings %v, want %v, and two for the recipient", got, want)
 	}
 }
 
@@ -90,6 +103,8 @@ func TestATransferNeedsARecipient(t *testing.T) {
 	url, _ := startSingleNode(t)
 	p := startProgram(t, []string{"DS_URL=" + url}, "node", "../../examples/events/book.mjs", "ada", "-1", "gift", "")
 	p.waitOutput(t, "needs a recipient")
+	p = startProgram(t, []string{"DS_URL=" + url}, "node", "../../examples/events/book.mjs", "ada", "-1", "gift", "..")
+	p.waitOutput(t, "InvalidRequestError")
 }
 
 func TestJobLogsEndVisiblyAfterARestore(t *testing.T) {

@@ -22,6 +22,35 @@ func TestTheRubyWorkerOfTheGuide(t *testing.T) {
 	})
 	t.Run("batches with offsets", func(t *testing.T) { checkRubyWorker(t, harness.StartCluster(t, 1).Nodes[0], "") })
 	t.Run("a message that Ruby cannot parse", checkUnreadableMessage)
+	t.Run("bad data by offset", checkBadDataByOffset)
+}
+
+// Each of these streams must block visibly at its bad message, and at no earlier one.
+func checkBadDataByOffset(t *testing.T) {
+	const subscription = "__ds/subscriptions/labels"
+	n := harness.StartCluster(t, 1).Nodes[0]
+	for _, put := range [][3]string{
+		{subscription, "application/json", `{"type":"fetch","pattern":"parcels/*"}`},
+		{"parcels/deep", "application/json", `[{"to":"ada"},{"to":"bob"},` + strings.Repeat("[", 200) + strings.Repeat("]", 201)},
+		{"parcels/text", "text/plain", `[{"to":"cy"},{"to":"dan"}]`},
+	} {
+		harness.Eventually(t, time.Minute, put[0], func() error {
+			return succeeded(n.Client().Create(put[0], harness.Headers("Content-Type", put[1]), put[2]))
+		})
+	}
+	log := startRubyWorker(t, n, "")
+	harness.Eventually(t, 2*time.Minute, "both errors", func() error {
+		a, err := n.Client().Get("/v1/stream/"+subscription, nil)
+		for _, want := range []string{`"index":2,`, "too deep", "parcels/text is not JSON"} {
+			if !strings.Contains(string(a.Body), want) {
+				return fmt.Errorf("got %s, error %v, want %q", a.Body, err, want)
+			}
+		}
+		return nil
+	})
+	if got, err := os.ReadFile(log); string(got) != "label for ada\nlabel for bob\n" {
+		t.Errorf("got %q, error %v", got, err)
+	}
 }
 
 // The inline message makes the whole fetch response unreadable, and each retry gets its batch again.

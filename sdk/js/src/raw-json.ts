@@ -4,7 +4,8 @@ import { Json } from "./producer.ts"
 
 class RawJson extends Json {
   // Only a nested value reaches JSON.stringify, which would store it as {"text":"…"}.
-  toJSON(): never {
+  // As an own property, this guard also survives a copy with the spread syntax.
+  readonly toJSON = (): never => {
     throw new InvalidRequestError("A rawJson value is nested in another value. Pass the whole message to rawJson.")
   }
 }

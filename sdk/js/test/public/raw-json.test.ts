@@ -28,5 +28,6 @@ describe("rawJson", { timeout }, () => {
       assert.throws(() => rawJson(text as string), InvalidRequestError)
     }
     await assert.rejects(connect().append(unique(), { user: rawJson("1") }), /nested/)
+    await assert.rejects(connect().append(unique(), { ...rawJson("{}"), user: 1 }), /nested/)
   })
 })
