@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"mainstem/cluster/consensus"
 	"mainstem/internal/conditions"
 	"mainstem/internal/diskspace"
 )
@@ -146,9 +147,7 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 	case m.Damage != "":
 		return conditions.MemberDamaged, "has a damaged database", ""
 	case m.Snapshot.TotalBytes > 0:
-		return conditions.MemberBehind,
-			fmt.Sprintf("receives a snapshot (%s of %s)", FormatBytes(m.Snapshot.ReceivedBytes), FormatBytes(m.Snapshot.TotalBytes)),
-			"wait, and restart no node until it has caught up: docs/runbooks/ApplyLag.md"
+		return conditions.MemberBehind, describeSnapshot(m.Snapshot), snapshotFix
 	case m.Stalled != "" && (m.Voter || m.Stalled != stalledBehind):
 		return conditions.MemberBehind, m.Stalled,
 			"wait, or check its disk, its log, and the bandwidth, latency and MTU of its network: docs/runbooks/ApplyLag.md"
@@ -161,6 +160,12 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 			"wait, or check its disk, its load, and the bandwidth and latency of its network: docs/runbooks/ApplyLag.md"
 	}
 	return nil, "", ""
+}
+
+const snapshotFix = "wait, and stop no running node until it has caught up: docs/runbooks/ApplyLag.md"
+
+func describeSnapshot(p consensus.SnapshotProgress) string {
+	return fmt.Sprintf("receives a snapshot (%s of %s)", FormatBytes(p.ReceivedBytes), FormatBytes(p.TotalBytes))
 }
 
 // backupAge returns 0 without a backup, and if a member may have a newer one than this node knows of.

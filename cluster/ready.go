@@ -89,6 +89,9 @@ func (n *Node) checkCaughtUp() error {
 		return nil
 	}
 	r, ok := n.reports.recent(leader)
+	if incoming := n.group.Status().Incoming; !ok && incoming.TotalBytes > 0 {
+		return errors.New("this node " + describeSnapshot(incoming))
+	}
 	if !ok {
 		return fmt.Errorf("the leader %q has not sent a report yet, so the lag of this node is unknown", leader)
 	}

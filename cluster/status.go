@@ -137,7 +137,9 @@ func (n *Node) Status(context.Context) Status {
 	}
 	st.FailureTolerance = failureTolerance(st.Members)
 	st.Conflicts, st.Concerns = n.conflicts(st.Members), n.concerns(st.Members)
-	if !n.admission.isMember() {
+	if len(members) == 0 && raft.Incoming.TotalBytes > 0 { // An empty node learns the members from its snapshot.
+		st.Waiting = &Problem{Message: st.NodeID + " " + describeSnapshot(raft.Incoming), Fix: snapshotFix}
+	} else if !n.admission.isMember() {
 		st.Waiting = n.admission.waiting.Load()
 	}
 	st.UpgradeNotFinal = n.levels.whyNotFinal(st.Members)

@@ -298,6 +298,17 @@ func TestTheOnlyVoterFinishesACopyBeforeItStops(t *testing.T) {
 	})
 }
 
+func TestAnEmptyNodeShowsTheProgressOfItsCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startHugeCluster(t, 3)
+		c.beginCopy(true)
+		status := c.Node(c.away).Status(t.Context())
+		if got := fmt.Sprint(status.Summary.Problems); len(status.Members) > 0 || !strings.Contains(got, c.away+" receives a snapshot") {
+			t.Errorf("got %d members and the problems %s", len(status.Members), got)
+		}
+	})
+}
+
 func TestEachNodeShowsTheProgressOfACopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startHugeCluster(t, 3)

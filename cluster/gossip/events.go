@@ -53,6 +53,9 @@ func (d events) NotifyAlive(m *memberlist.Node) error { return d.check(m) }
 // clusters and with nodes with a version before 0.1.0.
 func (d events) NotifyMerge(nodes []*memberlist.Node) error {
 	for _, m := range nodes {
+		if m.State == memberlist.StateDead || m.State == memberlist.StateLeft {
+			continue // An empty node can remember those of another cluster for a while.
+		}
 		if err := d.check(m); err != nil {
 			return err
 		}

@@ -1,10 +1,15 @@
 package gossip_test
 
 import (
+	"errors"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/cluster/gossip"
+	"mainstem/test/harness"
 )
 
 func TestAProbeNamesTheProtocolThatFails(t *testing.T) {
@@ -25,6 +30,35 @@ func TestAProbeNamesTheProtocolThatFails(t *testing.T) {
 				t.Fatalf("%s: got %v, want %q", addr, err, want)
 			}
 		}
+	}
+}
+
+func TestAnEmptyNodeDoesNotAnswerForAStoppedCluster(t *testing.T) {
+	t.Parallel()
+	old, empty, restored := startGossip(t, "old", "k"), startGossip(t, "empty", "k"), startGossip(t, "restored", "k")
+	old.me.ClusterID, restored.me.ClusterID = "A", "B"
+	if err := errors.Join(old.Start(old.me, nil), empty.Start(empty.me, []string{old.Addr()}), restored.Start(restored.me, nil)); err != nil {
+		t.Fatal(err)
+	}
+	await := func(what string, holds func() bool) {
+		harness.Eventually(t, time.Minute, what, func() error {
+			if !holds() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+	}
+	knowsOld := func() bool {
+		return slices.ContainsFunc(empty.Nodes(), func(n gossip.Node) bool { return n.NodeID == "old" })
+	}
+	await("the join", knowsOld)
+	await("the old cluster's answer", func() bool { return restored.OtherClusterAt(t.Context(), old.Addr()) == "A" })
+	if err := old.Close(); err != nil {
+		t.Fatal(err)
+	}
+	await("the old node's departure", func() bool { return !knowsOld() })
+	if got := restored.OtherClusterAt(t.Context(), empty.Addr()); got != "" {
+		t.Errorf("got the cluster %q at the empty node", got)
 	}
 }
 

@@ -19,6 +19,9 @@ type Rival struct {
 	// IsLarger is true if the rival has more than twice the data or streams of the newest backup. A smaller difference
 	// is normal for scripts that reuse a location for one disposable cluster after another.
 	IsLarger bool
+	// IsAhead is true if the newest backup is from a restored copy of the rival's cluster, whose log is longer. The copy
+	// can be a drill's, or a deliberate return to an older backup.
+	IsAhead bool
 }
 
 // NeedsChoice reports whether the newest backup is probably the wrong one to restore.
@@ -40,12 +43,15 @@ func (c *Chain) Rival(ctx context.Context, supersedes func(newer, older string) 
 			others = append(others, m)
 		}
 	}
-	others, err := c.withoutSources(ctx, others)
+	others, sources, err := c.splitSources(ctx, others)
+	ahead := slices.IndexFunc(sources, func(m Manifest) bool { return m.Index > own.Index })
 	switch {
 	case err != nil:
 		return nil, err
 	case len(others) > 0:
 		return c.rivalBySize(ctx, others)
+	case ahead >= 0:
+		return &Rival{Manifest: sources[ahead], IsAhead: true}, nil
 	case len(drills) > 0:
 		return &Rival{Manifest: drills[0]}, nil
 	}
@@ -94,17 +100,21 @@ func (c *Chain) isRestoredFromOwn(ctx context.Context, m Manifest) bool {
 	return err == nil && branch != nil // An unreadable backup is no alternative to the newest.
 }
 
-// withoutSources removes the backups of clusters from which the chain's cluster can have been restored.
-func (c *Chain) withoutSources(ctx context.Context, others []Manifest) ([]Manifest, error) {
-	if len(others) == 0 {
-		return nil, nil
+// splitSources separates the backups of clusters from which the chain's cluster can have been restored.
+func (c *Chain) splitSources(ctx context.Context, all []Manifest) (others, sources []Manifest, err error) {
+	if len(all) == 0 {
+		return nil, nil, nil
 	}
 	own := c.Manifest()
 	branch, err := c.stateValue(ctx, own, storage.BranchKey())
-	if err != nil || branch == nil {
-		return others, err
+	for _, m := range all {
+		if branch != nil && c.firstOf(m.ClusterID).Index < own.Index {
+			sources = append(sources, m)
+		} else {
+			others = append(others, m)
+		}
 	}
-	return slices.DeleteFunc(others, func(m Manifest) bool { return c.firstOf(m.ClusterID).Index < own.Index }), nil
+	return others, sources, err
 }
 
 // firstOf returns the oldest backup of a listed cluster.

@@ -63,7 +63,7 @@ func TestRival(t *testing.T) {
 		"two reinstalls":                  {later: []nightly{{"b", 3, 0, false}, {"c", 3, 0, false}}, want: larger},
 		"the empty cluster, restored":     {later: []nightly{{"b", 3, 0, false}, {"c", 9, 0, true}}, want: larger},
 		"the first cluster, restored":     {later: []nightly{{"b", 3, 0, false}, {"c", 109, 0, true}}, want: none},
-		"an older backup, restored":       {later: []nightly{{"a", 900, 9000, false}, {"b", 109, 1000, true}}, want: none},
+		"an older backup, restored":       {later: []nightly{{"a", 900, 9000, false}, {"b", 109, 1000, true}}, want: "ahead a"},
 		"a new cluster of similar size":   {later: []nightly{{"b", 50, 900, false}}, want: similar},
 		"cold, and an empty cluster":      {later: []nightly{{"b", 3, 0, false}}, isCold: true, want: larger},
 		"cold, and a cluster with data":   {later: []nightly{{"b", 3, 1, false}}, isCold: true, want: similar},
@@ -97,6 +97,8 @@ func TestRival(t *testing.T) {
 				r, err := chain.Rival(t.Context(), supersedes)
 				if r != nil && r.IsSuccessor {
 					got = "successor " + r.ClusterID
+				} else if r != nil && r.IsAhead && !r.NeedsChoice() {
+					got = "ahead " + r.ClusterID
 				} else if r != nil {
 					got = fmt.Sprintf("%s at %d, larger: %t", r.ClusterID, r.Index, r.IsLarger)
 				}

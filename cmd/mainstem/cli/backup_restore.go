@@ -148,6 +148,8 @@ func describeRival(newest backup.Manifest, rival *backup.Rival) string {
 	switch {
 	case rival.IsSuccessor:
 		relation = "was replaced by cluster %s in a recovery"
+	case rival.IsAhead:
+		relation = "was restored from an older backup of cluster %s and lacks its later writes"
 	case rival.IsLarger:
 		relation += " and has far less data, as after a reinstall with empty disks"
 	}
