@@ -130,6 +130,14 @@ describe("the examples of the manual", () => {
     assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
   })
 
+  example("javascript.md: `rawJson`", async (run) => {
+    const [mainstem, streamName] = [connect(), unique()]
+    await mainstem.create(streamName)
+    await run({ mainstem, streamName })
+    const response = await mainstem.fetch(mainstem.url(streamName))
+    assert.equal(await response.text(), '[{"user":1234567890123456789}]')
+  })
+
   example("guides/database.md: Bill each model call", testUsage)
 
   example("guides/database.md: Deduct a credit", testCredits)

@@ -28,7 +28,7 @@ declare global {
 
 // The further names that a snippet of a reference can use.
 const snippetContext = `
-import { createToken, InvalidRequestError, Mainstem, MainstemError, Reader, type Writer } from "@mainstem/sdk"
+import { createToken, InvalidRequestError, Mainstem, MainstemError, Reader, RetryAfterError, type Writer } from "@mainstem/sdk"
 import { ChatList, createChatHandler, createRuns, directFetch } from "@mainstem/sdk/ai-sdk"
 import type { FollowOptions, GenerateRun, ModelRun, Runs, SharedChatTransport } from "@mainstem/sdk/ai-sdk"
 import { createResumableStreamStore, type MainstemStreamStore } from "@mainstem/sdk/assistant-ui"
