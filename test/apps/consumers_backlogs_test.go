@@ -58,7 +58,9 @@ func (s scene) slowHandlerGetsSmallBatches(byOffset bool) {
 	s.append("a", numbers(0, 1000)...)
 	s.append("b", numbers(0, 1000)...)
 	s.startMetered(200*time.Millisecond, true, byOffset)
-	for _, e := range s.await(s.T, 4, "download", "")[1:] {
+	s.await(s.T, 27, "call", "") // Until the first turn is over, each repeated request gets a whole stream.
+	before := len(s.of("download", ""))
+	for _, e := range s.await(s.T, before+3, "download", "")[before:] {
 		if e.Message > 2*26 {
 			s.Errorf("got a batch of %d messages", e.Message)
 		}

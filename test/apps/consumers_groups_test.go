@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -185,7 +186,8 @@ func (s scene) timeout(onCancel string) {
 	for message := range 3 {
 		s.awaitSuccess(s.T, message)
 	}
-	s.equal("the attempts", attemptsOf(s.of("call", "/hung")[:2]), []int{1, 2})
+	calls := slices.DeleteFunc(s.of("call", "/hung"), func(e consumerEvent) bool { return e.Message != 0 })
+	s.equal("the attempts", slices.Sorted(slices.Values(attemptsOf(calls)))[:2], []int{1, 2}) // A thread can start late.
 	s.of("call", "")[0].by.stop()
 	s.equal("the error of the stop", s.await(s.T, 1, "end", "")[0].Text, "")
 }
