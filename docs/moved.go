@@ -24,8 +24,10 @@ var movedSections = map[string]map[string]string{
 		"grow":               "README.md#scale",
 	},
 	"benchmarks.md": {
-		"heavy-users": "benchmarks.md",
-		"long-run":    "benchmarks.md",
+		"heavy-users":             "benchmarks.md",
+		"long-run":                "benchmarks.md",
+		"sustained-small-appends": "benchmarks.md#steady-state",
+		"sustained-large-appends": "benchmarks.md#steady-state",
 	},
 	"chat-behaviour.md": {
 		"limit-the-runs-of-a-server":            "chat-behaviour.md#limit-runs-per-server",
