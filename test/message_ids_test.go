@@ -41,6 +41,16 @@ func TestMessageIDsLevelOffWithRetention(t *testing.T) {
 		for first := round * perRound; first < (round+1)*perRound; first += perAppend {
 			send(first, false)
 		}
+		// The bound below holds only with a trim in each round, and a fast node takes two rounds between its sweeps.
+		harness.Eventually(t, time.Minute, "the trim", func() error {
+			a, err := c.Head("feed", nil)
+			if want := fmt.Sprintf("_%016d", (round*perRound+perRound/2)*messageBytes); err == nil {
+				if got := a.Header.Get("Stream-Earliest-Offset"); !strings.HasSuffix(got, want) {
+					err = fmt.Errorf("got the earliest offset %q, want the suffix %s", got, want)
+				}
+			}
+			return err
+		})
 		var now footprint
 		harness.Eventually(t, time.Minute, "the removal of old IDs", func() (err error) {
 			if now, err = footprintOf(n); err == nil && int(now.keys) > perRound*7/4 {

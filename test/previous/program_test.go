@@ -25,16 +25,22 @@ var runnableForm = regexp.MustCompile("(?m)^ *```console( background| eventually
 // all but manualTest check only the pages and scripts of their own version.
 var endToEndFolders = []string{"test", "test/clients", "test/fsyncs", "test/subscriptions"}
 
+// brokenTests lists, by release, the tests that fail with the release's own program too. Today's version of each must keep
+// its assertions.
+var brokenTests = map[string][]string{
+	"f94f4d4c": {"TestMessageIDsLevelOffWithRetention"}, // A fast machine outruns the trim that it relies on.
+}
+
 // programTests runs the release's end-to-end tests that have changed. It takes those that start the program under test, and
 // build no other version.
 func programTests(t *testing.T, p pair) attempt {
 	var attempts []attempt
-	c := p.goChanges(t)
+	c, broken := p.goChanges(t), brokenTests[lastRelease(t)]
 	for _, folder := range endToEndFolders {
 		pkg := c.goPackage(folder)
 		tests := slices.DeleteFunc(pkg.tests(), func(test string) bool {
 			reached, helpers := pkg.reachedBy(test), goHelpers["harness"]
-			return !reached[symbol{helpers, "Binary"}] || reached[symbol{helpers, "BuildProgram"}]
+			return !reached[symbol{helpers, "Binary"}] || reached[symbol{helpers, "BuildProgram"}] || slices.Contains(broken, test)
 		})
 		attempts = append(attempts, p.endToEnd(t, folder, pkg.changedTests(tests), clientPackages, "test/bench/rival/node_modules"))
 	}
