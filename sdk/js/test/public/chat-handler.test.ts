@@ -393,9 +393,10 @@ describe("a server with createChatHandler", { concurrency: true, timeout }, () =
         String,
       )
       await Promise.all([sent("pay"), sent("slow")])
-      if (hasTsx) child.kill("SIGTERM")
-      else for (const signal of ["SIGTERM", "SIGTERM", "SIGWINCH"] as const) child.kill(signal)
-      await sent("signalled")
+      for (const count of hasTsx ? [1] : [1, 2]) {
+        child.kill("SIGTERM")
+        await until("the signal", () => messages.filter((message) => message === "signalled").length === count)
+      }
       assert.ok(!messages.includes("draining"))
       child.send("pay")
       if (listener !== "no") {

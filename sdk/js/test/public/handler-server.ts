@@ -1,4 +1,5 @@
 // A server with `createChatHandler`, for chat-handler.test.ts. Its tool and its route /slow wait for a message of the test.
+import { createHook } from "node:async_hooks"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { createChatHandler, Mainstem } from "../../src/adapters/ai-sdk.ts"
@@ -9,6 +10,14 @@ const ask = (what: string) => (
   process.send!(what),
   new Promise((done) => process.on("message", (m) => m === what && done(m)))
 )
+
+// Reports each signal after its delivery. A listener would be delayed like any other, and a second signal cannot serve as
+// a marker, because it can overtake the first on another thread.
+const signalHandles = new Set<number>()
+createHook({
+  init: (id, type) => type === "SIGNALWRAP" && signalHandles.add(id),
+  after: (id) => signalHandles.has(id) && setImmediate(() => process.send!("signalled")),
+}).enable()
 
 const server = createServer(
   (_, response) => void ask("slow").then(() => response.setHeader("Connection", "close").end("drained")),
@@ -26,8 +35,6 @@ const handler = createChatHandler(new Mainstem({ url, token }), {
 await handler.start()
 if (listener === "later") drain()
 process.on("disconnect", () => process.exit(1))
-// Signals arrive in their order, so this one shows that the one before it has arrived.
-process.on("SIGWINCH", () => process.send!("signalled"))
 
 await once(server.listen(0, "127.0.0.1"), "listening")
 process.send!(`port ${(server.address() as { port: number }).port}`)

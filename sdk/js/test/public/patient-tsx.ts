@@ -9,7 +9,6 @@ subscribe("child_process", (event) => {
   function startLater(onTimeout: () => void): void {
     Object.assign(globalThis, { setTimeout })
     child.once("message", () => setImmediate(onTimeout))
-    kill("SIGWINCH")
   }
   child.kill = (signal) => {
     if (signal === "SIGTERM") Object.assign(globalThis, { setTimeout: startLater })
