@@ -71,10 +71,12 @@ sort -k 3,3nr "$logs/times" | awk -v elapsed=$SECONDS '
   BEGIN { row("target", "elapsed, s", "CPU, s") }
   { row($1, $2, $3); cpu += $3 }
   END { row("all", elapsed, cpu) }'
-# Failures come last, because CI systems keep the end of a long output. test/quiet.sh marks their causes.
+# Failures come last, because CI systems keep the end of a long output. test/quiet.sh and pytest mark their causes, and
+# node:test lists them under a heading.
 failed=$(ls "$logs/open")
 for target in $failed; do
   echo "make $target failed with:"
-  { grep --text '^> ' "$logs/$target" || cat "$logs/$target"; } | tail -n 25
+  log=$logs/$target
+  { grep --text -A 24 -m 1 '^✖ failing tests:' "$log" || grep --text -E '^(> |E  )' "$log" || cat "$log"; } | tail -n 25
 done
 [ -z "$failed" ] || { echo "These targets failed:" $failed; exit 1; }
