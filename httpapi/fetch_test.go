@@ -244,6 +244,22 @@ func TestFetchLeavesAShareToIdleWorkers(t *testing.T) {
 	})
 }
 
+func TestFetchGivesIdleWorkersAHeadStart(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.write("a", "0")
+		g.write("b", "[0,1]")
+		held := g.fetch("busy", `"max_streams":2`).parse().Streams
+		g.fetch("idle").has()
+		waiting := g.await("busy", acks(held[0].keptAt(0), held[1].ack(1, "")))
+		g.fetch("idle").has("b 1-2 [1]")
+
+		g.fetch("dead").has()
+		g.write("c", "0")
+		time.Sleep(20 * time.Millisecond)
+		g.ended(waiting).has("c 0-1 [0]")
+	})
+}
+
 func TestFetchAfterAnExpiry(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "[0,1,2,3]")

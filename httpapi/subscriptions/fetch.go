@@ -28,6 +28,9 @@ type Groups interface {
 const (
 	// yieldTime is how long a failing worker leaves a ready stream to the others.
 	yieldTime = 500 * time.Millisecond
+	// headStart is how long a worker that has its share leaves a ready stream to the idle ones. Without it, a worker on the
+	// leader nearly always wins, because the followers learn of the stream later. It is short, since idle workers can be dead.
+	headStart = 20 * time.Millisecond
 	// leaseCost is what one lease counts among the bytes that are on their way to the log.
 	leaseCost = 256
 )
@@ -147,16 +150,16 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 // leaseInTurn proposes the command if there is work for it, and no other waiting request of this node has taken this work.
 func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err error) {
 	offer := f.offer(sub)
-	if offer != subs.Leftover {
+	if yield := f.yieldOf(offer); yield == 0 {
 		f.yieldsSince, f.cmd.HasYielded = time.Time{}, false
 	} else if !f.cmd.HasYielded {
 		if f.yieldsSince.IsZero() {
 			f.yieldsSince = time.Now()
 		}
-		pause = f.yieldsFor - time.Since(f.yieldsSince)
+		pause = yield - time.Since(f.yieldsSince)
 		f.cmd.HasYielded = pause <= 0
 	}
-	if !f.mayLease(offer) {
+	if pause > 0 || !f.mayLease(offer) {
 		return pause, nil
 	}
 	select {
@@ -171,6 +174,17 @@ func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err er
 	err = f.propose()
 	f.turn.version = max(f.turn.version, f.out.Version)
 	return 0, err
+}
+
+// yieldOf returns how long a waiting request leaves an offer to the other workers.
+func (f *fetch) yieldOf(offer subs.Offer) time.Duration {
+	switch kept := len(f.cmd.Acks); {
+	case offer == subs.Leftover:
+		return f.yieldsFor
+	case offer == subs.AnyStreams && kept > 0 && f.fairShare(kept) == 0:
+		return min(headStart, f.yieldsFor)
+	}
+	return 0
 }
 
 func (f *fetch) offer(sub *subs.Subscription) subs.Offer {
@@ -212,7 +226,11 @@ func (f *fetch) refresh() (*subs.Subscription, error) {
 // propose submits the command, and leaves only the kept leases for the next one.
 func (f *fetch) propose() error {
 	cmd, kept := f.cmd, slices.DeleteFunc(slices.Clone(f.cmd.Acks), func(a subs.LeaseAck) bool { return !a.Keep })
-	cmd.StreamsMax = min(cmd.StreamsMax, f.fairShare(len(kept)))
+	share := f.fairShare(len(kept))
+	if len(kept) == len(cmd.Acks) { // The idle workers can be dead, so a command that ends no lease gets at least one.
+		share = max(share, 1)
+	}
+	cmd.StreamsMax = min(cmd.StreamsMax, share)
 	waited, cost := time.Since(f.began), int64(1+len(cmd.Acks)+cmd.StreamsMax)*leaseCost
 	out, err := admit.Submit(f.c.Ctx(), &f.c.Permit, cost, func(ctx context.Context) (subs.Outcome, error) { return f.submit(ctx, cmd) })
 	if err != nil {
@@ -224,7 +242,7 @@ func (f *fetch) propose() error {
 }
 
 // fairShare returns how many new leases leave an equal part of the streams to each idle worker. Otherwise one worker would keep all
-// streams as long as they fit into its concurrency. The idle workers can be dead, so a command that ends no lease gets at least one.
+// streams as long as they fit into its concurrency.
 func (f *fetch) fairShare(kept int) int {
 	sub, err := f.current()
 	if err != nil || f.cmd.IsExclusive {
@@ -240,11 +258,7 @@ func (f *fetch) fairShare(kept int) int {
 	if idle <= 0 {
 		return subs.StreamsMax
 	}
-	share := (int(sub.ReadyLinks())+held+idle)/(idle+1) - kept
-	if held == kept {
-		return max(share, 1)
-	}
-	return max(share, 0)
+	return max((int(sub.ReadyLinks())+held+idle)/(idle+1)-kept, 0)
 }
 
 // turn lets the waiting requests of one subscription propose one after the other. One message then causes one command on each

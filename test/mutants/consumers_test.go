@@ -157,4 +157,10 @@ var policyMutants = []mutant{
 		edits:  []edit{{"httpapi/subscriptions/fetch.go", "if idle <= 0 {", "if idle <= 0 || true {"}},
 		caught: []catcher{inIncident("CPU-bound_handlers")},
 	},
+	{
+		name:   "no head start for idle workers",
+		breaks: "a worker on the leader takes back each stream that it has left to the idle ones",
+		edits:  []edit{{"httpapi/subscriptions/fetch.go", "return min(headStart, f.yieldsFor)", "return 0"}},
+		caught: []catcher{inUnit("httpapi", "TestFetchGivesIdleWorkersAHeadStart")},
+	},
 }
