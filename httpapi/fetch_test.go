@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -258,6 +259,41 @@ func TestFetchGivesIdleWorkersAHeadStart(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		g.ended(waiting).has("c 0-1 [0]")
 	})
+}
+
+// vanishingWorker is a node on which a worker is removed after some more reads of its record.
+type vanishingWorker struct {
+	*testNode
+	reads atomic.Int64
+}
+
+func (n *vanishingWorker) WatchGroup(number uint64, worker string) (<-chan struct{}, func() bool, func()) {
+	changed, _, stop := n.testNode.WatchGroup(number, worker)
+	return changed, func() bool { return true }, stop
+}
+
+func (n *vanishingWorker) Worker(number uint64, name string) (*subs.Worker, error) {
+	if n.reads.Add(-1) < 0 {
+		return nil, nil
+	}
+	return n.testNode.Worker(number, name)
+}
+
+func TestFetchSurvivesTheRemovalOfItsWorker(t *testing.T) {
+	for reads := range int64(6) {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			n := &vanishingWorker{testNode: g.n}
+			n.reads.Store(100)
+			g.s = g.n.serve(httpapi.Config{InlineMessages: true, Subscriptions: n, Webhooks: &fakeWebhooks{}})
+			g.write("a", "0")
+			a := g.fetch("busy").has("a 0-1 [0]")
+			g.fetch("dead").has()
+			waiting := g.await("busy", acks(a.keptAt(0)))
+			n.reads.Store(reads)
+			g.write("b", "0")
+			(<-waiting).parse()
+		})
+	}
 }
 
 func TestFetchAfterAnExpiry(t *testing.T) {

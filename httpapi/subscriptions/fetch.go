@@ -150,7 +150,7 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 // leaseInTurn proposes the command if there is work for it, and no other waiting request of this node has taken this work.
 func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err error) {
 	offer := f.offer(sub)
-	if yield := f.yieldOf(offer); yield == 0 {
+	if yield := f.yieldOf(sub, offer); yield == 0 {
 		f.yieldsSince, f.cmd.HasYielded = time.Time{}, false
 	} else if !f.cmd.HasYielded {
 		if f.yieldsSince.IsZero() {
@@ -177,11 +177,11 @@ func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err er
 }
 
 // yieldOf returns how long a waiting request leaves an offer to the other workers.
-func (f *fetch) yieldOf(offer subs.Offer) time.Duration {
+func (f *fetch) yieldOf(sub *subs.Subscription, offer subs.Offer) time.Duration {
 	switch kept := len(f.cmd.Acks); {
 	case offer == subs.Leftover:
 		return f.yieldsFor
-	case offer == subs.AnyStreams && kept > 0 && f.fairShare(kept) == 0:
+	case offer == subs.AnyStreams && kept > 0 && f.shareBeside(f.idleWorkers(sub), sub, kept) == 0:
 		return min(headStart, f.yieldsFor)
 	}
 	return 0
@@ -245,20 +245,32 @@ func (f *fetch) propose() error {
 // streams as long as they fit into its concurrency.
 func (f *fetch) fairShare(kept int) int {
 	sub, err := f.current()
-	if err != nil || f.cmd.IsExclusive {
+	if err != nil {
 		return subs.StreamsMax
 	}
-	g, held := &sub.Group, len(f.cmd.Acks)
-	idle := g.Workers - g.Busy - g.FailingWorkers
+	idle := f.idleWorkers(sub)
 	if idle > 0 {
 		if _, err := f.refresh(); err == nil && f.worker != nil && len(f.worker.Leases) == 0 {
 			idle-- // this worker
 		}
 	}
+	return f.shareBeside(idle, sub, kept)
+}
+
+// idleWorkers counts the workers that are due a share, including this one if it has no lease.
+func (f *fetch) idleWorkers(sub *subs.Subscription) int {
+	if f.cmd.IsExclusive {
+		return 0
+	}
+	return sub.Group.Workers - sub.Group.Busy - sub.Group.FailingWorkers
+}
+
+// shareBeside is fairShare for a known number of other idle workers. It does not reload f.worker, which can have been removed.
+func (f *fetch) shareBeside(idle int, sub *subs.Subscription, kept int) int {
 	if idle <= 0 {
 		return subs.StreamsMax
 	}
-	return max((int(sub.ReadyLinks())+held+idle)/(idle+1)-kept, 0)
+	return max((int(sub.ReadyLinks())+len(f.cmd.Acks)+idle)/(idle+1)-kept, 0)
 }
 
 // turn lets the waiting requests of one subscription propose one after the other. One message then causes one command on each
