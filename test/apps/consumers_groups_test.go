@@ -151,6 +151,7 @@ func (s scene) skipOfAHungMessage(shared bool) {
 	s.start(consumerSettings{Shared: shared, OnCancel: "end"}, func(e consumerEvent) bool {
 		return e.Message == 3 && s.hang(e) || e.Message == 10 && s.waitFor(gate)
 	})
+	s.await(s.T, 4, "call", "/hung")
 	s.awaitStuckAt(3)
 	s.equal("the skipped messages", s.skip("hung", ""), 1)
 	s.equal("the messages", messagesOf(s.await(s.T, 5, "success", "/hung")), []int{0, 1, 2, 4, 5})
@@ -234,6 +235,7 @@ func (s scene) hungWebhookCall() {
 	s.append("hung", 0, 1, 2)
 	s.start(consumerSettings{Seconds: 3, OnCancel: "end"}, func(e consumerEvent) bool { return e.Message == 1 && s.hang(e) })
 	s.serveWebhook(2 * time.Minute)
+	s.await(s.T, 2, "call", "/hung")
 	s.awaitStuckAt(1)
 	for _, n := range []int{10, 11} {
 		s.awaitAcknowledged("other", s.append("other", n))
@@ -392,6 +394,7 @@ func (s scene) awaitWorkers(count int) {
 	s.awaitGroup("the workers", func(g groupStatus) bool { return len(g.Workers) == count })
 }
 
+// awaitStuckAt does not prove that a call has begun: a slow commit also leaves a lease without progress.
 func (s scene) awaitStuckAt(index int) {
 	s.Helper()
 	s.awaitGroup("the stuck message", func(g groupStatus) bool {
