@@ -211,8 +211,8 @@ func (s scene) stopWithinAnAppend() {
 	for n := 5; n < 50; n++ {
 		s.append("s", n)
 	}
-	isStopped := make(chan struct{})
-	first := s.start(consumerSettings{}, func(consumerEvent) bool {
+	isStopped, settings := make(chan struct{}), consumerSettings{LeaseSeconds: int(2 * stepTimeout.Seconds())}
+	first := s.start(settings, func(consumerEvent) bool {
 		<-isStopped
 		time.Sleep(500 * time.Millisecond)
 		return false
@@ -224,9 +224,12 @@ func (s scene) stopWithinAnAppend() {
 	if count := len(s.of("call", "")); count < 5 || count == 50 || s.acknowledged(s.name+"/s") < end {
 		s.Errorf("the stop came after %d calls, with the offset %s", count, s.acknowledged(s.name+"/s"))
 	}
-	// A claim would have to wait for the lease, unless the first consumer has given it back.
-	s.manage(http.MethodPost, "/wake", "")
-	s.start(consumerSettings{}, nil)
+	// The leader announces a new wake only if the first consumer has given back its lease, which outlasts this wait.
+	harness.Eventually(s, stepTimeout, "an unclaimed wake", func() error {
+		_, err := s.tryManage(http.MethodPost, "/wake", "")
+		return err
+	})
+	s.start(settings, nil)
 	s.equal("the calls", messagesOf(s.await(s.T, 50, "call", "")), numbers(0, 50))
 }
 
@@ -423,16 +426,24 @@ func (s scene) close(stream string) {
 	s.check(err)
 }
 
-// manage sends a request for the subscription. A GET may find none.
 func (s scene) manage(method, action, body string) []byte {
 	s.Helper()
+	response, err := s.tryManage(method, action, body)
+	if err != nil {
+		s.Error(err)
+	}
+	return response
+}
+
+// tryManage sends a request for the subscription. A GET may find none.
+func (s scene) tryManage(method, action, body string) ([]byte, error) {
 	c, h := harness.NewClient(s.url), harness.Headers("Authorization", "Bearer "+s.token, "Content-Type", "application/json")
 	defer c.CloseIdle()
 	a, err := c.Do(s.Context(), method, "/v1/stream/__ds/subscriptions/"+s.name+action, h, strings.NewReader(body))
-	if err != nil || a.Status >= http.StatusMultipleChoices && method != http.MethodGet {
-		s.Errorf("%s %s: got %s, %v", method, action, a, err)
+	if err == nil && a.Status >= http.StatusMultipleChoices && method != http.MethodGet {
+		err = fmt.Errorf("%s %s: got %s", method, action, a)
 	}
-	return a.Body
+	return a.Body, err
 }
 
 func (s scene) acknowledged(path string) string {
