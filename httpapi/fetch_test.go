@@ -296,6 +296,27 @@ func TestFetchSurvivesTheRemovalOfItsWorker(t *testing.T) {
 	}
 }
 
+// Our clients release a stream in one request, and wait in the next.
+func TestFetchGivesAHeadStartAfterASeparateRelease(t *testing.T) {
+	for _, isIdleAlive := range []bool{true, false} {
+		withGroup(t, fetchGroup, func(g *testGroup) {
+			g.write("a", "0")
+			g.write("b", "[0,1]")
+			held := g.fetch("busy", `"max_streams":2`).parse().Streams
+			g.fetch("idle").has()
+			g.fetch("busy", acks(held[0].keptAt(0), held[1].ack(1, ""))).has()
+			waiting := g.await("busy", acks(held[0].keptAt(0)))
+			if isIdleAlive {
+				g.fetch("idle").has("b 1-2 [1]")
+				(<-waiting).has()
+				return
+			}
+			time.Sleep(20 * time.Millisecond)
+			g.ended(waiting).has("b 1-2 [1]")
+		})
+	}
+}
+
 func TestFetchAfterAnExpiry(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "[0,1,2,3]")

@@ -86,7 +86,7 @@ func (f *fetch) run(wait time.Duration) (err error) {
 	f.cmd.HasYielded = wait < yieldTime && len(f.cmd.Acks) == 0 // Such a worker yields between its requests.
 	mustPropose, err := f.mustPropose()
 	if mustPropose {
-		err = f.propose()
+		err = f.propose(wait > 0 && len(f.cmd.Acks) > 0)
 	}
 	if len(f.cmd.Acks) == 0 && f.cmd.Stop {
 		wait = 0
@@ -136,7 +136,7 @@ func (f *fetch) attempt() (isDone bool, pause time.Duration, err error) {
 		f.out.IsPaused = sub.IsPaused()
 		return true, 0, nil
 	case f.hasOtherLeases(sub):
-		err = f.propose()
+		err = f.propose(false)
 	default:
 		f.out.IsPaused = sub.IsPaused()
 		pause, err = f.leaseInTurn(sub)
@@ -171,7 +171,7 @@ func (f *fetch) leaseInTurn(sub *subs.Subscription) (pause time.Duration, err er
 	if sub, err = f.current(); err != nil || sub.Group.Version < f.turn.version || !f.mayLease(f.offer(sub)) {
 		return 0, err
 	}
-	err = f.propose()
+	err = f.propose(false)
 	f.turn.version = max(f.turn.version, f.out.Version)
 	return 0, err
 }
@@ -223,11 +223,12 @@ func (f *fetch) refresh() (*subs.Subscription, error) {
 	return sub, err
 }
 
-// propose submits the command, and leaves only the kept leases for the next one.
-func (f *fetch) propose() error {
+// propose submits the command, and leaves only the kept leases for the next one. With yieldsNext, a later command of this request
+// can take a stream beyond the worker's share, after the head start.
+func (f *fetch) propose(yieldsNext bool) error {
 	cmd, kept := f.cmd, slices.DeleteFunc(slices.Clone(f.cmd.Acks), func(a subs.LeaseAck) bool { return !a.Keep })
 	share := f.fairShare(len(kept))
-	if len(kept) == len(cmd.Acks) { // The idle workers can be dead, so a command that ends no lease gets at least one.
+	if len(kept) == len(cmd.Acks) && !yieldsNext { // The idle workers can be dead, so a command that ends no lease gets at least one.
 		share = max(share, 1)
 	}
 	cmd.StreamsMax = min(cmd.StreamsMax, share)

@@ -163,4 +163,10 @@ var policyMutants = []mutant{
 		edits:  []edit{{"httpapi/subscriptions/fetch.go", "return min(headStart, f.yieldsFor)", "return 0"}},
 		caught: []catcher{inUnit("httpapi", "TestFetchGivesIdleWorkersAHeadStart")},
 	},
+	{
+		name:   "no head start in the first command of a request",
+		breaks: "a worker takes back a released stream with its next request",
+		edits:  []edit{{"httpapi/subscriptions/fetch.go", "f.propose(wait > 0 && len(f.cmd.Acks) > 0)", "f.propose(false)"}},
+		caught: []catcher{inUnit("httpapi", "TestFetchGivesAHeadStartAfterASeparateRelease")},
+	},
 }
