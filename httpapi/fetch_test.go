@@ -317,6 +317,19 @@ func TestFetchGivesAHeadStartAfterASeparateRelease(t *testing.T) {
 	}
 }
 
+// With a real clock, such a wait could end before its head start, and again in each retry.
+func TestFetchWithAShortWaitGivesNoHeadStart(t *testing.T) {
+	withGroup(t, fetchGroup, func(g *testGroup) {
+		g.write("a", "0")
+		a := g.fetch("busy").has("a 0-1 [0]")
+		g.fetch("dead").has()
+		g.write("b", "0")
+		began := time.Now()
+		g.fetch("busy", acks(a.keptAt(0)), `"wait_ms":1`).has("b 0-1 [0]")
+		g.equal(time.Since(began), time.Duration(0))
+	})
+}
+
 func TestFetchAfterAnExpiry(t *testing.T) {
 	withGroup(t, fetchGroup, func(g *testGroup) {
 		g.write("a", "[0,1,2,3]")

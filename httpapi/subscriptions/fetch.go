@@ -181,8 +181,10 @@ func (f *fetch) yieldOf(sub *subs.Subscription, offer subs.Offer) time.Duration 
 	switch kept := len(f.cmd.Acks); {
 	case offer == subs.Leftover:
 		return f.yieldsFor
+	case f.yieldsFor < headStart: // The wait could end before the request has taken its stream.
+		return 0
 	case offer == subs.AnyStreams && kept > 0 && f.shareBeside(f.idleWorkers(sub), sub, kept) == 0:
-		return min(headStart, f.yieldsFor)
+		return headStart
 	}
 	return 0
 }

@@ -160,7 +160,7 @@ var policyMutants = []mutant{
 	{
 		name:   "no head start for idle workers",
 		breaks: "a worker on the leader takes back each stream that it has left to the idle ones",
-		edits:  []edit{{"httpapi/subscriptions/fetch.go", "return min(headStart, f.yieldsFor)", "return 0"}},
+		edits:  []edit{{"httpapi/subscriptions/fetch.go", "return headStart", "return 0"}},
 		caught: []catcher{inUnit("httpapi", "TestFetchGivesIdleWorkersAHeadStart")},
 	},
 	{
