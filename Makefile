@@ -176,12 +176,15 @@ test-manual: build npm-packages ##   the commands and names in the manual
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
 
+# Go 1.26's detector crashes in synctest bubbles (docs/design/testing.md). Drop the toolchain when go.mod requires 1.27.
+RACE_TOOLCHAIN := go1.27.5
 # The detector needs cgo. The tag keeps the zstd of the program, so Pebble does not compile the one in C.
+RACE_ENV := CGO_ENABLED=1 GOTOOLCHAIN=$(RACE_TOOLCHAIN)
 RACE := -race -tags pebblegozstd
 # The packages that start goroutines or synchronise them, and the public tests of client and embed.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
   --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .))) ./test/public
-race = CGO_ENABLED=1 $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(1) $(FLAGS)
+race = $(RACE_ENV) $(PACKAGE_TEST) $(RACE) -short $(SHARED_TIMEOUT) $(1) $(FLAGS)
 # The detector slows Raft tenfold, and Pebble more. So CI omits the long fault and load scenarios of consensus, and takes from
 # fsm and httpapi only tests with concurrent readers. The release tier races them all.
 LONG_RACES := Slow|Disk|Load|ReplacedLeader|WritesFail|Idle|Large|Damaged|MemberReturns|CannotCommit
@@ -297,11 +300,9 @@ soak-sim: ##   simulations with SEEDS (200) seeds (35 minutes)
 	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(or $(SEEDS),200)
 soak-erases: ##   2,000 erases (3 minutes)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000
-# docs/design/testing.md explains -cpu 1.
 soak-race: ##   all unit tests under the race detector (about 45 minutes)
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) $(CONCURRENT)
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -cpu 1 $$($(GO) list ./... | grep -vxF "$$($(GO) list $(CONCURRENT) ./test/sim)")
-	CGO_ENABLED=1 $(GO) test -count=1 -timeout 90m $(RACE) -cpu 1 -short ./test/sim
+	$(RACE_ENV) $(GO) test -count=1 -timeout 90m $(RACE) $$($(GO) list ./... | grep -v '/test/sim$$')
+	$(RACE_ENV) $(GO) test -count=1 -timeout 90m $(RACE) -short ./test/sim
 soak-s3: build ##   a tier of 10 GiB, which needs 35 GiB of disk space (about 20 minutes)
 	$(call soak,./test/s3 -parallel 8)
 
