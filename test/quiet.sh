@@ -19,6 +19,7 @@ status=${PIPESTATUS[0]}
   /^=== /                              { test = $3 }
   /^ *--- FAIL/                        { show($0); test = $3; failed = 1; next }
   /^panic: |^fatal error: |^# /        { following = 6 }
+  /^SIG[A-Z]+: |^ThreadSanitizer: |^WARNING: DATA RACE/ { following = 6 }
   following-- > 0 || /^FAIL\t|^flag provided but|^invalid value/ { show($0); next }
   /^ +[^ ]+\.go:[0-9]+: /              { continued = 3 }
   test != "" && /^ / && continued-- > 0 { messages[test, count[test]++] = $0 }
