@@ -91,25 +91,18 @@ func decodeFetch(body []byte) (*fetchResponse, error) {
 		key      = []byte(`"messages":`) // Inside a string, the quotes would be escaped.
 		envelope []byte
 		messages [][]byte
-		message  json.RawMessage
 	)
 	for i := bytes.Index(body, key); i >= 0; i = bytes.Index(body, key) {
-		envelope, body = append(envelope, body[:i+len(key)]...), body[i+len(key):]
-		d, before := json.NewDecoder(bytes.NewReader(body)), len(messages)
-		if first, _ := d.Token(); first != json.Delim('[') {
-			return nil, errNoArray
-		}
-		for d.More() {
-			if err := d.Decode(&message); err != nil {
-				return nil, err
-			}
-			end := int(d.InputOffset())
-			messages = append(messages, body[end-len(message):end])
-		}
-		if _, err := d.Token(); err != nil {
+		before := len(messages)
+		rest, err := cutArray(body[i+len(key):], func(message []byte) bool {
+			messages = append(messages, message)
+			return true
+		})
+		if err != nil {
 			return nil, err
 		}
-		envelope, body = strconv.AppendInt(envelope, int64(len(messages)-before), 10), body[d.InputOffset():]
+		envelope = strconv.AppendInt(append(envelope, body[:i+len(key)]...), int64(len(messages)-before), 10)
+		body = rest
 	}
 	res := new(fetchResponse)
 	if err := json.Unmarshal(append(envelope, body...), res); err != nil {

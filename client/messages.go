@@ -8,6 +8,8 @@ import (
 	"io"
 	"iter"
 	"strings"
+
+	"mainstem/stream"
 )
 
 const jsonType = "application/json"
@@ -66,34 +68,53 @@ func (c Chunk) Messages() iter.Seq2[[]byte, error] {
 		case !isJSON(c.ContentType):
 			yield(c.Data, nil)
 		default:
-			if err := splitArray(c.Data, yield); err != nil {
+			rest, err := cutArray(c.Data, func(message []byte) bool { return yield(message, nil) })
+			if len(rest) > 0 {
+				err = errNoArray
+			}
+			if err != nil {
 				yield(nil, err)
 			}
 		}
 	}
 }
 
-// splitArray scans the messages one by one, because their array can exceed the nesting that package json accepts.
-func splitArray(array []byte, yield func([]byte, error) bool) error {
-	d := json.NewDecoder(bytes.NewReader(array))
-	if first, _ := d.Token(); first != json.Delim('[') {
-		return errNoArray
+// cutArray passes each message of the array at the start of text to use, and returns the text after the array. It returns
+// nothing if use returns false. Package json cannot do this: it counts the array towards its nesting limit.
+func cutArray(text []byte, use func(message []byte) bool) (rest []byte, err error) {
+	rest, more := cutByte(text, '[')
+	if !more {
+		return nil, errNoArray
 	}
-	var message json.RawMessage
-	for d.More() {
-		if err := d.Decode(&message); err != nil {
-			return fmt.Errorf("the response for a JSON stream has an invalid message: %w", err)
+	if after, empty := cutByte(rest, ']'); empty {
+		return after, nil
+	}
+	for more {
+		message, after, ok := stream.CutMessage(rest)
+		if !ok {
+			cause := json.NewDecoder(bytes.NewReader(rest)).Decode(new(json.RawMessage))
+			if cause == nil || errors.Is(cause, io.EOF) { // Callers could mistake io.EOF for the end of the stream.
+				cause = io.ErrUnexpectedEOF
+			}
+			return nil, fmt.Errorf("the response for a JSON stream has an invalid message: %w", cause)
 		}
-		end := int(d.InputOffset())
-		if !yield(array[end-len(message):end:end], nil) {
-			return nil
+		if !use(message) {
+			return nil, nil
 		}
+		rest, more = cutByte(after, ',')
 	}
-	last, _ := d.Token()
-	if _, err := d.Token(); last != json.Delim(']') || !errors.Is(err, io.EOF) {
-		return errNoArray
+	rest, closed := cutByte(rest, ']')
+	if !closed {
+		return nil, errNoArray
 	}
-	return nil
+	return rest, nil
+}
+
+// cutByte removes c and the white space around it from the start of text, and reports whether c was there.
+func cutByte(text []byte, c byte) (rest []byte, found bool) {
+	const space = " \t\r\n"
+	rest, found = bytes.CutPrefix(bytes.TrimLeft(text, space), []byte{c})
+	return bytes.TrimLeft(rest, space), found
 }
 
 func isJSON(contentType string) bool {

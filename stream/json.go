@@ -36,6 +36,16 @@ func SkipMessages(data []byte, n uint64) (length int, found uint64) {
 	return length, found
 }
 
+// CutMessage splits data after the JSON value that it begins with. ok is false unless the value is a valid message.
+func CutMessage(data []byte) (message, rest []byte, ok bool) {
+	s := jsonScanner{data: data}
+	end, ok := s.value(0, jsonDepthMax)
+	if !ok {
+		return nil, data, false
+	}
+	return data[:end:end], data[end:], true
+}
+
 // frame reads the whole input.
 func (s *jsonScanner) frame() (p Payload, ok bool) {
 	i := s.skipSpace(0)
