@@ -230,6 +230,8 @@ func explainJSON(text []byte) error {
 	return syntaxError(text, at, message)
 }
 
+var commaBeforeBracket = regexp.MustCompile(`^\s*,\s*[]}]`)
+
 // ExplainDecoder returns the cause of an error of d in words if the text that d has not consumed shows it, and
 // otherwise err.
 func ExplainDecoder(err error, d *json.Decoder) error {
@@ -241,11 +243,17 @@ func ExplainDecoder(err error, d *json.Decoder) error {
 	}
 	rest, _ := io.ReadAll(d.Buffered()) // Memory has no read errors.
 	var syntax *SyntaxError
+	// Go 1.27's decoder stops before the separator, and Go 1.26's after it.
+	atTrailingComma := commaBeforeBracket.Match(rest)
+	rest = bytes.TrimLeft(rest, ",: \t\r\n")
 	switch message := err.Error(); {
-	case strings.HasPrefix(message, "invalid character ']' looking for beginning of value"),
+	case strings.HasPrefix(message, "unexpected end"):
+		return errors.New(incomplete)
+	case atTrailingComma,
+		strings.HasPrefix(message, "invalid character ']' looking for beginning of value"),
 		strings.HasPrefix(message, "invalid character '}' looking for beginning of object key"):
 		return errors.New(trailingComma)
-	case errors.As(CheckJSON(rest), &syntax) && syntax.Cause != incomplete && !strings.HasPrefix(syntax.Cause, "invalid"):
+	case len(rest) > 0 && errors.As(CheckJSON(rest), &syntax) && syntax.Cause != incomplete && !strings.HasPrefix(syntax.Cause, "invalid"):
 		return errors.New(syntax.Cause)
 	}
 	return err
