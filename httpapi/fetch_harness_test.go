@@ -164,7 +164,7 @@ type fetchedBatch struct {
 }
 
 func (b fetchedBatch) String() string {
-	s := fmt.Sprintf("%s %d-%d %s", b.Stream, b.Index, b.NextIndex, b.Messages)
+	s := fmt.Sprintf("%s %d-%d %s", b.Stream, b.Index, b.NextIndex, []byte(b.Messages))
 	if b.Offset != "" {
 		s += "offset"
 	}

@@ -136,7 +136,8 @@ func TestAWrongJSONTypeNamesTheFieldAndTheExpectedType(t *testing.T) {
 			{"fetch", `{"acks":[{"retry_after_ms":-1}]}`, "acks.retry_after_ms has an invalid value; expected a non-negative whole number"},
 			{"skip", `{"stream":7}`, "stream has an invalid value; expected a string"},
 		} {
-			if got := g.post(c[0], c[1]).wantRejection(g.T, 400, "INVALID_REQUEST"); !strings.Contains(fmt.Sprint(got), c[2]) {
+			got := fmt.Sprint(g.post(c[0], c[1]).wantRejection(g.T, 400, "INVALID_REQUEST"))
+			if !strings.Contains(strings.Replace(got, "acks.0.", "acks.", 1), c[2]) { // Go 1.27 adds the index.
 				g.Errorf("got %v, want %q in it", got, c[2])
 			}
 		}
