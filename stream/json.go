@@ -36,7 +36,7 @@ func SkipMessages(data []byte, n uint64) (length int, found uint64) {
 	return length, found
 }
 
-// CutMessage splits data after the JSON value that it begins with. ok is false unless the value is a valid message.
+// CutMessage splits data after the JSON value that it begins with. ok is false if the value is malformed or too deep.
 func CutMessage(data []byte) (message, rest []byte, ok bool) {
 	s := jsonScanner{data: data}
 	end, ok := s.value(0, jsonDepthMax)

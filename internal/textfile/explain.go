@@ -230,7 +230,8 @@ func explainJSON(text []byte) error {
 	return syntaxError(text, at, message)
 }
 
-var commaBeforeBracket = regexp.MustCompile(`^\s*,\s*[]}]`)
+// commaBeforeBracket omits braces, because a comma before one can also mean that a field has no value.
+var commaBeforeBracket = regexp.MustCompile(`^\s*,\s*]`)
 
 // ExplainDecoder returns the cause of an error of d in words if the text that d has not consumed shows it, and
 // otherwise err.
