@@ -14,6 +14,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/stream"
 	"mainstem/stream/subs"
+	"mainstem/test/harness"
 )
 
 var subscribedNames = []stream.Name{"e/a", "e/b", "e/c/d", "f/a", "g", "w/1", "w/2"}
@@ -498,6 +499,9 @@ func unrelatedSubscriptions(t testing.TB, count int) (apply func()) {
 func TestSubscriptionsOfOtherStreamsDoNotSlowAppends(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
+	}
+	if harness.Race {
+		t.Skip("in race builds, Pebble clones every key during randomly chosen flushes")
 	}
 	without, with := unrelatedSubscriptions(t, 0), unrelatedSubscriptions(t, 10_000)
 	for range 50 { // fills caches and pools
