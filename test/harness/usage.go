@@ -35,18 +35,8 @@ func (n *Node) ForgetPeak() error {
 
 // DiskUse returns the disk space of all files below a directory. A file with several names counts
 // once. Files can be removed during the call.
-func DiskUse(dir string) (int64, error) { return diskUse(dir, map[uint64]bool{}) }
-
-// DiskUseBeyond is DiskUse without the files that also have a name below other.
-func DiskUseBeyond(dir, other string) (int64, error) {
+func DiskUse(dir string) (bytes int64, err error) {
 	seen := map[uint64]bool{}
-	if _, err := diskUse(other, seen); err != nil {
-		return 0, err
-	}
-	return diskUse(dir, seen)
-}
-
-func diskUse(dir string, seen map[uint64]bool) (bytes int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -29,6 +29,7 @@ func TestLongHistory(t *testing.T) {
 	local := size / 20
 	// With 10 GiB, the sizes of the log and of the cache are the defaults.
 	args := []string{"--raft-snapshot-bytes", fmt.Sprint(local), "--raft-trailing-bytes", fmt.Sprint(local / 2),
+		"--raft-segment-bytes", fmt.Sprint(max(local/8, 4<<20)),
 		"--tier-cache-bytes", fmt.Sprint(max(2*local, 64<<20)), "--tier-local-bytes", fmt.Sprint(local)}
 
 	var fullCopy time.Duration
@@ -98,12 +99,12 @@ func (c *cluster) join(size int64) (*harness.Node, time.Duration) {
 	return n, time.Since(began)
 }
 
-// checkDisk returns an error if the database or a snapshot of a node is too large. They link segments
-// of the Raft log, which count only after the log has released them.
+// checkDisk returns an error if the database or a snapshot of a node is too large. Segments that they share
+// with the Raft log count too, because a new node receives their data with the snapshot.
 func checkDisk(n *harness.Node, limit int64) error {
 	snapshots, err := filepath.Glob(n.Dir + "/snapshots/*")
 	for _, dir := range append(snapshots, n.Dir+"/database") {
-		if size, err := harness.DiskUseBeyond(dir, n.Dir+"/log"); err != nil {
+		if size, err := harness.DiskUse(dir); err != nil {
 			return err
 		} else if size > limit {
 			return fmt.Errorf("%s has %d MiB, want at most %d", dir, size>>20, limit>>20)
