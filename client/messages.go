@@ -92,11 +92,7 @@ func cutArray(text []byte, use func(message []byte) bool) (rest []byte, err erro
 	for more {
 		message, after, ok := stream.CutMessage(rest)
 		if !ok {
-			cause := json.NewDecoder(bytes.NewReader(rest)).Decode(new(json.RawMessage))
-			if cause == nil || errors.Is(cause, io.EOF) { // Callers could mistake io.EOF for the end of the stream.
-				cause = io.ErrUnexpectedEOF
-			}
-			return nil, fmt.Errorf("the response for a JSON stream has an invalid message: %w", cause)
+			return nil, arrayError(text)
 		}
 		if !use(message) {
 			return nil, nil
@@ -105,9 +101,24 @@ func cutArray(text []byte, use func(message []byte) bool) (rest []byte, err erro
 	}
 	rest, closed := cutByte(rest, ']')
 	if !closed {
-		return nil, errNoArray
+		return nil, arrayError(text)
 	}
 	return rest, nil
+}
+
+// arrayError describes the fault of a malformed array.
+func arrayError(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	for _, _ = d.Token(); d.More(); { // The caller has seen the opening bracket.
+		err := d.Decode(new(json.RawMessage))
+		if errors.Is(err, io.EOF) { // Callers could mistake it for the end of the stream.
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return fmt.Errorf("the response for a JSON stream has an invalid message: %w", err)
+		}
+	}
+	return errNoArray
 }
 
 // cutByte removes c and the white space around it from the start of text, and reports whether c was there.

@@ -56,3 +56,11 @@ func TestChunksAreSplitLikeJSONArrays(t *testing.T) {
 		t.Fatalf("only %d inputs had messages", valid)
 	}
 }
+
+func TestAMissingCommaIsASyntaxError(t *testing.T) {
+	for _, text := range []string{`[1 2]`, `[1x]`, `[01]`, `["a""b"]`} {
+		if _, err := splitChunk(text); !errors.As(err, new(*json.SyntaxError)) {
+			t.Errorf("%s: got %v, want a syntax error", text, err)
+		}
+	}
+}
