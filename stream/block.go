@@ -10,10 +10,6 @@ import (
 
 // A change of one of these values requires a new feature level.
 const (
-	// BlocksFeatureLevel added the blocks of folders.
-	BlocksFeatureLevel = 9
-	// SealedFolderFeatureLevel added BlockFolder.Sealed.
-	SealedFolderFeatureLevel = 10
 	// sealedFolderBytesMax leaves room for the nonce and the tag of a cipher.
 	sealedFolderBytesMax = NameBytesMax + 64
 	// BlockSecondsMax is the longest block: seven days.

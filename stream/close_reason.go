@@ -2,13 +2,6 @@ package stream
 
 import "cmp"
 
-const (
-	// StatedReasonFeatureLevel lets a command state why it closes its stream.
-	StatedReasonFeatureLevel = 9
-	// CloseCauseFeatureLevel added ClosedByFailure and ClosedByExpiry.
-	CloseCauseFeatureLevel = 10
-)
-
 // CloseReason is why a stream was closed. States contain it: only add values at the end.
 type CloseReason uint8
 

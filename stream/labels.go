@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// LabelsFeatureLevel added labels and State.CloseReason.
-	LabelsFeatureLevel = 8
 	// LabelsBytesMax limits the labels of a stream. A change requires a new feature level.
 	LabelsBytesMax = 1024
 	// labelChangeBytesMax lets one change remove all labels and set others.

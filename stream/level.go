@@ -13,11 +13,14 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 13
+	FeatureLevel = 14
 	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
 	// with that level must be able to use everything that this version stores.
 	OldestHeldFeatureLevel = 9
+)
 
+// What each level added. Stored log entries and replicas depend on these numbers, so none of them ever changes.
+const (
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so
 	// the rules must give the results of that version.
@@ -34,22 +37,44 @@ const (
 	PositionsFeatureLevel = 6
 	// ConditionsFeatureLevel added the conditions of commands and heartbeats.
 	ConditionsFeatureLevel = 7
+	// ClearingFeatureLevel added the removal of all data that no reader can reach: trimmed appends that share a record or an
+	// extent with a retained one, and the data of a soft-deleted stream that no fork inherits.
+	ClearingFeatureLevel = 7
 	// retiredInFolderFeatureLevel keeps an erased stream in its folder when a new stream takes its name.
 	retiredInFolderFeatureLevel = 8
 	// roomForDeletesFeatureLevel lets a full store accept appends that only delete rows.
 	roomForDeletesFeatureLevel = 8
+	// LabelsFeatureLevel added labels and State.CloseReason.
+	LabelsFeatureLevel = 8
+	// PurgeProgressFeatureLevel keeps the progress of each purge, and added AdvancePurge.HasLeftMembers.
+	PurgeProgressFeatureLevel = 8
 	// StoredFeatureLevel stores the level in the database, so that an older program names it instead of misreading the data.
 	StoredFeatureLevel = 9
 	// TailNotesFeatureLevel lets each replica note the tails of its streams for listings.
 	TailNotesFeatureLevel = 9
 	// roomForClosesFeatureLevel lets a full store accept a close that adds labels or a producer.
 	roomForClosesFeatureLevel = 9
+	// BlocksFeatureLevel added the blocks of folders.
+	BlocksFeatureLevel = 9
+	// StatedReasonFeatureLevel lets a command state why it closes its stream.
+	StatedReasonFeatureLevel = 9
+	// SealedFolderFeatureLevel added BlockFolder.Sealed.
+	SealedFolderFeatureLevel = 10
+	// CloseCauseFeatureLevel added ClosedByFailure and ClosedByExpiry.
+	CloseCauseFeatureLevel = 10
+	// PackedCreateFeatureLevel added the packed fields of a Create.
+	PackedCreateFeatureLevel = 10
 	// QueueFeatureLevel added the queue of the pending streams of a subscription, and more commands for its cursors.
 	QueueFeatureLevel = 11
 	// FetchFeatureLevel added consumer groups: leases for single streams, and cursors that count messages.
 	FetchFeatureLevel = 12
+	// MessageIDsFeatureLevel added the IDs of appends.
+	MessageIDsFeatureLevel = 12
 	// ConsumerPolicyFeatureLevel added crash counts, chosen retry delays, pauses, lease changes, and the count of lost data.
 	ConsumerPolicyFeatureLevel = 13
+	// steadyTrimsFeatureLevel keeps a due stream's place in the trim and compaction queues, and searches for expired
+	// appends from the start of the stream.
+	steadyTrimsFeatureLevel = 13
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

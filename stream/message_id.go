@@ -7,8 +7,6 @@ import (
 )
 
 const (
-	// MessageIDsFeatureLevel added the IDs of appends.
-	MessageIDsFeatureLevel = 12
 	// MessageIDBytesMax limits an ID, without its escapes.
 	MessageIDBytesMax = 1024
 	// MessageIDsMax limits the IDs of one append.

@@ -23,8 +23,6 @@ const (
 	// packRatioMax limits the data for each byte of an entry, because the limits for batches, for the log
 	// and for the memory of a replica count the bytes of entries. Zeros fill the difference.
 	packRatioMax = 4
-	// PackedCreateFeatureLevel added the packed fields of a Create.
-	PackedCreateFeatureLevel = 10
 )
 
 // A Create has no free flag. Its packed fields therefore follow the other optional ones, and their plain forms are empty.

@@ -1,12 +1,8 @@
 package stream
 
-const (
-	// PurgesMax is the number of purges that the state keeps. A change requires a new feature level.
-	// With more, the status of an erase can have the time and the holds of a later one, which includes its work.
-	PurgesMax = 1024
-	// PurgeProgressFeatureLevel keeps the progress of each purge, and added AdvancePurge.HasLeftMembers.
-	PurgeProgressFeatureLevel = 8
-)
+// PurgesMax is the number of purges that the state keeps. A change requires a new feature level.
+// With more, the status of an erase can have the time and the holds of a later one, which includes its work.
+const PurgesMax = 1024
 
 // The flags of an encoded AdvancePurge.
 const (

@@ -2,10 +2,6 @@ package stream
 
 import "strconv"
 
-// steadyTrimsFeatureLevel keeps a due stream's place in the trim and compaction queues, and searches for expired
-// appends from the start of the stream.
-const steadyTrimsFeatureLevel = 13
-
 // Retention limits how much data a stream keeps. A trim removes the oldest appends if the newest
 // Bytes bytes do not include them, or if they are older than Age. It removes complete appends only.
 // The zero value keeps everything.

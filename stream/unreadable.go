@@ -6,10 +6,6 @@ import (
 	"math"
 )
 
-// ClearingFeatureLevel added the removal of all data that no reader can reach: trimmed appends that share a record or an
-// extent with a retained one, and the data of a soft-deleted stream that no fork inherits.
-const ClearingFeatureLevel = 7
-
 // allRowsCleaned is the Compaction.CleanFrom of a soft-deleted stream that has no rows from ForksEnd on.
 const allRowsCleaned = math.MaxUint64
 
