@@ -27,9 +27,5 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck, ineffassign]
-      - path: _test\.go
-        text: SA1019 # tests check deprecated fields that old members still use
-      - path: httpapi/deprecated\.go|embed/operator\.go
-        text: SA1019 # these files keep deprecated names working
       - path: cluster/node\.go
         text: SA2001 # Close waits for a lock

@@ -48,7 +48,7 @@ cluster: build ## run three nodes on ports 4437, 4447 and 4457, with data in .da
 
 chat: build ## run examples/chat on http://127.0.0.1:3000, with a node
 	@examples/setup.sh chat
-	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec env -u DS_URL -u STREAMS_URL npm start --silent
+	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec env -u DS_URL npm start --silent
 
 docs: ## regenerate the reference pages and the Helm values from the code
 	@for page in command-line configuration errors; do \

@@ -317,7 +317,6 @@ paths:
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             Stream-Start-Offset: {$ref: '#/components/headers/Stream-Start-Offset'}
             Stream-SSE-Data-Encoding: {$ref: '#/components/headers/Stream-SSE-Data-Encoding'}
@@ -353,7 +352,6 @@ paths:
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
             Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
@@ -370,7 +368,6 @@ paths:
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
             Stream-Start-Offset: {$ref: '#/components/headers/Stream-Start-Offset'}
@@ -420,7 +417,6 @@ paths:
             Stream-Compact: {$ref: '#/components/headers/Stream-Compact'}
             Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
@@ -444,7 +440,6 @@ paths:
             Stream-Compact: {$ref: '#/components/headers/Stream-Compact'}
             Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
@@ -491,11 +486,6 @@ paths:
           in: header
           description: Where the remaining data begins, as an offset, `index:N` or `through:KEY`.
           schema: {type: string}
-        - name: Stream-Retention-Horizon
-          in: header
-          description: Older name of Stream-Earliest-Offset.
-          deprecated: true
-          schema: {$ref: '#/components/schemas/Offset'}
         - name: Stream-Erase
           in: header
           description: Removes the data of a deleted stream that forks still use.
@@ -511,7 +501,6 @@ paths:
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -1758,43 +1747,6 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
-  /v1/cluster/keyring:
-    get:
-      operationId: listGossipKeys
-      tags: [cluster]
-      summary: List the gossip keys of older versions
-      deprecated: true
-      security:
-        - {adminToken: []}
-        - {}
-      responses:
-        '200':
-          description: An empty list.
-          headers:
-            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
-          content:
-            application/json: {schema: {type: array, items: {type: string}}}
-        '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Forbidden'}
-        default: {$ref: '#/components/responses/Error'}
-    post:
-      operationId: changeGossipKeys
-      tags: [cluster]
-      summary: Change the gossip keys of older versions
-      deprecated: true
-      security:
-        - {adminToken: []}
-      responses:
-        '400':
-          description: The request always fails. Replace the join token instead.
-          headers:
-            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
-          content:
-            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
-        '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Forbidden'}
-        default: {$ref: '#/components/responses/Error'}
-
   /v1/cluster/backup:
     post:
       operationId: createBackup
@@ -2127,10 +2079,6 @@ components:
     Stream-Earliest-Offset:
       description: The earliest retained offset, if data was removed.
       schema: {$ref: '#/components/schemas/Offset'}
-    Stream-Retention-Horizon:
-      description: Older name of Stream-Earliest-Offset.
-      schema: {$ref: '#/components/schemas/Offset'}
-      deprecated: true
     Stream-Up-To-Date:
       description: The response reaches the end of the stream.
       schema: {type: boolean, const: true}
@@ -2288,7 +2236,6 @@ components:
       description: The stream was deleted, the offset belongs to another stream, or its data was removed.
       headers:
         Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
-        Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
         Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
         Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
         Server-Timing: {$ref: '#/components/headers/Server-Timing'}
@@ -2467,10 +2414,6 @@ components:
         retention_age_seconds: {type: integer, format: int64}
         compact: {type: string, enum: [state]}
         earliest_offset: {$ref: '#/components/schemas/Offset'}
-        horizon:
-          $ref: '#/components/schemas/Offset'
-          description: Older name of earliest_offset.
-          deprecated: true
         actions:
           type: array
           items: {type: string}

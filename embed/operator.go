@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"mainstem/auth"
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
-	"mainstem/httpapi/problem"
 	"mainstem/node"
 )
 
@@ -27,25 +25,14 @@ func withOperatorPages(n *node.Node, cfg Config, streams http.Handler) (http.Han
 		case adminapi.IsProbe(path), all && path == wire.MetricsPath:
 			api.ServeHTTP(w, r)
 		case all && path == wire.StatusPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
-			serveStatus(w, r, n, cfg)
+			serveStatus(w, r, n)
 		default:
 			streams.ServeHTTP(w, r)
 		}
 	}), nil
 }
 
-func serveStatus(w http.ResponseWriter, r *http.Request, n *node.Node, cfg Config) {
-	if access := cfg.HTTP.Access; access != nil {
-		identity, refusal := access.Admit(r)
-		if refusal != nil {
-			problem.Write(w, r, problem.Named(http.StatusUnauthorized, refusal.Reason).Text(refusal.Detail))
-			return
-		}
-		if !identity.Principal().Can(auth.Admin, "") {
-			problem.Write(w, r, problem.LacksScope.Text("the status needs the scope admin"))
-			return
-		}
-	}
+func serveStatus(w http.ResponseWriter, r *http.Request, n *node.Node) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	_ = json.NewEncoder(w).Encode(n.Cluster.Status(r.Context())) // An error means that the client has disconnected.

@@ -32,7 +32,6 @@ func TestTheLogOmitsOnlyTheDeletionOfALeaseStream(t *testing.T) {
 		"a month and the label": {created: []string{"Stream-TTL", month, "Stream-Labels", label}, method: "DELETE", action: "delete"},
 		"only the label":        {created: []string{"Stream-Labels", label}, method: "DELETE", action: "delete"},
 		"a trim":                {created: lease, method: "PATCH", sent: []string{"Stream-Earliest-Offset", ""}, action: "trim"},
-		"an older trim":         {created: lease, method: "PATCH", sent: []string{"Stream-Retention-Horizon", ""}, action: "trim"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder

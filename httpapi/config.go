@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	cryptorand "crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net/http"
 	"strings"
 	"time"
 
@@ -118,24 +116,10 @@ type Config struct {
 	Log     *slog.Logger         // nothing is logged
 	Tracer  trace.Tracer         // requests are not traced
 	Metrics *prometheus.Registry // registers the metrics; a new registry
-
-	// Deprecated: Use Authenticator.
-	Access Access
-	// Deprecated: Use ClientRequestsPerSecond.
-	ClientRequests int
-	// Deprecated: Use ClientBytesPerSecond.
-	ClientBytes int64
-	// Deprecated: Use TTLRenewalInterval.
-	TouchInterval time.Duration
-	// Deprecated: Use AsyncConns.
-	TakeOver func(w http.ResponseWriter, wake func()) (Line, error)
 }
 
 // Validate returns an error that names the invalid field.
 func (c Config) Validate() error {
-	if c = c.withoutDeprecated(); c.Access != nil {
-		return errors.New("httpapi: Access and Authenticator are both set; use only Authenticator")
-	}
 	for _, d := range []struct {
 		field string
 		value time.Duration
@@ -229,7 +213,6 @@ func isPlainPath(path string) bool {
 
 // WithDefaults returns c with the defaults in place of zero values.
 func (c Config) WithDefaults() Config {
-	c = c.withoutDeprecated()
 	c.BasePath = cmp.Or(c.BasePath, "/v1/stream")
 	c.LongPollTimeout = cmp.Or(c.LongPollTimeout, 30*time.Second)
 	c.SSEReconnectInterval = cmp.Or(c.SSEReconnectInterval, time.Minute)

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"errors"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,12 +47,6 @@ func (s *Server) patch(c *request.Context) error {
 		return err
 	}
 	h := c.Request().Header
-	if older := h[header.RetentionHorizon]; older != nil {
-		if current := h[header.EarliestOffset]; current != nil && !slices.Equal(current, older) {
-			return problem.Invalid(header.RetentionHorizon, "differs from Stream-Earliest-Offset", "send only one of the two headers")
-		}
-		h[header.EarliestOffset] = older
-	}
 	if h[header.Labels] != nil {
 		return s.setLabels(c, name, condition)
 	}
@@ -117,7 +110,7 @@ func auditPatch(c *request.Context) (action string, attrs []any) {
 		return "", nil
 	case h[header.Erase] != nil:
 		return "erase", nil
-	case h[header.EarliestOffset] != nil, h[header.RetentionHorizon] != nil:
+	case h[header.EarliestOffset] != nil:
 		return "trim", nil
 	}
 	return "change stream", nil

@@ -22,7 +22,7 @@
 // # Files
 //
 //	server.go       connects the packages; start and shutdown
-//	config.go       Config; with interfaces.go, rules.go (rules and quotas), erase_status.go and deprecated.go
+//	config.go       Config; with interfaces.go, rules.go (rules and quotas) and erase_status.go
 //	routes.go       each route with its permissions and its bound; access.go computes the permissions
 //	alias.go        other paths of the same streams
 //	create.go       PUT; fork.go

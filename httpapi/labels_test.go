@@ -45,7 +45,7 @@ func TestWhichRequestsChangeLabels(t *testing.T) {
 		{"PATCH", "s=other", 0, []string{"Stream-Incarnation", "99"}, 412, "s=1"},
 		{"PATCH", "s=both", 0, []string{"Stream-TTL", "1"}, 400, "s=1"},
 		{"PATCH", "s=both", 0, []string{"Stream-Erase", "true"}, 400, "s=1"},
-		{"PATCH", "s=both", 0, []string{"Stream-Retention-Horizon", "0000000000000001_0000000000000001"}, 400, "s=1"},
+		{"PATCH", "s=both", 0, []string{"Stream-Earliest-Offset", "0000000000000001_0000000000000001"}, 400, "s=1"},
 		{"POST", "s=empty", 0, nil, 400, "s=1"},
 		{"POST", "s=2", 0, []string{"Stream-Lease", "5"}, 204, "s=2"},
 		{"POST", "s=fenced", 0, []string{"Stream-Lease", "5", "Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"}, 403, "s=2"},

@@ -13,7 +13,6 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/internal/closers"
 	"mainstem/internal/durable"
-	"mainstem/internal/oldnames"
 	"mainstem/node/recovery"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
@@ -119,7 +118,7 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 	}
 	s.opened.Push("database", s.Engine.Close)
 	s.files = append(s.files, scrub.Store{Name: "database", Verify: s.verifyDatabase})
-	s.cfg.Metrics.MustRegister(oldnames.WithMetrics(storage.NewDatabaseMetrics(s.Engine)))
+	s.cfg.Metrics.MustRegister(storage.NewDatabaseMetrics(s.Engine))
 	s.cfg.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "mainstem_stored_bytes", Help: "Size of the data in all streams, which limits.max_total_bytes limits.",
 	}, func() float64 { return float64(s.Engine.Globals().Stored) }), prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -125,11 +125,6 @@ func ExactPattern(n Name) Pattern {
 	return p
 }
 
-// PatternOf returns ExactPattern(n).
-//
-// Deprecated: Use ExactPattern.
-func PatternOf(n Name) Pattern { return ExactPattern(n) }
-
 // format returns the canonical form of the pattern.
 func (p Pattern) format() string {
 	var b strings.Builder

@@ -8,7 +8,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/internal/metricset"
-	"mainstem/internal/oldnames"
 )
 
 type metrics struct {
@@ -69,7 +68,7 @@ func (m *metrics) register(r prometheus.Registerer, g *Group) (err error) {
 	}
 	m.set, err = metricset.Register(r,
 		m.leaderChanges, stages, m.batchCommands, m.batchBytes, m.forwards, m.apply,
-		oldnames.WithMetrics(m.readIndex), oldnames.WithMetrics(m.unknownOutcomes),
+		m.readIndex, m.unknownOutcomes,
 		metricset.Gauge("mainstem_raft_is_leader", "1 if this node is the leader, otherwise 0.",
 			func() float64 { return metricset.Bool(g.node.isLeader()) }),
 		metricset.Gauge("mainstem_raft_has_leader", "1 if this node knows the leader, otherwise 0.",

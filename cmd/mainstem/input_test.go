@@ -75,6 +75,14 @@ func TestLinesBeforeAnInvalidOneAreStored(t *testing.T) {
 	wantData(t, base, "text", "a\nb\n")
 }
 
+func TestAResumeFileOfTheFirstVersionContinues(t *testing.T) {
+	_, base := dev(t)
+	input := saved(t, "XXgh")
+	resume := saved(t, fmt.Sprintf(`{"stream":"b","file":%q,"size":4,"chunk":2,"seq":0,"position":2}`, input))
+	must(t, base, "", "", "append", "b", "--create", "--producer=p", "--batch-size=2", "--file", input, "--resume", resume)
+	wantData(t, base, "b", "gh")
+}
+
 func TestAProducerStoresEachLineOnceAfterACorrection(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

@@ -65,3 +65,15 @@ func TestJSONOutputHasTheResult(t *testing.T) {
 		}
 	}
 }
+
+// runLine runs a command line, which must end with the exit code want, unless that is negative.
+func runLine(t *testing.T, environ []string, want int, line string) (out, notes string) {
+	t.Helper()
+	var o, e buffer
+	code := run(t.Context(), cli.Invocation{Args: strings.Fields(line), Environ: environ, Stdin: strings.NewReader(""),
+		Stdout: &o, Stderr: &e})
+	if want >= 0 && code != want {
+		t.Fatalf("%s: got exit code %d, want %d: %s%s", line, code, want, o.String(), e.String())
+	}
+	return o.String(), e.String()
+}

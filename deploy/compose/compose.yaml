@@ -37,8 +37,8 @@ x-environment: &environment
   DS_CLUSTER__JOIN: node1:4439,node2:4439,node3:4439
   DS_CLUSTER__BOOTSTRAP_EXPECT: "3"
   DS_CLUSTER__JOIN_TOKEN_FILE: /join/join-token
-  # Sets http.inline_messages; older images ignore it. Remove it if a proxy controls access by stream path.
-  MAINSTEM_INLINE_MESSAGES: "true"
+  # Remove this line if a proxy controls access by stream path.
+  DS_HTTP__INLINE_MESSAGES: "true"
   DS_TIER__URL: ${MAINSTEM_TIER_URL:-}
   DS_TIER__LOCAL_BYTES: ${MAINSTEM_TIER_LOCAL_BYTES:-}
   AWS_ACCESS_KEY_ID: ${MAINSTEM_TIER_KEY:-}

@@ -102,7 +102,7 @@ func request(h http.Handler, method, target, token, body string) *httptest.Respo
 // everyone must be in one of the two lists of this test.
 func TestEveryRouteIsProtectedOrOpenOnPurpose(t *testing.T) {
 	open := []string{wire.LivePath, wire.StartPath, wire.ReadyPath, wire.HealthPath, wire.MetricsPath}
-	openWithoutAccessControl := []string{wire.StatusPath, wire.MembersPath, wire.OverviewPath, wire.KeyringPath}
+	openWithoutAccessControl := []string{wire.StatusPath, wire.MembersPath, wire.OverviewPath}
 
 	keys := filepath.Join(t.TempDir(), "keys.toml")
 	reader, entry, err := auth.NewAPIKey("reader", []string{"read"}, []string{"**"})

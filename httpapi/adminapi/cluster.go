@@ -14,7 +14,6 @@ import (
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
-	"mainstem/internal/oldnames"
 )
 
 // Cluster reports and changes the cluster. Any node accepts a change, and the leader executes it.
@@ -52,12 +51,6 @@ func clusterRoutes(c Cluster, t Tier) []route {
 		}},
 		{"GET " + wire.MembersPath, adminsIfAccessControl, func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, c.Status(r.Context()).Members)
-		}},
-		{"GET " + wire.KeyringPath, adminsIfAccessControl, func(w http.ResponseWriter, _ *http.Request) {
-			writeJSON(w, []any{})
-		}},
-		{"POST " + wire.KeyringPath, admins, func(w http.ResponseWriter, r *http.Request) {
-			problem.BadRequest(w, r, "no key was changed: "+oldnames.KeyringAdvice)
 		}},
 		{"DELETE " + wire.MembersPath + "/{id}", admins, change(func(r *http.Request, _ wire.Change) error {
 			return c.Remove(r.Context(), r.PathValue("id"))

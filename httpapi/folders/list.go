@@ -56,7 +56,6 @@ type listedStream struct {
 	Compact        string `json:"compact,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
 	Earliest string   `json:"earliest_offset,omitempty"`
-	Horizon  string   `json:"horizon,omitempty"` // older name of Earliest
 	Actions  []string `json:"actions,omitempty"`
 }
 
@@ -153,7 +152,6 @@ func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedSt
 	}
 	if s.IsTrimmed() {
 		listed.Earliest = s.EarliestOffset().String()
-		listed.Horizon = listed.Earliest
 	}
 	if s.Origin != nil && l.CanRead(s.Origin.Source) {
 		listed.ForkedFrom = s.Origin.Source

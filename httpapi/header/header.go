@@ -51,7 +51,6 @@ const (
 	RetentionAge     = "Stream-Retention-Age"
 	RetentionBytes   = "Stream-Retention-Bytes"
 	EarliestOffset   = "Stream-Earliest-Offset"
-	RetentionHorizon = "Stream-Retention-Horizon" // older name of Stream-Earliest-Offset
 	Seq              = "Stream-Seq"
 	SSEEncoding      = "Stream-Sse-Data-Encoding"
 	Staleness        = "Stream-Staleness"
@@ -102,7 +101,7 @@ var (
 		"Stream-Fork-Offset", "Stream-Fork-Sub-Offset", "Stream-Read-Consistency",
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
-		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
+		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset",
 		"Stream-TTL-After-Close", "Stream-Rules", "Stream-Message-Id", "Stream-Message-Ids",
 		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")
@@ -112,7 +111,7 @@ var (
 		"Stream-TTL", "Stream-Expires-At", "Stream-SSE-Data-Encoding", "Stream-Staleness",
 		"Producer-Epoch", "Producer-Seq", "Producer-Expected-Seq", "Producer-Received-Seq",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
-		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
+		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-TTL-After-Close",
 		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
 		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause", "Stream-Duplicate",
 	}, ", ")
@@ -217,10 +216,9 @@ func SetClosed(h http.Header, reason stream.CloseReason) {
 	}
 }
 
-// SetEarliestOffset sets the earliest retained offset under its current and its older name.
+// SetEarliestOffset sets the earliest retained offset.
 func SetEarliestOffset(h http.Header, earliest stream.Offset) {
-	value := []string{earliest.String()}
-	h[EarliestOffset], h[RetentionHorizon] = value, value
+	h[EarliestOffset] = []string{earliest.String()}
 }
 
 // SetIndex sets a header with the number of a message, if the stream has numbers.

@@ -2,8 +2,6 @@ package replica
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-
-	"mainstem/internal/oldnames"
 )
 
 type metrics struct {
@@ -14,7 +12,7 @@ type metrics struct {
 func newMetrics(r prometheus.Registerer) metrics {
 	counter := func(name, help string) prometheus.Counter {
 		c := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-		r.MustRegister(oldnames.WithMetrics(c))
+		r.MustRegister(c)
 		return c
 	}
 	return metrics{

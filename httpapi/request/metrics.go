@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/httpapi/problem"
-	"mainstem/internal/oldnames"
 )
 
 // Operation is the kind of a request. It is a label of metrics, so clients must not be able to
@@ -111,12 +110,12 @@ type metrics struct {
 func newMetrics(r prometheus.Registerer) *metrics {
 	counter := func(name, help string) prometheus.Counter {
 		c := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-		r.MustRegister(oldnames.WithMetrics(c))
+		r.MustRegister(c)
 		return c
 	}
 	counterVec := func(name, help string, labels ...string) *prometheus.CounterVec {
 		c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-		r.MustRegister(oldnames.WithMetrics(c))
+		r.MustRegister(c)
 		return c
 	}
 	m := &metrics{

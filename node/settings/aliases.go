@@ -155,19 +155,15 @@ func (l *layer) replaceAliases(table []setting) (problems []error) {
 func (l *layer) notes(table []setting) (notes []string) {
 	for _, s := range table {
 		_, found := l.texts[s.key]
-		advice := ""
-		if s.advice != "" {
-			advice = " (" + s.advice + ")"
-		}
 		switch {
 		case !s.deprecated:
 		case s.aliasOf != "" && l.aliases[s.aliasOf].key == s.key:
-			notes = append(notes, fmt.Sprintf("%s: %s is an older name; use %s%s", l.name(s), s.key, s.aliasOf, advice))
+			notes = append(notes, fmt.Sprintf("%s: %s is an older name; use %s", l.name(s), s.key, s.aliasOf))
 		case s.key == acidBackendKey && l.texts[s.key] == acidInMemory:
 			notes = append(notes, fmt.Sprintf("%s: %s applies only with storage.mode acid; use storage.mode memory",
 				l.name(s), s.key))
 		case s.aliasOf == "" && found:
-			notes = append(notes, fmt.Sprintf("%s: %s has no effect; remove it%s", l.name(s), s.key, advice))
+			notes = append(notes, fmt.Sprintf("%s: %s has no effect; remove it", l.name(s), s.key))
 		}
 	}
 	return notes

@@ -15,10 +15,6 @@ const (
 	URLName     = envPrefix + "URL"
 	TokenName   = envPrefix + "TOKEN"
 	ContextName = envPrefix + "CONTEXT"
-
-	inlineMessagesKey = "http.inline_messages"
-	// inlineMessagesVariable lacks envPrefix, so that one Compose file starts both this release and those without the setting.
-	inlineMessagesVariable = "MAINSTEM_INLINE_MESSAGES"
 )
 
 // env returns the environment variable of the setting, DS_SECTION__KEY.

@@ -44,7 +44,7 @@ func AddFlags(cmd *cobra.Command, command string) {
 	setSection(flags.Lookup(profileFlag), "files")
 	completeFlag(cmd, configFlag, cobra.FixedCompletions([]string{"toml"}, cobra.ShellCompDirectiveFilterFileExt))
 	completeFlag(cmd, profileFlag, cobra.FixedCompletions(profileNames(), cobra.ShellCompDirectiveNoFileComp))
-	for _, s := range acceptedSettings(new(Config)) {
+	for _, s := range table(new(Config)) {
 		if s.flag == "" || !s.appliesTo(command) {
 			continue
 		}
@@ -52,7 +52,6 @@ func AddFlags(cmd *cobra.Command, command string) {
 		flags.Var(&textFlag{value: s.value, text: s.defaultFor(command)}, s.flag, usage+" ("+s.env()+")")
 		section, _, _ := strings.Cut(s.key, ".")
 		setSection(flags.Lookup(s.flag), section)
-		flags.Lookup(s.flag).Hidden = s.hidden
 		if s.value.boolean {
 			flags.Lookup(s.flag).NoOptDefVal = "true"
 		}

@@ -39,7 +39,7 @@ func Load(command string, flags *pflag.FlagSet, environ []string) (Loaded, error
 	for _, p := range problems {
 		errs = append(errs, phase.Load.In(p))
 	}
-	for _, p := range append(l.validate(command, l.Profile), l.validateOldSettings(command)...) {
+	for _, p := range l.validate(command, l.Profile) {
 		if !followsFrom(p, problems) {
 			errs = append(errs, phase.Validate.In(p))
 		}
@@ -80,13 +80,13 @@ func followsFrom(err error, problems []error) bool {
 // read returns the settings of all layers, before validate and derive.
 func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []error) {
 	l := &Loaded{texts: map[string]string{}, sources: map[string]string{}, emptyIn: map[string]string{}}
-	rows := acceptedSettings(&l.Config)
+	rows := table(&l.Config)
 	files, profile, problems := readFiles(rows, flags, environ)
 	l.Profile = profile
 	layers := []layer{defaults(rows, command), profileLayer(profile)}
 	layers = append(layers, files...)
 	layers = append(layers, rustLogLayer(environ), variableLayer(environ, maxLevelVariable, maxLevelKey),
-		variableLayer(environ, inlineMessagesVariable, inlineMessagesKey), readEnv(rows, environ), changedFlags(rows, flags))
+		readEnv(rows, environ), changedFlags(rows, flags))
 	olderTLS := false
 	for _, from := range layers {
 		olderTLS = olderTLS || from.texts["tls.cert_path"] != "" || from.texts["tls.key_path"] != ""

@@ -32,8 +32,6 @@ type setting struct {
 
 	aliasOf    string // key of the setting of which this is another name
 	deprecated bool   // The node logs a warning if this name is used.
-	hidden     bool   // The setting is not in the help; see acceptedSettings.
-	advice     string // for the warning
 	secret     bool   // The value is never shown.
 }
 

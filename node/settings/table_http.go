@@ -40,11 +40,10 @@ func httpSettings(c *Config) []setting {
 			value: boolean(&c.HTTP.StateOffsets),
 			usage: "Adds the end offset of the append to each event of the State Protocol in responses to reads, as " +
 				"headers.offset."},
-		{key: inlineMessagesKey, flag: "inline-messages", def: "false", devDef: "true",
+		{key: "http.inline_messages", flag: "inline-messages", def: "false", devDef: "true",
 			value: boolean(&c.HTTP.InlineMessages),
 			usage: "Lets a consumer's fetch return messages also without access control and behind a proxy, which saves a " +
-				"read for each stream. Set it unless a proxy controls access by the path of a stream. The variable `" +
-				inlineMessagesVariable + "` has the same effect, and older releases ignore it."},
+				"read for each stream. Set it unless a proxy controls access by the path of a stream."},
 		{key: "http.disable_compression", flag: "disable-compression", def: "false",
 			value: boolean(&c.HTTP.DisableCompression),
 			usage: "Ignores Accept-Encoding, so that reads are never compressed. This saves CPU time if all clients " +

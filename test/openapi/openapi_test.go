@@ -30,8 +30,8 @@ func TestDescriptionMatchesTheNode(t *testing.T) {
 	n.callOperators()
 	n.callWithoutRights()
 	for id, op := range n.operations {
-		// The node is the only member of its cluster, and no node has gossip keys.
-		if !n.succeeded[id] && !slices.Contains([]string{"joinCluster", "removeMember", "changeGossipKeys"}, id) {
+		// The node is the only member of its cluster.
+		if !n.succeeded[id] && !slices.Contains([]string{"joinCluster", "removeMember"}, id) {
 			t.Errorf("no request to %s has succeeded; add one", id)
 		}
 		if !n.failed[id] && op.at("responses", "401").value != nil {
@@ -249,7 +249,7 @@ func (n *node) callWebhook() {
 
 func (n *node) callOperators() {
 	for _, id := range strings.Fields(`getAccess getConsoleSession getClusterStatus listMembers getOverview runDoctor getConfig
-		getLog getChecksum repairTime rotateWebhookKey listGossipKeys createBackup getTierStatus verifyTier getTierGarbage`) {
+		getLog getChecksum repairTime rotateWebhookKey createBackup getTierStatus verifyTier getTierGarbage`) {
 		n.call(id, 200)
 	}
 	for _, id := range strings.Fields(`getOpenAPI getSigningKeys getConsoleSession checkLive checkStarted checkReady checkHealth
@@ -269,7 +269,6 @@ func (n *node) callOperators() {
 	n.call("transferLeader", 409, `body={"to":"missing"}`)
 	n.call("joinCluster", 400, `body={"address":"no port"}`)
 	n.call("joinCluster", 409, `body={"address":"`+harness.FreeAddr(n.t)+`"}`)
-	n.call("changeGossipKeys", 400)
 	n.call("createBackup", 409, "base_cluster=other", "base_index=1", "local=true")
 	n.call("failBackup", 200, `body={"error":"no space left"}`)
 	n.call("failBackup", 400, "body={")

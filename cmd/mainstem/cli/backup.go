@@ -20,7 +20,6 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
-	"mainstem/internal/oldnames"
 	"mainstem/internal/resources"
 	"mainstem/node/convert"
 	"mainstem/node/settings"
@@ -70,7 +69,7 @@ func newBackupCommand(in Invocation) *cobra.Command {
 // printResult prints v with --json, and otherwise a line of text.
 func (b *backupCommands) printResult(v any, format string, args ...any) error {
 	if b.json {
-		return json.NewEncoder(b.out).Encode(oldnames.WithFields(oldnames.Backup, v))
+		return json.NewEncoder(b.out).Encode(v)
 	}
 	if b.quiet {
 		return nil
@@ -188,7 +187,7 @@ func (c *backupCreate) create(ctx context.Context, location string) error {
 		c.note("%s", describeBackup(m))
 		return nil
 	}
-	return c.printResult(withBaseIndex(m), "%s at %s", describeBackup(m), describeLocation(location))
+	return c.printResult(m, "%s at %s", describeBackup(m), describeLocation(location))
 }
 
 func describeBackup(m backup.Manifest) string {
@@ -293,9 +292,13 @@ func (b *backupCommands) list(ctx context.Context, location string) (err error) 
 	}
 	broken := backup.BrokenChains(backups, invalid)
 	if b.json {
-		printed := withBaseIndexes(backups)
-		for i := range printed {
-			printed[i].Problem = broken[printed[i].ID]
+		type listed struct {
+			backup.Manifest
+			Problem string `json:"problem,omitempty"` // why the backup cannot be restored
+		}
+		printed := []listed{}
+		for _, m := range backups {
+			printed = append(printed, listed{m, broken[m.ID]})
 		}
 		return b.printResult(printed, "")
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/cmd/mainstem/bench"
-	"mainstem/internal/oldnames"
 )
 
 // errInvalidResult is the error of a measurement during which the server made errors. The printed
@@ -148,7 +147,7 @@ func (b *benchScenario) run(ctx context.Context) error {
 	show := func(r *bench.Result) error {
 		removeBar()
 		if b.json {
-			return json.NewEncoder(b.stdout).Encode(oldnames.WithFields(oldnames.Bench, r))
+			return json.NewEncoder(b.stdout).Encode(r)
 		}
 		return r.Print(b.stdout)
 	}
@@ -200,7 +199,7 @@ func (b *benchScenario) compare(ctx context.Context, show func(*bench.Result) er
 		return explainBenchError(ctx, err, slices.Concat(b.config.Targets, b.against), "")
 	}
 	if b.json {
-		err = json.NewEncoder(b.stdout).Encode(oldnames.WithFields(oldnames.Bench, c))
+		err = json.NewEncoder(b.stdout).Encode(c)
 	} else {
 		err = c.Print(b.stdout)
 	}

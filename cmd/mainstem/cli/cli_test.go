@@ -52,8 +52,7 @@ func TestHelp(t *testing.T) {
 		if cmd.Flags().Lookup(helpAllFlag) != nil {
 			out += mustRun(t, nil, strings.Join(args, " ")+"-all")
 		}
-		old := cmd.Hidden || cmd.Parent().Hidden // Only these commands print a note.
-		if code != 0 || (errOut != "") != old || !strings.Contains(out, "Usage:") {
+		if code != 0 || errOut != "" || !strings.Contains(out, "Usage:") {
 			t.Errorf("%q: got code %d, %q, %q", args, code, out, errOut)
 		}
 		for line := range strings.Lines(out) {

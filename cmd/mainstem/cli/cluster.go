@@ -26,8 +26,7 @@ func newClusterCommand(in Invocation) *cobra.Command {
 	}
 	n.addFlags(cmd)
 	cmd.AddCommand(n.withWatch(in, n.statusCommand()), n.joinCommand(), n.removeCommand(), n.scaleDownCommand(),
-		n.transferCommand(), n.overviewCommand(), n.repairTimeCommand(), newTokenCommand(in), n.membersCommand(),
-		n.keyringCommand())
+		n.transferCommand(), n.overviewCommand(), n.repairTimeCommand(), newTokenCommand(in))
 	return cmd
 }
 

@@ -11,7 +11,7 @@
 //	config, auth                   config.go, auth*.go                      packages settings, auth
 //
 // target selects the URLs and the token of each command from flags, variables and saved contexts
-// (context*.go). oldnames.go adds the hidden commands and flags of released versions.
+// (context*.go).
 //
 // The commands use a node only through its endpoints. nodeClient sends the requests of a command to
 // one node, and adminClient adds the admin token.

@@ -13,7 +13,6 @@ import (
 
 	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
-	"mainstem/internal/oldnames"
 	"mainstem/storage/datadir"
 )
 
@@ -27,11 +26,10 @@ type doctorCommand struct {
 	onServer bool
 	failOn   string
 	out      io.Writer
-	stderr   io.Writer
 }
 
 func newDoctorCommand(in Invocation) *cobra.Command {
-	d := &doctorCommand{memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)}, stderr: in.Stderr}
+	d := &doctorCommand{memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)}}
 	d.out = textWriter{withColours(in.Stdout, in.Environ,
 		lineStarts(green, "ok"), lineStarts(yellow, "warning|unknown"), lineStarts(red, "critical"))}
 	cmd := &cobra.Command{
@@ -65,12 +63,6 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 }
 
 func (d *doctorCommand) run(ctx context.Context) error {
-	for _, n := range oldnames.Of(oldnames.FailOn) {
-		if d.failOn == n.Old {
-			noteOldName(d.stderr, "--fail-on ", n)
-			d.failOn = n.New
-		}
-	}
 	if d.failOn != string(doctor.Warning) && d.failOn != string(doctor.Critical) {
 		return fmt.Errorf("--fail-on %q: use warning or critical", d.failOn)
 	}
@@ -131,7 +123,7 @@ func (d *doctorCommand) print(findings []doctor.Finding) error {
 	if d.json {
 		e := json.NewEncoder(d.out)
 		e.SetIndent("", "  ")
-		return e.Encode(oldnames.WithFields(oldnames.Doctor, doctor.NewReport(findings)))
+		return e.Encode(doctor.NewReport(findings))
 	}
 	var fixes []string
 	for _, f := range joinUnknown(findings) {

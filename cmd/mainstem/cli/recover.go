@@ -16,7 +16,6 @@ import (
 
 	"mainstem/cluster/jointoken"
 	"mainstem/cluster/peer"
-	"mainstem/internal/oldnames"
 	"mainstem/internal/phase"
 	"mainstem/internal/textfile"
 	"mainstem/node/recovery"
@@ -115,7 +114,7 @@ func (r *recoverCommands) plan(args []string) error {
 
 func (r *recoverCommands) printPlan(plan recovery.Plan) error {
 	if r.json {
-		return json.NewEncoder(r.out).Encode(oldnames.WithFields(oldnames.Plan, plan))
+		return json.NewEncoder(r.out).Encode(plan)
 	}
 	return printPlan(r.out, plan)
 }
@@ -125,7 +124,7 @@ func readPlan(path string) (p recovery.Plan, err error) {
 	if err != nil {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
-	if err := cmp.Or(textfile.CheckJSON(content), oldnames.Unmarshal(oldnames.Plan, content, &p)); err != nil {
+	if err := cmp.Or(textfile.CheckJSON(content), json.Unmarshal(content, &p)); err != nil {
 		return p, fmt.Errorf("%s is not a plan of `mainstem recover plan --json`: %w", path, err)
 	}
 	return p, nil

@@ -38,7 +38,7 @@ func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 	root.AddGroup(commandGroups()...)
 	prepare(root)
 	acceptHome(root, in.Environ)
-	root.SetArgs(joinBooleans(root, acceptOldNames(root, in.Args, in.Stderr)))
+	root.SetArgs(joinBooleans(root, in.Args))
 	if slices.Equal(in.Args, []string{"--version"}) {
 		root.SetArgs([]string{"version"})
 	}

@@ -66,9 +66,6 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 		SuggestFor: []string{"write"},
 		Args:       nameAndData,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if a.contentType == "" && jsonIsContentType(cmd) {
-				a.contentType = jsonType
-			}
 			if cmd.Flags().Changed("lease") && (a.lease < time.Second || a.lease%time.Second != 0) {
 				return errors.New("--lease: use a whole number of seconds, such as 30s")
 			}
@@ -263,9 +260,6 @@ func (a *streamAppend) prepareStream(ctx context.Context, c *client.Client, name
 	}
 	info, err := c.Head(ctx, name)
 	a.contentType = info.ContentType
-	if a.json && exitCode(err) == exitUnauthorized { // The key can only append. --json has its older meaning.
-		a.contentType, err = jsonType, nil
-	}
 	return err
 }
 

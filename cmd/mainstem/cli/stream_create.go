@@ -31,9 +31,7 @@ func (s *streamCommands) createCommand() *cobra.Command {
 			"  mainstem stream create logs/app --content-type text/plain --retain-age 7d",
 		Args: nameAndData,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if c.contentType == "" && jsonIsContentType(cmd) {
-				c.contentType = jsonType
-			} else if c.contentType == "" && cmd.Flags().Changed("json") {
+			if c.contentType == "" && cmd.Flags().Changed("json") {
 				c.note("note: --json prints the result; for a JSON stream, add --content-type json")
 			}
 			return c.run(cmd.Context(), args[0], args[1:])

@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"mainstem/internal/durable"
-	"mainstem/internal/oldnames"
 	"mainstem/internal/textfile"
 )
 
@@ -39,10 +38,15 @@ func loadTransfer(path string, start transfer) (transfer, error) {
 	if err != nil {
 		return start, err
 	}
-	var saved transfer
-	if err := cmp.Or(textfile.CheckJSON(content), oldnames.Unmarshal(oldnames.Transfer, content, &saved)); err != nil {
+	var file struct {
+		transfer
+		Chunk int64 `json:"chunk"` // BatchBytes in a file of the first version
+	}
+	if err := cmp.Or(textfile.CheckJSON(content), json.Unmarshal(content, &file)); err != nil {
 		return start, fmt.Errorf("--resume %s: %w", path, err)
 	}
+	saved := file.transfer
+	saved.BatchBytes = cmp.Or(saved.BatchBytes, file.Chunk)
 	begin := saved
 	begin.Seq, begin.Position = 0, 0
 	if begin != start {

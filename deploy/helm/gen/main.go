@@ -86,9 +86,6 @@ func renderSchema(values *value, config schema) ([]byte, error) {
 	// A parent chart passes down its global values, and the value that is the condition of its dependency.
 	s["properties"].(schema)["global"] = schema{"type": "object"}
 	s["properties"].(schema)["enabled"] = schema{"type": "boolean"}
-	if err := addOldValues(s, config); err != nil {
-		return nil, err
-	}
 	out, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("encode schema: %w", err)

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"mainstem/internal/oldnames"
 	"mainstem/node/settings"
 )
 
@@ -102,26 +100,4 @@ func kindSchema(kind string) schema {
 		return schema{"enum": strings.Split(kind, "|")}
 	}
 	return schema{"type": "string"}
-}
-
-// addOldValues adds the values and the settings of released versions to the schema of the chart. The
-// chart has never accepted the section cluster of these settings below config.
-func addOldValues(chart, config schema) error {
-	for _, n := range oldnames.Table() {
-		leaf := schema{"type": []string{"string", "number"}, "description": "Deprecated: " + cmp.Or(n.Advice, "use "+n.New) + "."}
-		if n.Values != nil {
-			leaf["enum"] = n.Values
-		}
-		var err error
-		switch {
-		case n.Kind == oldnames.HelmValue:
-			err = insert(chart, strings.Split(n.Old, "."), leaf)
-		case n.Kind == oldnames.Setting && !strings.HasPrefix(n.Old, "cluster."):
-			err = insert(config, strings.Split(n.Old, "."), leaf)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", n.Old, err)
-		}
-	}
-	return nil
 }

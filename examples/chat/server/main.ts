@@ -1,12 +1,11 @@
 import { develop } from "./develop.ts"
 import { startServer } from "./server.ts"
 
-// STREAMS_URL is the name in Mainstem 0.2. Without it, such a deployment would start an empty node.
-const { DS_URL = process.env.STREAMS_URL, STREAMS_PRIVATE_KEY = "" } = process.env
+const { DS_URL, STREAMS_PRIVATE_KEY = "" } = process.env
 if (DS_URL && !STREAMS_PRIVATE_KEY) {
   console.error(
     "DS_URL is set, but STREAMS_PRIVATE_KEY is not.\n" +
-      'To let the chat start its own node, run "unset DS_URL STREAMS_URL", and stop any node on port 4437.\n' +
+      'To let the chat start its own node, run "unset DS_URL", and stop any node on port 4437.\n' +
       'To use your nodes, set STREAMS_PRIVATE_KEY as in "Use your own nodes" of examples/chat/README.md.',
   )
   process.exit(1)

@@ -24,7 +24,6 @@ const (
 	DoctorPath     = "/v1/cluster/doctor"
 	JoinPath       = "/v1/cluster/join"
 	TransferPath   = "/v1/cluster/transfer-leader"
-	KeyringPath    = "/v1/cluster/keyring" // of older versions; there are no keys
 	RotateKeyPath  = "/v1/cluster/rotate-webhook-key"
 	RepairTimePath = "/v1/cluster/repair-time"
 	BackupPath     = "/v1/cluster/backup"
