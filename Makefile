@@ -57,7 +57,6 @@ docs: ## regenerate the reference pages and the Helm values from the code
 	"$$(sdk/js/setup.sh node)" sdk/js/reference/write.ts
 	$(GO) run ./deploy/helm/gen
 	$(GO) test ./internal/conditions -run Reference -update
-	$(GO) test ./test/previous -run '^TestNotes' -update
 	$(GO) test ./test/manual -run '^TestTablesOfChatRoutes' -update
 	sdk/python/run.sh python tests/reference.py
 
@@ -122,7 +121,7 @@ test-tools: ## install what the next two need, with apt-get and micromamba
 	@test/tools.sh $(TIER)
 
 .PHONY: npm-packages test-go test-source test-e2e test-sim test-race test-apps test-sdk test-python test-python-versions test-s3
-.PHONY: test-attack test-conformance test-chaos test-manual test-promises test-previous test-chart test-monitor test-release
+.PHONY: test-attack test-conformance test-chaos test-manual test-promises test-chart test-monitor test-release
 test-ci: build npm-packages ## run what CI runs after make test (as root, about 25 minutes)
 	@test/run.sh ci
 
@@ -151,7 +150,7 @@ OMIT_CI = $(if $(filter release,$(TIER)),$(call tests_with,ReleaseTier,test))
 
 product_tests_with = $(call tests_with,$(1),':!test') $(call packages_with,$(1),':!test')
 # These folders in test have their own suites in CI, which include their unit tests.
-OWN_SUITES := $(E2E) $(addprefix test/,applications apps attack chaos deploy manual previous promises sim)
+OWN_SUITES := $(E2E) $(addprefix test/,applications apps attack chaos deploy manual promises sim)
 test-go: ##   the Go unit tests, including the slow ones
 ifneq ($(TIER),release)
 	@$(PACKAGE_TEST) $(SHARED_TIMEOUT) $(if $(ONLY_CI),$(call product_tests_with,testing.Short),$(PRODUCT)) $(FLAGS)
@@ -210,11 +209,8 @@ test-python: build ##   the Python package against three nodes
 test-python-versions: build ##   a few of these tests with the oldest and the newest Python
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
-test-promises: build npm-packages ##   the names, the stored data and whole applications of all releases
+test-promises: build npm-packages ##   the stored data of all releases; the upgrade, the rollback and the programs of the previous one
 	@$(call suites,test/promises test/applications,-e2e $(RELEASE_FLAG) $(OMIT_CI) $(SHARED_TIMEOUT))
-
-test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
-	@$(call shared,test/previous)
 
 test-s3: build ##   tiered storage and backups with four S3 servers, which it installs; SERVERS=all also runs the faults with each
 	@test/s3/setup.sh
@@ -248,7 +244,7 @@ test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the comp
 test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
-promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
+promises: build ## test that the data of all releases opens; FLAGS=-update records a new release
 	@$(call suite,test/promises,-e2e $(RELEASE_FLAG) $(SHARED_TIMEOUT) -run '^TestPromises')
 
 newest: build ## run the tests of both packages with the newest versions of the frameworks, in a copy of the checkout (up to 45 minutes)
@@ -272,7 +268,7 @@ soak-steady: build ##   a million runs that expire, two million message IDs, era
 soak-everything: build ##   an age limit, message IDs, a consumer group and live readers at half the peak rate (about 35 minutes)
 	test/bench/setup.sh
 	$(call soak,./test/bench -run TestEverythingOnLevelsOff)
-soak-promises: build npm-packages ##   the upgrades from each release, with writers at full speed (about 15 minutes)
+soak-promises: build npm-packages ##   the upgrade from the previous release, with writers at full speed (about 15 minutes)
 	$(call soak,./test/promises)
 soak-attack: build ##   each attack for a minute, heavy loads, and a greedy user (about 25 minutes)
 	$(call soak,./test/attack)

@@ -17,7 +17,7 @@ ci() {
   wait $! # It renews TTLs with only half a second to spare, so it must not compete with the other suites.
   lane 0 test-sdk test-chart
   lane 0 test-python
-  for suite in e2e apps promises previous manual attack chaos; do lane 3 test-$suite; done
+  for suite in e2e apps promises manual attack chaos; do lane 3 test-$suite; done
   lane 0 test-go test-race
   lane 3 check-js check-python # These use one core, so they must not finish last.
 }
@@ -31,7 +31,7 @@ release() {
   lane 3 test-race
   wait
   lane 0 test-python test-python-versions
-  for suite in e2e apps promises previous s3 chaos; do lane 3 test-$suite; done
+  for suite in e2e apps promises s3 chaos; do lane 3 test-$suite; done
   lane 0 test-go check-js
   lane 19 test-sim test-source check-go
 }

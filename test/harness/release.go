@@ -12,8 +12,26 @@ import (
 	"testing"
 )
 
+// Releases returns the commits in test/releases/commits.txt, oldest first.
+func Releases(t testing.TB) (commits []string) {
+	t.Helper()
+	list, err := os.ReadFile(filepath.Join(Root(t), "test", "releases", "commits.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(list)) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			commits = append(commits, line)
+		}
+	}
+	if len(commits) == 0 {
+		t.Fatal("test/releases/commits.txt lists no commit")
+	}
+	return commits
+}
+
 // BuildRelease returns the source code and the program of a commit. A commit never changes, so both stay in the cache
-// directory of the user. The source code gets today's module path, which makes its types comparable with today's.
+// directory of the user. The source code gets today's module path, so that today's test files compile in it.
 func BuildRelease(t testing.TB, commit string) (source, program string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()

@@ -2,7 +2,6 @@ package promises
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -32,27 +31,8 @@ func (r *release) holding(t *testing.T) []string {
 	return []string{"env", "MAINSTEM_MAX_FEATURE_LEVEL=" + levelOf(t, r.source)}
 }
 
-// returned removes the facts that only later programs return.
-func (r *release) returned(t *testing.T, o observation) observation {
-	if r.since(t, "f8ea14a8") {
-		return o
-	}
-	for _, facts := range o {
-		delete(facts, "extension backend-streams") // It needs no feature level.
-	}
-	if r.since(t, "224a57c2") {
-		return o
-	}
-	for _, facts := range o {
-		maps.DeleteFunc(facts, func(name, _ string) bool {
-			return name == "Stream-Close-Cause" || strings.HasSuffix(name, ".close_cause")
-		})
-	}
-	return o
-}
-
-// checkWayBack tries today's program on three nodes under load, goes back to the release, and then upgrades for good.
-func (r *release) checkWayBack(t *testing.T) {
+// checkRollback tries today's program on three nodes under load, rolls back to the release, and then upgrades for good.
+func (r *release) checkRollback(t *testing.T) {
 	c := harness.NewCluster(t, 3, slices.Concat(r.serveArgs(t, harness.Dir(t)), patientRaft, []string{"--drain-spread=3s"})...)
 	for _, n := range c.Nodes {
 		n.Wrap = r.holding(t)
@@ -81,7 +61,7 @@ func (r *release) checkWayBack(t *testing.T) {
 		aged = r.store(t, c.Nodes[0], "aged")
 		r.age(t, aged) // Its erase drops the log, so an empty node needs a snapshot.
 		recent = r.store(t, c.Nodes[1], "recent")
-		want = r.returned(t, observe(t, c.Nodes[0], aged, recent))
+		want = observe(t, c.Nodes[0], aged, recent)
 		r.eraseFolder(t, recent) // The release can have to finish the erases.
 		recent.request(201, "PUT", harness.StreamPath("deleted/photo"), asBinary, noise(packedBytes, 4))
 		recent.request(200, "DELETE", "/v1/streams?erase=true&block=3600&prefix=deleted/", "", "")
@@ -206,7 +186,7 @@ func (r *release) checkHeldData(t *testing.T) {
 	r.age(t, aged)
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	recent := r.store(t, n, "recent")
-	want := r.returned(t, observe(t, n, aged, recent))
+	want := observe(t, n, aged, recent)
 	harness.Output(t, "", harness.Binary(t), "backup", "create", "--url", n.URL(), backups)
 	n.Kill()
 	savedTier := t.TempDir()
@@ -223,9 +203,9 @@ func (r *release) checkHeldData(t *testing.T) {
 		n := c.Nodes[0]
 		harness.Output(t, "", restorer, "backup", "restore", backups, "--data-dir", n.Dir, "--node-id", n.ID, "--peer-addr", n.PeerAddr)
 		if restorer == today { // Its restore ends the leases, so the facts differ from those of the backup.
-			want = r.returned(t, observe(t, startWith(c, today).Nodes[0], aged, recent))
+			want = observe(t, startWith(c, today).Nodes[0], aged, recent)
 			n.Stop()
-		} else if r.since(t, "224a57c2") { // So does that of the release.
+		} else { // So does that of the release.
 			want = want.afterRestore(aged).afterRestore(recent)
 		}
 		want.check(t, startWith(c, r.program).Nodes[0])

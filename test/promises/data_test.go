@@ -21,9 +21,10 @@ import (
 
 const (
 	text            = "text/plain"
-	appendsPerStep  = 300             // between two steps of a test
-	snapshotEntries = 300             // more than the log entries of one dataset
-	settleTimeout   = 2 * time.Minute // only a failure waits that long
+	logStoreFlag    = "--raft-log-store=" // only of the first version
+	appendsPerStep  = 300                 // between two steps of a test
+	snapshotEntries = 300                 // more than the log entries of one dataset
+	settleTimeout   = 2 * time.Minute     // only a failure waits that long
 )
 
 // patientRaft keeps the leader of several nodes on a busy machine.
@@ -67,7 +68,7 @@ func (l layout) newCluster(t *testing.T, args []string) *harness.Cluster {
 			n.Expect, n.Args = 1, append(slices.Clone(args), "--read-replica")
 		}
 		if l.logStores != nil {
-			n.Args = append(slices.Clone(args), "--raft-log-store="+l.logStores[i])
+			n.Args = append(slices.Clone(args), logStoreFlag+l.logStores[i])
 		}
 	}
 	return c
@@ -124,6 +125,7 @@ func (s stored) check(c *harness.Cluster, l layout, tier string, args []string) 
 		copyDir(s.t, filepath.Join(s.dir, state, "tier"), tier)
 		for _, n := range c.Nodes {
 			copyDir(s.t, filepath.Join(s.dir, state, n.ID), n.Dir)
+			n.Args = slices.DeleteFunc(slices.Clone(n.Args), func(arg string) bool { return strings.HasPrefix(arg, logStoreFlag) })
 		}
 		s.checkDirectories(c, l)
 		if state == "killed" || len(c.Nodes) == 1 { // What a stop leaves in a directory does not depend on the other nodes.
@@ -278,6 +280,9 @@ func (r *release) serveArgs(t *testing.T, tier string) []string {
 		args = append(args, "--compaction-min-age=0", "--tier-url=file://"+tier,
 			fmt.Sprint("--tier-local-bytes=", tierLocalBytes))
 	}
+	if r.since(t, "a487b57d") {
+		args = append(args, writers.WriteOnceFlag)
+	}
 	if r.since(t, "d9fb790") {
 		args = append(args, "--config="+filepath.Join(harness.Root(t), "test", "releases", "rules.toml"))
 	}
@@ -347,10 +352,24 @@ func observe(t *testing.T, n *harness.Node, sets ...*dataset) observation {
 	defer c.CloseIdle()
 	for _, d := range sets {
 		for _, q := range d.questions {
-			o[q] = q.ask(t, c)
+			o[q] = withCurrentNames(q.ask(t, c))
 		}
 	}
 	return o
+}
+
+// withCurrentNames renames the earliest offset in the facts of a release. Up to 0.7.0, it also has an older name.
+func withCurrentNames(facts map[string]string) map[string]string {
+	current := map[string]string{}
+	for name, value := range facts {
+		if name == firstTrimHeader {
+			name = trimHeader
+		} else if entry, ok := strings.CutSuffix(name, ".horizon"); ok {
+			name = entry + ".earliest_offset"
+		}
+		current[name] = value
+	}
+	return current
 }
 
 // check fails the test unless the responses of a node have all observed facts. They can have more.

@@ -98,7 +98,7 @@ func (r *release) readFixture(t *testing.T, l layout) stored {
 			entry, field, _ := strings.Cut(fact, "].")
 			return agingFactForm.MatchString(fact) || field != "name" && agingStreamForm.MatchString(response[entry+"].name"])
 		})
-		s.want[q] = response
+		s.want[q] = withCurrentNames(response)
 		for _, d := range []*dataset{s.first, s.second} {
 			if q.offset == "-1" && strings.HasPrefix(q.path, d.path("")) { // checkRestart reads each stream again.
 				d.add(q)

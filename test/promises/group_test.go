@@ -16,6 +16,7 @@ import (
 // batch is a leased stream in a fetch response.
 type batch struct {
 	Stream                string
+	Crashes               int
 	Lease, Index, Attempt int
 	NextIndex             int `json:"next_index"`
 }
@@ -35,10 +36,15 @@ func (d *dataset) group() string { return d.prefix + "-group" }
 
 func (d *dataset) fetch(maxStreams int, acks ...ack) []batch {
 	d.t.Helper()
+	return d.fetchFrom(d.group(), maxStreams, acks...)
+}
+
+func (d *dataset) fetchFrom(subscription string, maxStreams int, acks ...ack) []batch {
+	d.t.Helper()
 	body, err := json.Marshal(map[string]any{"worker": "host/1", "max_streams": maxStreams, "wait_ms": 0, "acks": acks})
 	must(d.t, err)
 	var response struct{ Streams []batch }
-	must(d.t, json.Unmarshal(d.request(200, "POST", subscriptionPath(d.group())+"/fetch", asJSON, string(body)).Body, &response))
+	must(d.t, json.Unmarshal(d.request(200, "POST", subscriptionPath(subscription)+"/fetch", asJSON, string(body)).Body, &response))
 	return response.Streams
 }
 

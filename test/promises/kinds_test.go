@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -26,6 +27,9 @@ const (
 	packedBytes    = 20 << 10     // An append of this size stays in a kept segment.
 	century        = "3153600000" // in seconds; a shorter lifetime would let the fixtures expire
 )
+
+// The first version has another name for the header of a trim.
+const trimHeader, firstTrimHeader = "Stream-Earliest-Offset", "Stream-Retention-Horizon"
 
 // dataKinds lists what a release can store, with the first release that supports it. The functions store and age add
 // erased and archived data.
@@ -61,6 +65,8 @@ var dataKinds = []struct {
 	{"f8ea14a8", storeBacklog},
 	{"f94f4d4c", storeGroup},
 	{"f94f4d4c", storeMessageIDs},
+	{"a487b57d", storePaused},
+	{"a487b57d", storeWriteOnce},
 }
 
 // sharedSequels need no value from the run of the release, so they also continue the data of a fixture.
@@ -77,6 +83,8 @@ var sharedSequels = []struct {
 	{"f8ea14a8", resumeBacklog},
 	{"f94f4d4c", resumeGroup},
 	{"f94f4d4c", resumeMessageIDs},
+	{"a487b57d", resumePaused},
+	{"a487b57d", resumeWriteOnce},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -95,9 +103,9 @@ type dataset struct {
 }
 
 func (r *release) newDataset(t *testing.T, prefix string) *dataset {
-	d := &dataset{t: t, prefix: prefix, trimHeader: "Stream-Retention-Horizon"}
+	d := &dataset{t: t, prefix: prefix, trimHeader: firstTrimHeader}
 	if r.since(t, "51a6fae") {
-		d.trimHeader = "Stream-Earliest-Offset"
+		d.trimHeader = trimHeader
 	}
 	for _, sequel := range sharedSequels {
 		if r.since(t, sequel.since) {
@@ -142,10 +150,20 @@ func (r *release) age(t *testing.T, d *dataset) {
 		return
 	}
 	d.storeLargeAppends("swept")
+	if r.since(t, "a487b57d") {
+		d.storeMediumAppends("medium-swept")
+	}
 	r.eraseFolder(t, d)()
 	kept, _ := filepath.Glob(filepath.Join(d.node.Dir, "database", "*", "*.seg"))
 	if len(kept) == 0 && runtime.GOOS == "linux" { // Other systems copy the bodies.
 		t.Fatalf("%s has no kept segment; its file system needs hard links and holes", d.node.Dir)
+	}
+	hasMediumBody := func(path string) bool {
+		segment, _ := os.ReadFile(path)
+		return strings.Contains(string(segment), noise(mediumBytes, 8))
+	}
+	if r.since(t, "a487b57d") && len(kept) > 0 && !slices.ContainsFunc(kept, hasMediumBody) {
+		t.Fatalf("no kept segment of %s has a medium append", d.node.Dir)
 	}
 }
 
@@ -204,7 +222,7 @@ func (d *dataset) archive() {
 func (d *dataset) resume(n *harness.Node) {
 	d.resumed = cmp.Or(d.resumed, len(d.questions))
 	d.questions = d.questions[:d.resumed]
-	d.node, d.client = n, n.Client()
+	d.node, d.client, d.trimHeader = n, n.Client(), trimHeader
 	defer d.client.CloseIdle()
 	for _, sequel := range d.sequels {
 		sequel()

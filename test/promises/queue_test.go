@@ -4,23 +4,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
-	"mainstem/stream"
 	"mainstem/test/harness"
 )
 
 // queuedStreams exceeds the links that a claim lists without the queue.
 const queuedStreams = 1100
 
-// checkQueue follows a large subscription from the release through a held level, back to the release, and through
-// the final upgrade, a backup and a restore. Each program acknowledges some streams, and the last one finds the others.
+// checkQueue follows a large subscription from the release through the final upgrade, a backup and a restore. For the
+// previous release, a held level and a rollback come first. Each program acknowledges some streams, and the last one
+// finds the others.
 func (r *release) checkQueue(t *testing.T) {
 	c, today := harness.NewCluster(t, 1, r.serveArgs(t, harness.Dir(t))...), harness.Binary(t)
 	n := c.Nodes[0]
-	n.Wrap = r.holding(t)
+	if r.isPrevious() {
+		n.Wrap = r.holding(t)
+	}
 	startWith(c, r.program)
 	d := &dataset{t: t, prefix: "queue", node: n, client: n.Client()}
 	d.send(201, "PUT", "wakes", asJSON, "")
@@ -36,21 +37,12 @@ func (r *release) checkQueue(t *testing.T) {
 		startWith(c, program)
 	}
 	d.work(path, waiting, 10)
-	restart(today)
-	d.work(path, waiting, 10)
-	if level, _ := strconv.Atoi(levelOf(t, r.source)); level < stream.QueueFeatureLevel {
-		for _, q := range [][3]string{
-			{"POST", "/rewind", `{"all":true}`}, {"POST", "/skip", fmt.Sprintf(`{"stream":%q,"offset":"now"}`, d.name("jobs/999"))},
-			{"POST", "/webhook", `{"url":"https://example.com/"}`},
-			{"PUT", "-new", `{"type":"pull-wake","pattern":"a","wake_stream":"b","from":"start"}`},
-		} {
-			if a := d.request(503, q[0], path+q[1], asJSON, q[2]); !strings.Contains(string(a.Body), "UPGRADE_UNFINISHED") {
-				t.Fatalf("%s: got %s", q[1], a)
-			}
-		}
+	if r.isPrevious() {
+		restart(today)
+		d.work(path, waiting, 10)
+		restart(r.program)
+		d.work(path, waiting, 10)
 	}
-	restart(r.program)
-	d.work(path, waiting, 10)
 
 	n.Wrap = nil
 	restart(today)

@@ -20,7 +20,7 @@ const (
 // newerVersion are changes that make a newer version of the program: it has another data format and
 // a command with a higher feature level.
 var newerVersion = []harness.Edit{
-	{File: "stream/level.go", Before: "\tFeatureLevel = 13\n", After: "\tFeatureLevel = 14\n"},
+	{File: "stream/level.go", Before: "\tFeatureLevel = 14\n", After: "\tFeatureLevel = 15\n"},
 	{
 		File:   "stream/level.go",
 		Before: "func flagsFeatureLevel(flags byte) byte {\n",

@@ -1,6 +1,5 @@
-// Package public tests the packages client and embed as other programs use them. After a release, test/previous runs
-// this folder of the release, unchanged, with the newer code.
+// Package public tests the packages client and embed as other programs use them.
 //
-// The tests therefore import only the standard library and the packages whose names are promised, and read no file of
+// The tests therefore import only the standard library and the public packages, and read no file of
 // the repository. A test that needs more belongs beside the code.
 package public

@@ -74,9 +74,9 @@ func TestReleaseCheckRunsEachPackageWithReleaseTierTests(t *testing.T) {
 // The Makefile selects tests by these calls, so a test whose helper makes the call would run in no tier.
 func TestOnlyTestFunctionsChooseATier(t *testing.T) {
 	harness.NeedHistory(t)
-	// The excluded suites run whole.
-	for call, excluded := range map[string]string{`testing\.Short(`: ":!test", `harness\..*ReleaseTier(`: ":!test/previous"} {
-		found := harness.Output(t, harness.Root(t), "git", "-c", "safe.directory=*", "grep", "--show-function", call, "*.go", excluded)
+	for call, paths := range map[string][]string{`testing\.Short(`: {"*.go", ":!test"}, `harness\..*ReleaseTier(`: {"*.go"}} {
+		found := harness.Output(t, harness.Root(t), "git",
+			append([]string{"-c", "safe.directory=*", "grep", "--show-function", call}, paths...)...)
 		for _, declaration := range matches(`(?m)^(\S+\.go=.*)`, found) {
 			if !strings.Contains(declaration, "=func Test") {
 				t.Errorf("%s matches %s; move the call into the Test function", declaration, call)

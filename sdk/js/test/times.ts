@@ -1,7 +1,4 @@
 // The only way from a test to the times of the package. Its import lengthens the limits that a busy machine can outrun.
-//
-// The tests in public of the previous release run with today's copy of this file. So keep its exports, and keep the
-// name of each time that these tests set, even if the package renames it.
 import { AsyncLocalStorage } from "node:async_hooks"
 import { answerTimes, times, writeTimes } from "../src/times.ts"
 
