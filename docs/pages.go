@@ -1,11 +1,9 @@
 package docs
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -63,14 +61,6 @@ func Find(target string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if place := MovedTo(page); place != "" {
-		var section string
-		page, section, _ = strings.Cut(place, "#")
-		anchor = cmp.Or(section, anchor)
-	}
-	if place := MovedSections(page)[anchorOf(anchor)]; place != "" {
-		page, anchor, _ = strings.Cut(place, "#")
-	}
 	text, _ := Read(page)
 	if anchor == "" {
 		return text, nil
@@ -92,7 +82,7 @@ func Find(target string) (string, error) {
 func resolve(name string) (string, error) {
 	short := func(name string) string { return strings.TrimSuffix(strings.ToLower(name), ".md") }
 	wanted := short(path.Join("/", strings.TrimPrefix(path.Clean("/"+name)+"/", "/docs/")))
-	pages := slices.Concat(Pages(), []string{"openapi.yaml"}, slices.Sorted(maps.Keys(moved)))
+	pages := append(Pages(), "openapi.yaml")
 	for _, page := range pages {
 		if p := "/" + short(page); p == wanted || p == path.Join("/", wanted, "readme") {
 			return page, nil
@@ -103,8 +93,8 @@ func resolve(name string) (string, error) {
 		if path.Base(short(page)) == path.Base(wanted) && path.Base(page) != Contents {
 			return page, nil
 		}
-		text, ok := Read(page)
-		if ok && strings.Contains(strings.ToLower(page+" "+Title(text)), path.Base(wanted)) {
+		text, _ := Read(page)
+		if strings.Contains(strings.ToLower(page+" "+Title(text)), path.Base(wanted)) {
 			similar = append(similar, page)
 		}
 	}

@@ -36,20 +36,6 @@ func TestEachPageForUsersIsFoundByItsNames(t *testing.T) {
 	}
 }
 
-func TestAMovedPageLeadsToItsNewPlace(t *testing.T) {
-	for page, place := range moved {
-		want, err := Find(place)
-		if _, exists := Read(page); err != nil || exists {
-			t.Errorf("%s: got %v, and the file exists: %v", page, err, exists)
-		}
-		for _, name := range []string{"docs/" + page, strings.TrimSuffix(path.Base(page), ".md")} {
-			if got, err := Find(name); got != want {
-				t.Errorf("%s: got %q, %v, want %s", name, Title(got), err, place)
-			}
-		}
-	}
-}
-
 func TestLinksBetweenPagesCanBeFollowed(t *testing.T) {
 	sections := 0
 	for _, page := range Pages() {

@@ -24,7 +24,7 @@ func docsCommand() *cobra.Command {
 		Short: "Search the manual, or print a page such as docs/guides/tls.md",
 		Long: "Print a page of the manual as Markdown, or list the pages. PAGE is a path from a message or a link, or only the name " +
 			"of the file. With #SECTION, the command prints one section. A node serves the same pages at /docs/.\n\n" +
-			"If no page has the name, the command searches the headings and the text, and lists the best sections.\n\n" +
+			"If no page has the name, the command searches the headings and the text, and lists the sections that have all words.\n\n" +
 			"`mainstem docs man DIRECTORY` writes the man pages.",
 		Example: "  mainstem docs\n  mainstem docs tutorial\n  mainstem docs docs/runbooks/NoLeader.md\n" +
 			"  mainstem docs 'command-line#mainstem-doctor'\n  mainstem docs pagination\n  mainstem docs --site public",
@@ -65,7 +65,7 @@ func docsCommand() *cobra.Command {
 func searchPages(out io.Writer, query string) error {
 	found := docs.Search(docs.Passages(), query)
 	if len(found) == 0 {
-		return fmt.Errorf("the manual has no page with %q; try other or shorter words, or list the pages with `mainstem docs`", query)
+		return fmt.Errorf("the manual has no page with %q; try fewer or shorter words, or list the pages with `mainstem docs`", query)
 	}
 	var b strings.Builder
 	for _, p := range found {

@@ -65,7 +65,7 @@ func TestDocsListsAndPrintsPages(t *testing.T) {
 			t.Errorf("%s: got %q, %q, %v, want the file", name, got, errOut, err)
 		}
 	}
-	if out, errOut, code := runWith(t, nil, "docs", "nothing-like-it"); code != 1 || out != "" || !strings.Contains(errOut, "no page") {
+	if out, errOut, code := runWith(t, nil, "docs", "xyzzy"); code != 1 || out != "" || !strings.Contains(errOut, "no page") {
 		t.Errorf("got exit code %d, %q and %q", code, out, errOut)
 	}
 }
@@ -75,7 +75,7 @@ func TestDocsSearchesUnlessAPageHasTheName(t *testing.T) {
 		t.Skip("slow")
 	}
 	for args, want := range map[string]string{
-		"pagination": "guides/long-streams.md", "restore a backup": "guides/backup.md", "--search tls": "\nguides/tls.md#", "tls": "\n## ",
+		"pagination": "guides/long-streams.md", "restore a backup": "guides/backup.md", "--search tls": "guides/tls.md\n", "tls": "\n## ",
 	} {
 		if out, errOut, code := runWith(t, nil, strings.Fields("docs "+args)...); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%s: got exit code %d, %.100q and %q, want %q", args, code, out, errOut, want)

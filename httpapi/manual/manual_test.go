@@ -188,20 +188,11 @@ func TestRedirectsKeepThePrefixOfAProxy(t *testing.T) {
 	for path, want := range map[string]string{
 		"/docs": "README.md", "/docs/": "README.md", "/docs/tutorial": "tutorial.md", "/docs/guides/tls/": "guides/tls.md",
 		"/docs/runbooks": "runbooks/README.md", "/docs/runbooks/": "runbooks/README.md",
-		"/docs/guides/full-disk.md": "guides/troubleshooting.md#a-disk-is-full",
 	} {
 		got, err := (&url.URL{Path: "/prefix" + path}).Parse(get("GET", path, "text/html").Header().Get("Location"))
 		if err != nil || got.String() != "/prefix/docs/"+want {
 			t.Errorf("%s: got %v, %v, want %s", path, got, err, want)
 		}
-	}
-}
-
-func TestAFormerSectionLinksToItsNewPlace(t *testing.T) {
-	page := get("GET", "/docs/guides/deploys.md", "text/html").Body.String()
-	note := regexp.MustCompile(`id="what-can-happen-twice">[^<]*<a href="([^"]*)"`).FindStringSubmatch(page)
-	if want := "../chat-behaviour.md#what-can-happen-twice"; note == nil || note[1] != want {
-		t.Fatalf("got %q, want a link to %s", note, want)
 	}
 }
 
@@ -272,16 +263,16 @@ func TestCodeGetsColoursAndKeepsItsText(t *testing.T) {
 
 func TestOnlyTheManualIsServed(t *testing.T) {
 	for request, want := range map[[2]string]int{
-		{"GET", "/docs"}:                     302,
-		{"GET", "/docs/"}:                    302,
-		{"GET", "/docs/guides/full-disk.md"}: 302,
-		{"GET", "/docs/openapi.yaml"}:        200,
-		{"GET", "/docs/search.json"}:         200,
-		{"PUT", "/docs/README.md"}:           405,
-		{"GET", "/docs/guides"}:              404,
-		{"GET", "/docs/../go.mod"}:           404,
-		{"GET", "/docs/files/go.mod"}:        404,
-		{"GET", "/docs/ARCHITECTURE.md"}:     404,
+		{"GET", "/docs"}:                 302,
+		{"GET", "/docs/"}:                302,
+		{"GET", "/docs/guides/tls"}:      302,
+		{"GET", "/docs/openapi.yaml"}:    200,
+		{"GET", "/docs/search.json"}:     200,
+		{"PUT", "/docs/README.md"}:       405,
+		{"GET", "/docs/guides"}:          404,
+		{"GET", "/docs/../go.mod"}:       404,
+		{"GET", "/docs/files/go.mod"}:    404,
+		{"GET", "/docs/ARCHITECTURE.md"}: 404,
 	} {
 		if got := get(request[0], request[1], "text/html").Code; got != want {
 			t.Errorf("%v: got %d, want %d", request, got, want)

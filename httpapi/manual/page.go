@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"html"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,7 +67,6 @@ func newRenderer() *renderer {
 // render returns a page as HTML. In a static site, the names of pages end with .html, and there is no console.
 func (r *renderer) render(name, source string, isStatic bool) string {
 	body, sections := r.convert(source)
-	body = movedNotes(name) + body
 	sidebar := r.sidebar(name, sections)
 	suffix, consoleLink := ".md", fmt.Sprintf(`<a href="%s/">Console</a>`, relative(name, strings.Trim(console.Path, "/")))
 	if isStatic {
@@ -80,18 +78,6 @@ func (r *renderer) render(name, source string, isStatic bool) string {
 		"{{docs}}", relative(name, folder), "{{suffix}}", suffix, "{{console}}", consoleLink,
 		"{{sidebar}}", sidebar, "{{body}}", body,
 	).Replace(frame)
-}
-
-// movedNotes returns a link for each former section of a page. A redirect is impossible, because browsers do not send
-// the fragment. The style shows only the note that the fragment names.
-func movedNotes(name string) string {
-	places := docs.MovedSections(strings.TrimPrefix(name, folder))
-	var b strings.Builder
-	for _, anchor := range slices.Sorted(maps.Keys(places)) {
-		fmt.Fprintf(&b, `<p class="moved" id="%s">This section was moved or removed. See <a href="%s">%s</a>.</p>`,
-			anchor, relative(name, folder+places[anchor]), places[anchor])
-	}
-	return b.String()
 }
 
 // convert returns the content of a page, and links to its sections.

@@ -1,7 +1,9 @@
-// The search of the manual. It has the numbers and the steps of docs/search.go, which explains them.
+// The search of the manual. A passage needs only one of the words, and rare words count more than common ones.
 // This script runs before the browser has read the content of the page.
-const WORDS_MAX = 8, RESULTS_MAX = 12, RESULTS_OF_PAGE_MAX = 4, EXCERPT_BEFORE = 50, EXCERPT_AFTER = 110
-const POINTS_IN_HEADING = 10, POINTS_IN_TOPICS = 16, POINTS_IN_TEXT_MAX = 6, POINTS_FOR_PHRASE = 10, LONG_TEXT = 2000
+const WORDS_MAX = 8, RESULTS_MAX = 12, EXCERPT_BEFORE = 50, EXCERPT_AFTER = 110
+const RESULTS_OF_PAGE_MAX = 4 // A reference with many similar headings must not hide the guides.
+const POINTS_IN_HEADING = 10, POINTS_IN_TOPICS = 16, POINTS_IN_TEXT_MAX = 6, POINTS_FOR_PHRASE = 10
+const LONG_TEXT = 2000 // Occurrences in a longer text count less, because a long table mentions almost any word.
 
 const { docs, suffix } = document.documentElement.dataset
 const find = (selector) => document.querySelector(selector)
@@ -21,8 +23,8 @@ function occurrences(text, word) {
   return positions
 }
 
-function pointsOf({ anchor, bytes, folded: [topics, heading, text] }, terms) {
-  const perPoint = 1 + Math.floor(bytes / LONG_TEXT)
+function pointsOf({ anchor, folded: [topics, heading, text] }, terms) {
+  const perPoint = 1 + Math.floor(text.length / LONG_TEXT)
   let isAbout = false
   const all = terms.map((word) => {
     let points = Math.min(Math.ceil(occurrences(text, word).length / perPoint), POINTS_IN_TEXT_MAX)
@@ -35,7 +37,7 @@ function pointsOf({ anchor, bytes, folded: [topics, heading, text] }, terms) {
 }
 
 function score(all, words) {
-  const terms = words.flatMap((word) => [singular(word), stemOf(word)])
+  const terms = words.flatMap((word) => [singular(word), stemOf(word)]) // An exact match scores for both.
   const points = all.map((passage) => pointsOf(passage, terms))
   const counts = terms.map((_, w) => points.filter((row) => row[w]).length)
   return all.map((passage, i) => {
@@ -53,6 +55,7 @@ function score(all, words) {
   }).filter(({ points }) => points)
 }
 
+// A page's nth result keeps 1/n of its points, so several pages reach the top.
 function rank(results) {
   const byPoints = (a, b) => b.points - a.points, ofPage = new Map()
   return results.sort(byPoints).flatMap((result) => {
@@ -91,10 +94,8 @@ function show(status, links = []) {
 }
 
 async function loadPassages() {
-  const all = await (await fetch(`${docs}search.json`)).json(), encoder = new TextEncoder()
-  return all.map((passage) => ({
-    ...passage, bytes: encoder.encode(passage.text).length, folded: [passage.topics, passage.heading, passage.text].map(fold),
-  }))
+  const all = await (await fetch(`${docs}search.json`)).json()
+  return all.map((passage) => ({ ...passage, folded: [passage.topics, passage.heading, passage.text].map(fold) }))
 }
 
 // The entry of the browser's history keeps the query and the reader's place in the article, for Back and for Escape.

@@ -75,7 +75,7 @@ type responses struct {
 	*renderer
 }
 
-// placeOf returns the page to which a name leads, or "". The name can be a folder, lack .md, or be that of a release.
+// placeOf returns the page to which a name leads, or "". The name can be a folder, or lack .md.
 func (site responses) placeOf(name string) string {
 	if site.files[name] != nil {
 		return ""
@@ -84,9 +84,6 @@ func (site responses) placeOf(name string) string {
 	for _, page := range []string{short + ".md", short + "/" + docs.Contents} {
 		if site.files[page] != nil {
 			return page
-		}
-		if moved := docs.MovedTo(strings.TrimPrefix(page, folder)); moved != "" {
-			return folder + moved
 		}
 	}
 	return ""

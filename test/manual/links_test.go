@@ -68,65 +68,6 @@ func TestUnshownImagesAreFound(t *testing.T) {
 	}
 }
 
-// printedPages are the pages in docs that the messages, help texts and alerts of releases name, besides the runbooks.
-var printedPages = []string{
-	"configuration.md", "errors.md", "http-api.md", "javascript.md", "releases.md", "security.md", "upgrading.md",
-	"auth.md", "backup.md", "kubernetes.md", "guides/leases.md", "guides/rules.md",
-	"guides/authentication.md", "guides/backup.md", "guides/full-disk.md", "guides/kubernetes.md", "guides/lost-majority.md",
-	"guides/lost-node.md", "guides/monitoring.md", "guides/object-stores.md", "guides/one-node.md", "guides/rotate-secrets.md",
-	"guides/skip-entry.md", "guides/subscriptions.md", "guides/systemd.md", "guides/tiered-storage.md", "guides/tls.md",
-}
-
-func TestLinksThatReleasesPrintStillWork(t *testing.T) {
-	for _, page := range printedPages {
-		if _, ok := docs.Read(page); !ok && docs.MovedTo(page) == "" {
-			t.Errorf("%s does not exist; add its new place to docs/moved.go", page)
-		}
-	}
-}
-
-// TestSectionsOfAReleaseAreStillFound needs the history of the repository, so `make test` skips it.
-func TestSectionsOfAReleaseAreStillFound(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
-	for _, commit := range []string{"82e47314", "224a57c2", "f8ea14a8", "f94f4d4c"} { // 0.3.0 to 0.6.0
-		checkSectionsOf(t, commit+":docs/")
-	}
-}
-
-func checkSectionsOf(t *testing.T, release string) {
-	root, sections := harness.Root(t), 0
-	for page := range strings.FieldsSeq(harness.Output(t, root, "git", "ls-tree", "-r", "--name-only", release)) {
-		if filepath.Ext(page) != ".md" || page == "ARCHITECTURE.md" || strings.HasPrefix(page, "design/") {
-			continue // A release does not contain the pages for developers.
-		}
-		text, _ := docs.Read(page)
-		current := docs.Anchors(text)
-		for _, anchor := range docs.Anchors(harness.Output(t, root, "git", "show", release+page)) {
-			sections++
-			if slices.Contains(current, anchor) {
-				continue
-			}
-			if _, err := docs.Find(page + "#" + anchor); err != nil {
-				t.Errorf("%s#%s is not found; put its new place into docs/moved.go", page, anchor)
-			}
-		}
-	}
-	if sections < 1000 {
-		t.Fatalf("got only %d sections", sections)
-	}
-}
-
-func TestNoMovedSectionHidesAHeading(t *testing.T) {
-	for _, page := range docs.Pages() {
-		text, _ := docs.Read(page)
-		for _, anchor := range docs.Anchors(text) {
-			if docs.MovedSections(page)[anchor] != "" {
-				t.Errorf("%s#%s exists; remove it from docs/moved.go", page, anchor)
-			}
-		}
-	}
-}
-
 func TestTheProgramContainsThePagesThatItsMessagesName(t *testing.T) {
 	mentions := regexp.MustCompile(`(?m)^[^/\n]*"[^"\n]*\bdocs/((?:guides/|runbooks/)?[\w-]+\.md)`).FindAllStringSubmatch(readSources(t), -1)
 	if len(mentions) < 20 {

@@ -1,7 +1,6 @@
 // The manual of a node: the link from the console, the search, the keyboard, and the widths.
 import assert from "node:assert/strict"
-import { execFileSync } from "node:child_process"
-import { checkAccessibility, env, finish, nodes, page, see } from "./browser.mjs"
+import { checkAccessibility, finish, nodes, page, see } from "./browser.mjs"
 
 const input = page.getByRole("searchbox"), manual = `${nodes[0]}/docs/`
 await page.goto(nodes[0])
@@ -14,9 +13,12 @@ async function search(query) {
   return (await page.$$eval("#_results a", (links) => links.map((a) => a.href))).map((href) => decodeURI(href.slice(manual.length).replace(/\?[^#]*/, "")))
 }
 
-for (const query of ["pagination", "GDPR", "429", "tls", "restore backups", "Stream-Next-Offset", "createChats()", "how do I delete a user?"]) {
-  const printed = execFileSync(env.MAINSTEM, ["docs", "--search", query], { encoding: "utf8" })
-  assert.deepEqual(await search(query), printed.match(/^\S+\.md\S*$/gm), query)
+for (const [query, wanted] of Object.entries({
+  pagination: "guides/long-streams.md", GDPR: "guides/retention.md", 429: "errors.md", "restoring backups": "guides/backup.md",
+  "how do I delete a user?": "guides/users.md", "gdpr xyzzy": "guides/retention.md", DS_TIER__OBJECT_BYTES: "configuration.md",
+})) {
+  const first = (await search(query)).slice(0, 5)
+  assert(first.some((link) => link.startsWith(wanted)), `${query}: got ${first}, want ${wanted}`)
 }
 assert.deepEqual(await search("xyzzy .*"), [])
 await search("<img src=x onerror=alert(1)>")
