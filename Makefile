@@ -260,7 +260,7 @@ soak: ## list the long tests; docs/design/testing.md says which ones a change ne
 
 # go test runs one test at a time with -soak.
 soak = $(GO) test -count=1 -timeout 90m -v -p 1 $(1) -e2e -soak $(FLAGS)
-STEADY := '^Test(ExpiredRunsLeaveNothing|MessageIDsLevelOffWithRetention|ErasesBesideASteadyLoad|AMemberReturnsFromTheLogAfterTenMinutes|TheLogFollowsAnAbsenceUnderRetention)$$'
+STEADY := '^Test(ExpiredRunsLeaveNothing|MessageIDsOutlastRetention|ErasesBesideASteadyLoad|AMemberReturnsFromTheLogAfterTenMinutes|TheLogFollowsAnAbsenceUnderRetention)$$'
 soak-e2e: build npm-packages ##   the end-to-end tests with a backup of 1 GiB and a snapshot of 2 GiB (about 20 minutes)
 	$(call soak,$(addprefix ./,$(E2E)) -skip $(STEADY))
 soak-steady: build ##   a million runs that expire, two million message IDs, erases beside a steady load, and members that miss ten minutes or 2 GiB (about 40 minutes)

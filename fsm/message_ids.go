@@ -65,3 +65,5 @@ func (c *committedIDs) FindID(key stream.IDKey) (stream.IDRecord, bool) {
 	r.At, c.err = c.globals.Rewind.Adjust(r.At, c.globals.Now), cmp.Or(c.err, err)
 	return r, ok
 }
+
+func (c *committedIDs) FeatureLevel() byte { return c.globals.Level }

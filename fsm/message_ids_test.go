@@ -52,17 +52,24 @@ func (n *node) storedIDs(tail stream.Offset, ids int) (count int) {
 	return count
 }
 
-func TestAnIDLastsForItsLifetimeOrUntilItsTrim(t *testing.T) {
+func TestATrimShortensTheLifetimeOfAnID(t *testing.T) {
+	t.Run("level 13", func(t *testing.T) { checkIDLifetimes(t, 13, 0) })
+	t.Run("current level", func(t *testing.T) { checkIDLifetimes(t, stream.FeatureLevel, stream.IDLifetimeMin) })
+}
+
+// checkIDLifetimes compares random appends with a model, in which the ID of a trimmed append lasts for least.
+func checkIDLifetimes(t *testing.T, level byte, least stream.Time) {
 	const ids, retained = 30, 12
-	n, g := newNodeForIDs(t), rand.New(rand.NewPCG(1, 2))
+	n, g := newNode(t), rand.New(rand.NewPCG(1, 2))
+	n.level = level
 	c := create("a", "")
 	c.Retention.Bytes = retained
 	tail := n.must(c).Next
 	model := map[int]stream.IDRecord{}
-	for step := range 400 {
+	for step := range 500 {
 		id := g.IntN(ids)
 		last, ok := model[id]
-		want := ok && n.now < last.At+stream.IDLifetime && tail.Pos-last.Pos <= retained
+		want := ok && n.now < last.At+stream.IDLifetime && (tail.Pos-last.Pos <= retained || n.now < last.At+least)
 		out := n.must(withIDs(add("a", "x"), fmt.Sprint(id, "=1")))
 		if out.Duplicate != want || (out.Next == tail) != want {
 			t.Fatalf("step %d: got %+v, want a duplicate: %t", step, out, want)
@@ -71,7 +78,11 @@ func TestAnIDLastsForItsLifetimeOrUntilItsTrim(t *testing.T) {
 			model[id] = stream.IDRecord{Pos: tail.Pos, At: n.now}
 		}
 		tail = out.Next
-		n.sweepAfter(stream.IDLifetime / 8 * stream.Time(g.IntN(1+step/100)))
+		if step < 200 {
+			n.sweepAfter(stream.IDLifetimeMin / 24 * stream.Time(g.IntN(1+step/50)))
+		} else {
+			n.sweepAfter(stream.IDLifetime / 8 * stream.Time(g.IntN(step/100)))
+		}
 	}
 	if got := n.storedIDs(tail, ids); got == 0 || got > 2*(retained+1) {
 		t.Errorf("got %d records, want at most two windows", got)
@@ -80,6 +91,24 @@ func TestAnIDLastsForItsLifetimeOrUntilItsTrim(t *testing.T) {
 	n.sweepAfter(stream.IDLifetime)
 	if got := n.storedIDs(tail, ids); got != 0 {
 		t.Errorf("got %d records in an idle stream, want none", got)
+	}
+}
+
+func TestAConsumedStreamStoresTheIDsOfTwoDays(t *testing.T) {
+	const perDay, days = 8, 6
+	n := newNodeForIDs(t)
+	tail := n.must(create("a", "")).Next
+	for i := range perDay * days {
+		tail = n.must(withIDs(add("a", "x"), fmt.Sprint(i, "=1"))).Next
+		n.must(stream.Trim{Name: "a", To: &tail})
+		oldest := withIDs(add("a", "x"), fmt.Sprint(max(i-perDay+1, 0), "=1"))
+		if remembers, err := n.RemembersIDs("a", oldest.IDs); !remembers || !n.must(oldest).Duplicate {
+			t.Fatalf("append %d: the oldest ID of the last day is forgotten (%v)", i, err)
+		}
+		n.now += stream.IDLifetimeMin / perDay
+	}
+	if got := n.storedIDs(tail, perDay*days); got > 2*perDay+1 {
+		t.Errorf("got %d records, want at most %d", got, 2*perDay+1)
 	}
 }
 

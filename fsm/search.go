@@ -140,7 +140,18 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 	case p.Number < earliest.index.Number():
 		return 0, q.CheckRetained(q.Earliest - 1)
 	}
-	return q.findNumber(p.Number, earliest, tail)
+	pos, err = q.findNumber(p.Number, earliest, tail)
+	if err != nil || len(q.Aliases) == 0 {
+		return pos, err
+	}
+	start, err := q.numberedBoundary(pos)
+	if err != nil {
+		return 0, err
+	}
+	if rej := q.CheckIndex(p, pos, start.index.Number() < p.Number); rej != nil {
+		return 0, rej
+	}
+	return pos, nil
 }
 
 // page returns the bounds of a page.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strings"
@@ -151,17 +152,17 @@ func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, c
 		if !ok {
 			return nil, problem.Invalid(header.EarliestOffset, "has an invalid index", "use a whole number from 0, for example index:100")
 		}
-		return s.offsetBefore(c, name, index, condition)
+		return s.offsetBefore(c, name, index, 0, condition)
 	case "through":
 		incarnation, index, ok := parseMessageKey(name, value)
 		if !ok {
 			return nil, problem.Invalid(header.EarliestOffset, "has no message key of this stream",
 				"pass the stream and the key exactly as the handler received them")
 		}
-		to, err := s.offsetBefore(c, name, index+1, condition)
-		isBeyondTail := errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset})
-		if isBeyondTail || to != nil && to.Incarnation != incarnation {
-			// The stream was replaced, or the message is inside the first append after a fork or a restore.
+		to, err := s.offsetBefore(c, name, index+1, incarnation, condition)
+		isLost := errors.Is(err, &stream.Rejection{Code: stream.InvalidOffset})
+		if isLost || to != nil && to.Incarnation != incarnation {
+			// The message was lost, the stream was replaced, or the message is inside the first append after a fork or a restore.
 			return nil, nil
 		}
 		return to, err
@@ -173,13 +174,22 @@ func (s *Server) trimOffset(c *request.Context, name stream.Name, text string, c
 	return &to, nil
 }
 
-// offsetBefore returns the start of the append that contains a message, or nil if the message was already removed.
-func (s *Server) offsetBefore(c *request.Context, name stream.Name, index uint64, condition *stream.Condition) (*stream.Offset, error) {
+// offsetBefore returns the start of the append that contains a message, or nil if the message was already removed. The index
+// refers to the incarnation of its key, which can be 0, or to that of the condition. Without both, it can be as old as the oldest
+// message, so it cannot trim across a restore.
+func (s *Server) offsetBefore(
+	c *request.Context, name stream.Name, index, incarnation uint64, condition *stream.Condition,
+) (*stream.Offset, error) {
 	session := s.replica.NewSession(&c.Permit)
-	if _, err := session.Info(c.Ctx(), name, condition); err != nil { // A failed condition explains a wrong index.
+	info, err := session.Info(c.Ctx(), name, condition) // A failed condition explains a wrong index.
+	if err != nil {
 		return nil, err
 	}
-	to, err := session.Resolve(c.Ctx(), name, stream.Position{Kind: stream.IndexPosition, Number: index})
+	if incarnation == 0 && condition != nil {
+		incarnation = condition.Incarnation
+	}
+	incarnation = cmp.Or(incarnation, max(info.Incarnation, info.Earliest.Incarnation))
+	to, err := session.Resolve(c.Ctx(), name, stream.Position{Kind: stream.IndexPosition, Number: index, Incarnation: incarnation})
 	switch {
 	case errors.Is(err, &stream.Rejection{Code: stream.Trimmed}), errors.Is(err, &stream.Rejection{Code: stream.Erased}):
 		return nil, nil

@@ -31,7 +31,10 @@ func (s *Server) head(c *request.Context) error {
 	h[header.ContentType] = []string{string(info.ContentType)}
 	h[header.NextOffset] = []string{info.Tail.String()}
 	header.SetIndex(h, header.NextIndex, info.TailIndex)
-	if s.cluster.Supports(stream.ConditionsFeatureLevel) { // An older node would ignore the header in a request.
+	switch {
+	case s.cluster.Supports(stream.AliasConditionFeatureLevel):
+		header.SetIncarnation(h, info.NewestIncarnation())
+	case s.cluster.Supports(stream.ConditionsFeatureLevel): // An older node would ignore the header in a request.
 		header.SetIncarnation(h, info.Incarnation)
 	}
 	h[header.ETag] = []string{tag}

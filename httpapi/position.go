@@ -74,7 +74,11 @@ func (q *readQuery) isPage() bool { return q.PageMessages > 0 }
 // redirectToOffset responds to a read from a position. The client repeats the request with the offset, so
 // the position is resolved once, and caches see only URLs whose meaning does not change.
 func (r *readRequest) redirectToOffset() error {
-	offset, err := r.session.Resolve(r.Ctx(), r.query.Name, *r.query.position)
+	position := *r.query.position
+	if r.condition != nil {
+		position.Incarnation = r.condition.Incarnation
+	}
+	offset, err := r.session.Resolve(r.Ctx(), r.query.Name, position)
 	target := offset.String()
 	if replica.IsNotFound(err) && r.waitsAtStart() {
 		target, err = "-1", nil

@@ -104,6 +104,80 @@ func TestTrimByTheKeyOfALostMessageSparesItsSuccessor(t *testing.T) {
 	wantTrim(t, s, "s", fmt.Sprintf("through:s:%d:5", tail.Incarnation), 204, "[]")
 }
 
+// restoredNumbers has the messages 0 to 4 from before a restore, and then the appends [5,6] and [7]. It returns the incarnations
+// before and after the restore.
+func restoredNumbers(t *testing.T, level byte) (n *testNode, s *httpapi.Server, before, after string) {
+	t.Helper()
+	n = newNode(t)
+	n.log.level = level
+	s = n.serve(httpapi.Config{})
+	createNumbers(t, s)
+	before = do(s, "HEAD", base+"s", "").header.Get("Stream-Incarnation")
+	n.apply(true, stream.Branch{Skip: 9})
+	tail := n.apply(true, appendTo("s", jsonType, "[5,6]"), appendTo("s", jsonType, "7"))
+	return n, s, before, fmt.Sprint(tail.Incarnation)
+}
+
+func TestAnIndexFromBeforeARestoreSkipsNoNewMessage(t *testing.T) {
+	_, s, before, after := restoredNumbers(t, stream.FeatureLevel)
+	for index, status := range []int{307, 307, 307, 307, 307, 307, 400, 400, 400} {
+		for _, parameter := range []string{"offset", "before"} {
+			target := fmt.Sprintf("%ss?%s=index:%d", base, parameter, index)
+			do(s, "GET", target, "", "Stream-Incarnation", before).want(t, status)
+			do(s, "GET", target, "", "Stream-Incarnation", after).want(t, 307)
+		}
+	}
+}
+
+func TestAnIndexFromBeforeARestoreTrimsNoNewMessage(t *testing.T) {
+	_, s, before, after := restoredNumbers(t, stream.FeatureLevel)
+	for _, to := range []string{"index:6", "index:7", "index:8"} {
+		wantTrim(t, s, "s", to, 400, "[0,1,2,3,4,5,6,7]", "Stream-Incarnation", before)
+		wantTrim(t, s, "s", to, 400, "[0,1,2,3,4,5,6,7]")
+	}
+	wantTrim(t, s, "s", "index:4", 204, "[4,5,6,7]")
+	wantTrim(t, s, "s", "index:5", 204, "[5,6,7]", "Stream-Incarnation", before)
+	wantTrim(t, s, "s", "index:7", 400, "[5,6,7]")
+	wantTrim(t, s, "s", "index:7", 204, "[7]", "Stream-Incarnation", after)
+	wantTrim(t, s, "s", "index:8", 400, "[7]", "Stream-Incarnation", before)
+	wantTrim(t, s, "s", "index:8", 204, "[]") // The stream has no message from before the restore.
+}
+
+func TestEachIncarnationOfAStreamIsAValidCondition(t *testing.T) {
+	n, s, first, second := restoredNumbers(t, stream.FeatureLevel)
+	do(s, "PUT", base+"f", "", "Stream-Forked-From", base+"s").want(t, 201)
+	n.apply(true, stream.Branch{Skip: 9})
+	third := fmt.Sprint(n.apply(true, appendTo("s", jsonType, "8")).Incarnation)
+	for _, method := range []string{"HEAD", "PUT"} {
+		if got := do(s, method, base+"s", "", "Content-Type", "application/json").header.Get("Stream-Incarnation"); got != third {
+			t.Errorf("%s: got the incarnation %s, want %s", method, got, third)
+		}
+	}
+	for _, incarnation := range []string{first, second, third} {
+		headers := []string{"Content-Type", "application/json", "Stream-Incarnation", incarnation}
+		for method, status := range map[string]int{"HEAD": 200, "GET": 200, "PUT": 200} {
+			do(s, method, base+"s", "", headers...).want(t, status)
+		}
+		do(s, "POST", base+"s", "9", headers...).want(t, 204)
+		do(s, "POST", base+"f", "9", headers...).want(t, 412)
+	}
+	do(s, "GET", base+"s?offset=index:9", "", "Stream-Incarnation", second).want(t, 400)
+	do(s, "DELETE", base+"s", "", "Stream-Incarnation", second).want(t, 204)
+}
+
+func TestAnAliasIsNoConditionBelowItsLevel(t *testing.T) {
+	n, s, before, after := restoredNumbers(t, stream.AliasConditionFeatureLevel-1)
+	for method, body := range map[string]string{"POST": "8", "PUT": "", "DELETE": ""} {
+		do(s, method, base+"s", body, "Content-Type", "application/json", "Stream-Incarnation", after).want(t, 412)
+	}
+	s = serveBelow(t, n, stream.AliasConditionFeatureLevel)
+	for _, method := range []string{"HEAD", "PUT"} {
+		if got := do(s, method, base+"s", "", "Content-Type", "application/json").header.Get("Stream-Incarnation"); got != before {
+			t.Errorf("%s: got the incarnation %s, want %s", method, got, before)
+		}
+	}
+}
+
 func TestTrimByIndexLoadsNothingFromTheTier(t *testing.T) {
 	n, store := newNode(t), &textTier{data: "0,1,2,"}
 	n.apply(true, create("s", jsonType, "[0]"))

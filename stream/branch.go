@@ -15,6 +15,10 @@ import "slices"
 //	new cluster   7_0 ---- 7_100 ---- 9_150
 //
 // The data remains stored under the incarnation.
+//
+// Indexes have no gaps, so new messages take those of lost ones. An index is therefore certain only together with the
+// incarnation or alias that was the newest when the client got it. Clients get this number as Stream-Incarnation, and in the
+// key of a message. See State.CheckIndex.
 
 const (
 	numbersPerMillisecond = 1000
@@ -101,6 +105,31 @@ func (s *State) Locate(o Offset) (pos uint64, at Location) {
 		return 0, NeverReturned // The append that ended here was lost.
 	}
 	return pos, at
+}
+
+// NewestIncarnation returns the last alias that the stream has allocated, or else its incarnation.
+func (i *Info) NewestIncarnation() uint64 { return max(i.Incarnation, i.Tail.Incarnation) }
+
+// HasIncarnation reports whether n has ever been the result of NewestIncarnation. Aliases below the incarnation belong
+// to the sources of a fork.
+func (i *Info) HasIncarnation(n uint64) bool {
+	return n == i.Incarnation || n > i.Incarnation && slices.ContainsFunc(i.Aliases, func(a Span) bool { return a.Incarnation == n })
+}
+
+// CheckIndex rejects an index if a Branch can have changed the messages before it since Position.Incarnation. The index
+// lies in the append that begins at pos, and isInside means that it is not the first one of this append.
+func (s *State) CheckIndex(p Position, pos uint64, isInside bool) *Rejection {
+	if p.Incarnation < s.Incarnation { // The client has sent none, or its condition is false.
+		return nil
+	}
+	for _, a := range s.Aliases {
+		if a.Incarnation > p.Incarnation && (pos > a.From || pos == a.From && isInside) {
+			return &Rejection{Code: InvalidOffset, Detail: "a restore or a recovery can have given this index to another message; " +
+				"use an offset, such as " + s.OffsetAt(a.From).String() + " for the end of the surviving data, " +
+				"or send a newer index with the current Stream-Incarnation"}
+		}
+	}
+	return nil
 }
 
 // NeedsAlias reports whether the stream has had no append since a Branch. branchedAt is View.BranchedAt.

@@ -8,6 +8,7 @@ import (
 // Info describes a stream to readers.
 type Info struct {
 	Incarnation    uint64
+	Aliases        Aliases
 	ContentType    ContentType
 	Lifetime       Lifetime
 	Deadline       Time   // time at which it expires; 0 for never

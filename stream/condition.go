@@ -46,7 +46,7 @@ const (
 // Check returns a rejection if the condition is false. i is nil if the stream does not exist.
 func (c *Condition) Check(i *Info) *Rejection {
 	switch {
-	case c.Incarnation != 0 && (i == nil || i.Incarnation != c.Incarnation):
+	case c.Incarnation != 0 && (i == nil || !i.HasIncarnation(c.Incarnation)):
 		return &Rejection{Code: Replaced}
 	case i == nil && c.Match.Kind != NoTag:
 		return &Rejection{Code: ConditionFailed,
@@ -74,7 +74,7 @@ func (t Tag) Matches(i *Info) bool {
 	case OffsetTag:
 		return t.Tail.Pos == i.Tail.Pos && (t.Tail.IsZero() || t.Tail.Incarnation == i.Tail.Incarnation)
 	case EntityTag:
-		return t.Tail.Pos == i.Tail.Pos && t.Tail.Incarnation == max(i.Incarnation, i.Tail.Incarnation) &&
+		return t.Tail.Pos == i.Tail.Pos && t.Tail.Incarnation == i.NewestIncarnation() &&
 			t.Closed == i.Closed && t.Start >= i.Earliest.Pos && t.Policy == i.PolicyHash()
 	}
 	return t.Kind == AnyTag
@@ -102,7 +102,24 @@ func (d *decision) matching(name Name, c *Condition) (*State, *Rejection) {
 	if rej != nil {
 		return nil, rej
 	}
-	return s, c.checkState(s)
+	return s, d.checkCondition(c, s)
+}
+
+// checkCondition is checkState with the rules of the current feature level.
+func (d *decision) checkCondition(c *Condition, s *State) *Rejection {
+	if d.isReplaced(c, s) {
+		return &Rejection{Code: Replaced}
+	}
+	return c.checkState(s)
+}
+
+// isReplaced reports whether a condition, which can be nil, names another stream.
+func (d *decision) isReplaced(c *Condition, s *State) bool {
+	if c == nil || c.Incarnation == 0 || c.Incarnation == s.Incarnation {
+		return false
+	}
+	info := s.Info()
+	return d.view.FeatureLevel() < AliasConditionFeatureLevel || !info.HasIncarnation(c.Incarnation)
 }
 
 // ConditionOf returns the condition of a command, or nil.

@@ -57,9 +57,6 @@ type View interface {
 	StoredBytes() uint64
 	// Limits returns the limits that apply to the current command.
 	Limits() Limits
-	// FeatureLevel returns the feature level of the envelope of the current command. A rule that has
-	// changed gives the results of the versions with this level.
-	FeatureLevel() byte
 }
 
 // Change is the effect of one command on the stored state. Package fsm stores it.

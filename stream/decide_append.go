@@ -8,7 +8,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if rej != nil {
 		return Outcome{}, rej
 	}
-	if c.If != nil && c.If.Incarnation != 0 && c.If.Incarnation != s.Incarnation {
+	if d.isReplaced(c.If, s) {
 		return Outcome{}, &Rejection{Code: Replaced}
 	}
 	if len(c.IDs) > 0 {

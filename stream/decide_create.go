@@ -125,6 +125,9 @@ func (d *decision) createOutcome(s *State, isNew bool) Outcome {
 	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
 		out.Incarnation = s.Incarnation
 	}
+	if d.view.FeatureLevel() >= AliasConditionFeatureLevel {
+		out.Incarnation = max(s.Incarnation, out.Next.Incarnation) // Info.NewestIncarnation
+	}
 	return out
 }
 
@@ -134,7 +137,7 @@ func (d *decision) recreate(c Create, s *State) (Outcome, *Rejection) {
 	if s.SoftDeleted {
 		return Outcome{}, cmp.Or(c.If.checkState(nil), &Rejection{Code: PathSoftDeleted})
 	}
-	if rej := c.If.checkState(s); rej != nil {
+	if rej := d.checkCondition(c.If, s); rej != nil {
 		return Outcome{}, rej
 	}
 	difference := c.mismatch(s)

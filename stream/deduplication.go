@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// A stream remembers a message ID for IDLifetime, or until a trim removes its append. Each lookup applies this rule to
-// the IDRecord that it finds, so expired records can leave later, and a whole table at a time:
+// A stream remembers a message ID for IDLifetime, or for IDLifetimeMin if a trim has removed its append. Each lookup applies
+// this rule to the IDRecord that it finds, so expired records can leave later, and a whole table at a time:
 //
 //	       sealed table         open table
 //	|---------------------|-------------------->  appends
@@ -15,8 +15,13 @@ import (
 // New IDs enter the open table. When its first ID has expired, so have all of the sealed table. A Trim then drops that
 // one, and seals the open one.
 
-// IDLifetime is seven days. A change of this value requires a new feature level.
-const IDLifetime Time = 7 * 24 * 60 * 60 * 1000
+// A change of these values requires a new feature level.
+const (
+	// IDLifetime is seven days.
+	IDLifetime = 7 * IDLifetimeMin
+	// IDLifetimeMin is 24 hours. A consumer can trim a message long before its writer stops retrying.
+	IDLifetimeMin Time = 24 * 60 * 60 * 1000
+)
 
 const tagIDTables = 24 // of a State
 
@@ -52,6 +57,9 @@ type IDTables struct {
 type IDView interface {
 	// FindID returns a record, which can have expired. Rewind.Adjust has been applied to its time.
 	FindID(IDKey) (IDRecord, bool)
+	// FeatureLevel returns the feature level of the envelope of the current command. A rule that has
+	// changed gives the results of the versions with this level.
+	FeatureLevel() byte
 }
 
 // RemembersID reports whether an append with an ID would be a duplicate.
@@ -61,7 +69,7 @@ func (s *State) RemembersID(v IDView, id IDDigest, now Time) bool {
 	}
 	isIn := func(from uint64) bool {
 		record, ok := v.FindID(IDKey{IDTable{s.Incarnation, from}, id})
-		return ok && !s.hasForgotten(record, now)
+		return ok && !s.hasForgotten(record, now, v.FeatureLevel())
 	}
 	return s.IDs.OpenFirst.exists() && isIn(s.IDs.OpenFirst.Pos) || s.IDs.SealedLast.exists() && isIn(s.IDs.SealedFrom)
 }
@@ -84,8 +92,10 @@ func (s *State) NextTrim() Time {
 func (r IDRecord) exists() bool { return r.At != 0 }
 
 // hasForgotten ignores compaction: a retry must not bring back an old version of a row.
-func (s *State) hasForgotten(r IDRecord, now Time) bool {
-	return now >= r.At+IDLifetime || r.Pos < s.Earliest && !s.IsCompacted() || s.SoftDeleted
+func (s *State) hasForgotten(r IDRecord, now Time, level byte) bool {
+	isTrimmed := r.Pos < s.Earliest && !s.IsCompacted()
+	isRecent := now < r.At+IDLifetimeMin && level >= trimmedIDsFeatureLevel
+	return now >= r.At+IDLifetime || isTrimmed && !isRecent || s.SoftDeleted
 }
 
 // removeDuplicates removes the known IDs and their messages from c. It returns Outcome.DuplicateIDs.
@@ -142,14 +152,14 @@ func (d *decision) rememberIDs(s *State, ids []MessageID) {
 
 // dropForgottenIDs seals and drops the tables of s as far as their IDs have expired.
 func (d *decision) dropForgottenIDs(s *State) {
-	for s.IDs != nil {
+	for level := d.view.FeatureLevel(); s.IDs != nil; {
 		switch t := *s.IDs; {
 		case t == IDTables{}:
 			s.IDs = nil
-		case t.SealedLast.exists() && s.hasForgotten(t.SealedLast, d.now):
+		case t.SealedLast.exists() && s.hasForgotten(t.SealedLast, d.now, level):
 			d.change.DroppedIDs = append(d.change.DroppedIDs, IDTable{s.Incarnation, t.SealedFrom})
 			s.IDs = &IDTables{OpenFirst: t.OpenFirst}
-		case !t.SealedLast.exists() && s.hasForgotten(t.OpenFirst, d.now):
+		case !t.SealedLast.exists() && s.hasForgotten(t.OpenFirst, d.now, level):
 			s.IDs = &IDTables{SealedLast: IDRecord{s.End - 1, max(d.now, 1)}, SealedFrom: t.OpenFirst.Pos}
 		default:
 			return

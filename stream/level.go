@@ -75,6 +75,10 @@ const (
 	// steadyTrimsFeatureLevel keeps a due stream's place in the trim and compaction queues, and searches for expired
 	// appends from the start of the stream.
 	steadyTrimsFeatureLevel = 13
+	// trimmedIDsFeatureLevel remembers the ID of a trimmed append for IDLifetimeMin.
+	trimmedIDsFeatureLevel = 14
+	// AliasConditionFeatureLevel accepts an alias as Condition.Incarnation, so that clients can get Info.NewestIncarnation.
+	AliasConditionFeatureLevel = 14
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

@@ -20,6 +20,8 @@ type Position struct {
 	Number     uint64 // of messages before the tail, or of one message
 	At         Time
 	Checkpoint string
+	// Incarnation is the Info.NewestIncarnation to which an index refers, or 0 for the current one.
+	Incarnation uint64
 }
 
 // ParsePosition parses a value of the parameter offset. It returns nil if the value has no colon, as

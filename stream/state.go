@@ -219,6 +219,7 @@ func (s *State) inheritedBy(pos uint64) []Span {
 func (s *State) Info() Info {
 	return Info{
 		Incarnation:  s.Incarnation,
+		Aliases:      s.Aliases,
 		ContentType:  s.ContentType,
 		Lifetime:     s.Lifetime,
 		Deadline:     s.Deadline,

@@ -9,15 +9,16 @@ import (
 	"mainstem/test/harness"
 )
 
-func TestMessageIDsLevelOffWithRetention(t *testing.T) {
+// TestMessageIDsOutlastRetention checks the cost of an ID in the capacity guide.
+func TestMessageIDsOutlastRetention(t *testing.T) {
 	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
-	const rounds, perAppend, messageBytes = 20, 200, 32
+	const rounds, perAppend, messageBytes, idBytes = 20, 200, 32, 50
 	perRound := 2000
 	if harness.Soak() {
 		perRound = 100_000
 	}
-	// With a short log and small caches, the IDs would dominate the footprint if they stayed.
+	// With a short log and small caches, the IDs dominate the footprint.
 	n := harness.StartCluster(t, 1, "--raft-segment-bytes", "1MiB", "--raft-snapshot-bytes", "4MiB", "--raft-trailing-bytes", "4MiB",
 		"--mem-table-bytes", "1MiB", "--cache-bytes", "8MiB").Leader()
 	c := n.Client()
@@ -41,7 +42,6 @@ func TestMessageIDsLevelOffWithRetention(t *testing.T) {
 		for first := round * perRound; first < (round+1)*perRound; first += perAppend {
 			send(first, false)
 		}
-		// The bound below holds only with a trim in each round, and a fast node takes two rounds between its sweeps.
 		harness.Eventually(t, time.Minute, "the trim", func() error {
 			a, err := c.Head("feed", nil)
 			if want := fmt.Sprintf("_%016d", (round*perRound+perRound/2)*messageBytes); err == nil {
@@ -51,19 +51,18 @@ func TestMessageIDsLevelOffWithRetention(t *testing.T) {
 			}
 			return err
 		})
-		var now footprint
-		harness.Eventually(t, time.Minute, "the removal of old IDs", func() (err error) {
-			if now, err = footprintOf(n); err == nil && int(now.keys) > perRound*7/4 {
-				err = fmt.Errorf("got %+v", now)
-			}
-			return err
-		})
+		now, err := footprintOf(n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		send(0, true)
 		send((round+1)*perRound-perAppend, true)
 		t.Logf("%d IDs: %+v", (round+1)*perRound, now)
 		peak := &peaks[2*round/rounds]
 		peak.disk, peak.resident = max(peak.disk, now.disk), max(peak.resident, now.resident)
 	}
-	if peaks[1].disk > peaks[0].disk+16<<20 || peaks[1].resident > peaks[0].resident+24<<20 {
-		t.Errorf("got the peak %+v in the second half, want about that of the first, %+v", peaks[1], peaks[0])
+	// As for all data, a node needs room for a second copy.
+	if int(peaks[1].disk) > int(peaks[0].disk)+16<<20+2*idBytes*perRound*rounds/2 || peaks[1].resident > peaks[0].resident+24<<20 {
+		t.Errorf("got the peak %+v in the second half, want only its IDs more than in the first, %+v", peaks[1], peaks[0])
 	}
 }

@@ -44,7 +44,7 @@ func (r *Replica) renewLease(ctx context.Context, name stream.Name) error {
 // the local database, because a rejected request must be cheap.
 func (r *Replica) KeepLease(name stream.Name, incarnation uint64, producer *stream.Producer) {
 	info, ok, err := r.Info(name)
-	if err != nil || !ok || info.LeaseSeconds == 0 || incarnation != 0 && incarnation != info.Incarnation {
+	if err != nil || !ok || info.LeaseSeconds == 0 || incarnation != 0 && !info.HasIncarnation(incarnation) {
 		return
 	}
 	if producer != nil {

@@ -61,6 +61,7 @@ func Start(cfg Config) *Load {
 	for i := range 2 * streamCount {
 		l.writers.Go(func() { l.newClient(i).write(writing, fmt.Sprintf("%s/%d", cfg.Name, i/2)) })
 	}
+	l.writers.Go(func() { l.newClient(99).writeAndTrim(writing, cfg.Name+"-trimmed") })
 	for i := range workerCount {
 		l.workers.Go(func() { (&worker{client: l.newClient(100 + i)}).run(working, writing) })
 	}
@@ -181,6 +182,24 @@ func (c client) write(ctx context.Context, stream string) {
 			h.stored[stream] = max(h.stored[stream], next)
 			h.report.Duplicates += duplicates
 		})
+	}
+}
+
+// writeAndTrim removes each of its messages at once, and then repeats an earlier ID. A wrong clock can end the day for which
+// such an ID lasts.
+func (c client) writeAndTrim(ctx context.Context, stream string) {
+	c.retry(ctx, http.MethodPut, stream, nil, "")
+	for next := 0; ; next++ {
+		reply, ok := c.retry(ctx, http.MethodPost, stream, []string{strconv.Itoa(next)}, "0")
+		if !ok {
+			return
+		}
+		c.cfg.Send(c.random, http.MethodPatch, stream, map[string]string{"Stream-Earliest-Offset": reply.Header.Get("Stream-Next-Offset")}, "")
+		id := strconv.Itoa(c.random.IntN(next + 1))
+		reply, ok = c.retry(ctx, http.MethodPost, stream, []string{id}, "0")
+		if ok && reply.Header.Get("Stream-Duplicate") != "true" && (c.cfg.HadWrongClock == nil || !c.cfg.HadWrongClock()) {
+			c.errorf("%s has forgotten the message ID %s after a trim", stream, id)
+		}
 	}
 }
 
