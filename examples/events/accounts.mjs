@@ -74,3 +74,12 @@ export async function book(account, amount, id, { to, from } = {}) {
     }
   }
 }
+
+/** Drops the events of an account, and keeps only its balance and its guards. */
+export async function forget(account) {
+  const name = path`accounts/${account}`
+  const { state, offset } = await load(name)
+  const options = { checkpoint: "snapshot", headers: { "If-Match": `"${offset}"` } }
+  await mainstem.append(name, { type: "snapshot", ...state, ids: [] }, options)
+  await mainstem.trim(name, { before: offset })
+}

@@ -9,6 +9,6 @@ export async function deposit(account, amount, client = db) {
        RETURNING id AS account, version, $2 AS amount
      )
      INSERT INTO outbox (stream, event) SELECT $3, to_jsonb(changed) FROM changed`,
-    [account, amount, path`deposits/${account}`],
+    [account, amount, path`deposits/${account}/events`],
   )
 }

@@ -12,10 +12,10 @@ async function insert(events) {
   await db.query(
     `INSERT INTO ledger SELECT *
      FROM json_to_recordset($1) AS e (account text, version integer, amount bigint)
-     ON CONFLICT DO NOTHING`,
+     ON CONFLICT (account, version, amount) DO NOTHING`,
     [JSON.stringify(events)],
   )
 }
 
 const options = { shared: true, batchSize: 1000, signal: stop.signal }
-await mainstem.consumeBatches("ledger", "deposits/*", insert, options)
+await mainstem.consumeBatches("ledger", "deposits/**", insert, options)

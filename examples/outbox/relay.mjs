@@ -8,13 +8,18 @@ const firstBlockedRows = `WHERE position IN (
   SELECT min(position) FROM outbox WHERE stream = ANY($1) GROUP BY stream
 ) ORDER BY random()`
 
+// A retry would outlast the block of an erased folder, and recreate the stream.
+function dropErased(error) {
+  if (error.reason !== "FOLDER_BLOCKED") throw error
+}
+
 async function relay(selection) {
   const sql = `SELECT position, id, stream, event::text FROM outbox ${selection}`
   const { rows } = await db.query(`${sql} LIMIT 500`, [[...blocked]])
   const sent = []
   async function send({ position, id, stream, event }) {
     try {
-      await mainstem.append(stream, rawJson(event), { id, create: true })
+      await mainstem.append(stream, rawJson(event), { id, create: true }).catch(dropErased)
       sent.push(position)
       blocked.delete(stream)
     } catch (error) {

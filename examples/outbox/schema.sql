@@ -20,9 +20,20 @@ CREATE TABLE totals (
   PRIMARY KEY (projection, account)
 );
 
+CREATE TABLE applied (
+  projection text,
+  account    text,
+  version    integer,
+  amount     bigint NOT NULL,
+  UNIQUE (projection, account, version, amount),
+  CONSTRAINT one_deposit_per_version PRIMARY KEY (projection, account, version),
+  FOREIGN KEY (projection, account) REFERENCES totals ON DELETE CASCADE
+);
+
 CREATE TABLE ledger (
   account text,
   version integer,
   amount  bigint NOT NULL,
-  PRIMARY KEY (account, version)
+  UNIQUE (account, version, amount),
+  CONSTRAINT one_row_per_version PRIMARY KEY (account, version)
 );

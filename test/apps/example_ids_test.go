@@ -11,13 +11,8 @@ import (
 // startSingleNode returns the URL of a new node, and a client for it.
 func startSingleNode(t *testing.T) (string, *client.Client) {
 	t.Helper()
-	url := harness.StartCluster(t, 1).Leader().URL()
-	c, err := client.New(client.Config{URL: url + "/v1/stream", RetryTimeout: stepTimeout})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return url, c
+	node := harness.StartCluster(t, 1).Leader()
+	return node.URL(), clientOf(t, node)
 }
 
 // awaitIDs waits for the last of the IDs, and checks that the stream has exactly these.

@@ -36,7 +36,7 @@ func (a outboxApp) start(script string) program {
 
 // add inserts events. Each row of the query has an account, a version and an amount.
 func (a outboxApp) add(rows string) {
-	a.query("INSERT INTO outbox (stream, event) SELECT 'deposits/' || account, to_jsonb(e) FROM (" + rows +
+	a.query("INSERT INTO outbox (stream, event) SELECT 'deposits/' || account || '/events', to_jsonb(e) FROM (" + rows +
 		") e (account, version, amount)")
 }
 
@@ -45,7 +45,7 @@ func (a outboxApp) checkVersions(account string, last int) {
 	a.t.Helper()
 	a.await("SELECT count(*) = 0 FROM outbox")
 	var events []struct{ Version int }
-	text := commandAt(a.t, a.node, "stream read -q deposits/"+account)
+	text := commandAt(a.t, a.node, "stream read -q deposits/"+account+"/events")
 	if err := json.Unmarshal([]byte(text), &events); err != nil || len(events) != last {
 		a.t.Fatalf("got %v, %v, want %d events", events, err, last)
 	}
@@ -81,7 +81,7 @@ func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
 	relay, worker := app.start("relay.mjs"), app.start("projection.mjs")
 	app.add("VALUES ('big', 1, 1234567890123456789), ('gap', 1, 10), ('gap', 3, 20), ('gap', 2, 50)")
 	app.checkVersions("big", 1)
-	if got := commandAt(t, app.node, "stream read -q deposits/big"); !strings.Contains(got, "1234567890123456789") {
+	if got := commandAt(t, app.node, "stream read -q deposits/big/events"); !strings.Contains(got, "1234567890123456789") {
 		t.Errorf("got %s, want every digit", got)
 	}
 	worker.waitOutput(t, "not a safe integer")
@@ -91,13 +91,13 @@ func TestOutboxKeepsDigitsAndIsolatesBadStreams(t *testing.T) {
 	}
 	worker.Kill()
 
-	commandAt(t, app.node, "stream create deposits/text --content-type text/plain")
+	commandAt(t, app.node, "stream create deposits/text/events --content-type text/plain")
 	app.add("SELECT 'text', generate_series(1, 600), 1")
 	app.add("VALUES ('ada', 1, 5)")
 	app.await("SELECT count(*) = 600 FROM outbox")
-	commandAt(t, app.node, "stream delete deposits/text")
+	commandAt(t, app.node, "stream delete deposits/text/events")
 	app.checkVersions("text", 600)
-	if log := fileText(t, relay.logPath); strings.Count(log, "deposits/text is blocked") != 1 {
+	if log := fileText(t, relay.logPath); strings.Count(log, "deposits/text/events is blocked") != 1 {
 		t.Errorf("got the log %q, want one line for the refusing stream", log)
 	}
 }
@@ -157,4 +157,44 @@ func TestOutboxRestoreStepsKeepTheOrder(t *testing.T) {
 	app.checkVersions("ada", 3)
 	app.start("projection.mjs")
 	app.await("SELECT total = 80 FROM totals")
+}
+
+// After an asynchronous failover, a new deposit takes the version of one that PostgreSQL has lost.
+func TestOutboxBlocksAReusedVersionAndIgnoresARepeatedEvent(t *testing.T) {
+	harness.ReleaseTier(t)
+	app := startOutboxApp(t)
+	app.start("relay.mjs")
+	app.add("VALUES ('ada', 1, 10), ('ada', 2, 500), ('ada', 3, 1), ('ada', 2, 7), ('bob', 1, 10), ('bob', 1, 10), ('bob', 2, 5)")
+	app.start("projection.mjs").waitOutput(t, "one_deposit_per_version")
+	app.start("ledger.mjs").waitOutput(t, "one_row_per_version")
+	app.await("SELECT total = 15 FROM totals WHERE account = 'bob'")
+	app.await("SELECT sum(amount) = 15 FROM ledger WHERE account = 'bob'")
+}
+
+// The test takes the command and the SQL of the erase from the page.
+func TestOutboxSurvivesEraseTrimAndRebuild(t *testing.T) {
+	harness.ReleaseTier(t)
+	app := startOutboxApp(t)
+	relay := app.start("relay.mjs")
+	app.start("projection.mjs")
+	app.add("VALUES ('ada', 1, 10), ('bob', 1, 20), ('cy', 1, 30)")
+	app.await("SELECT count(*) = 3 FROM totals")
+	app.add("VALUES ('cy', 2, 1)")
+	app.checkVersions("cy", 2)
+
+	relay.Kill()
+	app.add("SELECT 'ada', generate_series(2, 600), 1")
+	_, advice, _ := strings.Cut(fileText(t, filepath.Join(harness.Root(t), "docs/guides/outbox.md")), "## Erase a customer")
+	commandAt(t, app.node, submatch(t, advice, `mainstem (stream delete .*)`))
+	app.start("relay.mjs")
+	app.await("SELECT count(*) = 0 FROM outbox")
+	app.query(submatch(t, advice, "(?s)```sql\n(.*?)```"))
+	commandAt(t, app.node, "stream unblock deposits/ada/")
+
+	commandAt(t, app.node, "stream trim deposits/cy/events index:1")
+	app.start("projection.mjs totals-2").waitOutput(t, "Version 1 of cy is missing")
+	app.await("SELECT string_agg(account || total, ' ' ORDER BY projection, account) = 'bob20 cy31 bob20' FROM totals")
+	if got := commandAt(t, app.node, "stream list --prefix deposits/") + app.query("TABLE applied"); strings.Contains(got, "ada") {
+		t.Errorf("got %s, want nothing of the erased customer", got)
+	}
 }

@@ -69,7 +69,7 @@ func TestOutboxSurvivesKillsOfRelayWorkerLeaderAndPostgres(t *testing.T) {
 	for row := range strings.FieldsSeq(db.query("SELECT id, version FROM accounts")) {
 		account, want, _ := strings.Cut(row, "|")
 		count := 0
-		for event, err := range client.Messages[struct{ Version int }](c.Read(t.Context(), "deposits/"+account, client.Start)) {
+		for event, err := range client.Messages[struct{ Version int }](c.Read(t.Context(), "deposits/"+account+"/events", client.Start)) {
 			if count++; err != nil || event.Version != count {
 				t.Fatalf("%s: got version %d, %v, want %d", account, event.Version, err, count)
 			}

@@ -93,11 +93,7 @@ func newDeadLetterRecipe(t *testing.T, language string) *deadLetterRecipe {
 		r.command = []string{filepath.Join(r.dir, "resize")}
 		harness.Output(t, harness.Root(t), "go", "build", "-o", r.command[0], writeScript(t, r.dir, "resize.go", text))
 	}
-	var err error
-	if r.client, err = client.New(client.Config{URL: r.node.URL() + "/v1/stream", RetryTimeout: stepTimeout}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { r.client.Close() })
+	r.client = clientOf(t, r.node)
 	t.Cleanup(func() { harness.PrintOnFailure(t, "the recipe", harness.LogTail(r.logPath(), 30)) })
 	r.start(nil)
 	return r
@@ -251,10 +247,10 @@ func stuckStreams(t *testing.T, n *harness.Node, subscription string) []stuckStr
 	return status.Stuck
 }
 
-// codeBlock returns the JavaScript file that a guide prints.
+// codeBlock returns the file that a guide prints.
 func codeBlock(t *testing.T, guide, name string) string {
 	t.Helper()
-	return submatch(t, fileText(t, filepath.Join(harness.Root(t), "docs", "guides", guide)), "(?s)```js file="+name+"\n(.*?)```")
+	return submatch(t, fileText(t, filepath.Join(harness.Root(t), "docs", "guides", guide)), "(?s)```\\w+ file="+name+"\n(.*?)```")
 }
 
 func replaceOnce(t *testing.T, text, old, replacement string) string {
@@ -273,7 +269,7 @@ func writeScript(t *testing.T, dir, name, text string) string {
 	if err == nil && filepath.Ext(name) == ".mjs" {
 		err = os.Symlink(harness.Need(t, "examples/node_modules"), filepath.Join(dir, "node_modules"))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrExist) {
 		t.Fatal(err)
 	}
 	return path
