@@ -38,6 +38,7 @@ type admission struct {
 	group     *consensus.Group
 	peers     *peer.Endpoint
 	discovery Discovery
+	levels    *featureLevels
 	seeds     []string // the join addresses without the one of this node
 
 	waiting       atomic.Pointer[Problem] // result of the last attempt
@@ -129,9 +130,6 @@ func (a *admission) advice() string {
 		return conflicts[0].Fix()
 	case err != nil:
 		return "restart this node with only the addresses of one cluster in --join"
-	case len(members) > 0 && a.cfg.ReadReplica:
-		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader, and all members need a " +
-			"version that supports read replicas"
 	case len(members) > 0:
 		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node; " +
 			"if half of the voters or more have lost their data, " + seeLostMajority
@@ -225,5 +223,6 @@ func (a *admission) joinThrough(ctx context.Context, m gossip.Node) error {
 	if response.ClusterID == "" {
 		return errors.New("the response contains no cluster ID")
 	}
+	a.levels.observeAgreed(response.Level)
 	return a.become(ctx, response.ClusterID, nil, "joined through node "+m.NodeID)
 }

@@ -33,8 +33,9 @@ const (
 func (a *admission) bootstrap(ctx context.Context, nodes []gossip.Node) (missing string) {
 	expect := a.cfg.BootstrapExpect
 	first := []consensus.Member{{ID: a.cfg.NodeID, Address: a.cfg.AdvertisePeer, Voter: true}}
+	level := a.levels.offered()
 	if expect == 1 {
-		return a.createCluster(ctx, first)
+		return a.createCluster(ctx, first, level)
 	}
 	for _, n := range nodes {
 		switch {
@@ -42,6 +43,7 @@ func (a *admission) bootstrap(ctx context.Context, nodes []gossip.Node) (missing
 			return fmt.Sprintf("a unique node ID: another node is also called %q", n.NodeID)
 		case n.Expect == expect:
 			first = append(first, consensus.Member{ID: n.NodeID, Address: n.PeerAddr, Voter: true})
+			level = min(level, n.Level)
 		case !isNewReadReplica(n):
 			a.warnUnequal(n)
 		}
@@ -53,7 +55,7 @@ func (a *admission) bootstrap(ctx context.Context, nodes []gossip.Node) (missing
 	if first = first[:expect]; first[0].ID != a.cfg.NodeID {
 		return fmt.Sprintf("node %q to create the cluster", first[0].ID)
 	}
-	return a.createCluster(ctx, first)
+	return a.createCluster(ctx, first, level)
 }
 
 func (a *admission) warnUnequal(n gossip.Node) {
@@ -66,9 +68,9 @@ func (a *admission) warnUnequal(n gossip.Node) {
 }
 
 // createCluster creates a cluster from the given nodes, of which this is the first. Every node must
-// vote for it.
-func (a *admission) createCluster(ctx context.Context, members []consensus.Member) (missing string) {
-	q := bootstrapRequest{From: a.cfg.NodeID, ClusterID: randomID(), Expect: a.cfg.BootstrapExpect}
+// vote for it. The cluster has the feature level from its first entry on.
+func (a *admission) createCluster(ctx context.Context, members []consensus.Member, level byte) (missing string) {
+	q := bootstrapRequest{From: a.cfg.NodeID, ClusterID: randomID(), Expect: a.cfg.BootstrapExpect, Level: level}
 	for _, m := range members {
 		q.Nodes = append(q.Nodes, m.ID)
 	}
@@ -78,6 +80,7 @@ func (a *admission) createCluster(ctx context.Context, members []consensus.Membe
 	others := members[1:]
 	err := a.collectVotes(ctx, q, others)
 	if err == nil {
+		a.levels.observeAgreed(level)
 		if err := a.become(ctx, q.ClusterID, members, "created"); err != nil {
 			return fmt.Sprintf("the log of the new cluster, which could not be created: %v", err)
 		}
@@ -148,7 +151,8 @@ func (a *admission) callVote(ctx context.Context, m consensus.Member, method byt
 func (a *admission) remind(ctx context.Context) {
 	for a.group.Status().LastIndex <= 1 {
 		members := a.group.Members()
-		q := bootstrapRequest{From: a.cfg.NodeID, ClusterID: a.identity.clusterID(), Expect: len(members), Created: true}
+		q := bootstrapRequest{From: a.cfg.NodeID, ClusterID: a.identity.clusterID(), Expect: len(members), Created: true,
+			Level: a.levels.agreedLevel()}
 		var others []consensus.Member
 		for _, m := range members {
 			q.Nodes = append(q.Nodes, m.ID)
@@ -180,6 +184,8 @@ func (a *admission) serveBootstrapVote(q bootstrapRequest) (struct{}, error) {
 		return struct{}{}, peer.Refuse("%s", otherClusterReason(own, q.ClusterID))
 	case q.ClusterID == "" || !slices.Contains(q.Nodes, a.cfg.NodeID):
 		return struct{}{}, peer.Refuse("this node is not one of the first members %v", q.Nodes)
+	case !q.Created && q.Level > a.levels.offered(): // Gossip has the level from before a restart.
+		return struct{}{}, peer.Refuse("this node offers feature level %d, not %d", a.levels.offered(), q.Level)
 	case !q.Created && q.Expect != a.cfg.BootstrapExpect:
 		return struct{}{}, peer.Refuse("--bootstrap-expect is %d on this node and %d on node %q; "+
 			"use the same value on all nodes", a.cfg.BootstrapExpect, q.Expect, q.From)

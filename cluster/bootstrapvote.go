@@ -21,6 +21,7 @@ type bootstrapRequest struct {
 	Expect    int      `json:"expect"`            // its Config.BootstrapExpect
 	Nodes     []string `json:"nodes"`             // the first members
 	Created   bool     `json:"created,omitempty"` // the log of the cluster exists already
+	Level     byte     `json:"level,omitempty"`   // feature level at which the cluster starts; 0 if it is unknown
 }
 
 // bootstrapVote is the vote of a new node. A node votes for one cluster at a time, so two
@@ -58,4 +59,11 @@ func (v *bootstrapVote) isFor(clusterID string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return clusterID != "" && v.current.ClusterID == clusterID && time.Now().Before(v.expires)
+}
+
+// level returns the feature level of the cluster for which this node has voted last.
+func (v *bootstrapVote) level() byte {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.current.Level
 }

@@ -123,6 +123,14 @@ type Config struct {
 	Local      Local         // DefaultLocal
 	Access     *Access       // nil: the node does not compare its access control with that of the others
 
+	// RefusePeers is the reason why this node refuses all other nodes, or nil. A node with other members then does not start.
+	RefusePeers error
+	// RequireTLS is called when all members are known to use TLS, and may be called again. It must not block.
+	RequireTLS func()
+	// Stop is called if this node must not run beside a member, and may be called again. It must not block. The caller
+	// closes the node, and shows the error.
+	Stop func(error)
+
 	// Describe returns data of this node for Node.Describe of any member. nil: there is none.
 	Describe func(ctx context.Context, topic string) ([]byte, error)
 }
@@ -153,13 +161,19 @@ func (c Config) withDefaults() Config {
 	c.MaxLevel = cmp.Or(c.MaxLevel, int(*c.Level))
 	c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 1)
 	if c.ReadReplica {
-		c.BootstrapExpect = 0 // No bootstrap of any version includes a node with this value.
+		c.BootstrapExpect = 0 // No bootstrap includes a node with this value.
 	}
 	c.StabilizationTime = cmp.Or(c.StabilizationTime, 2*time.Second)
 	c.StatusInterval = cmp.Or(c.StatusInterval, time.Second)
 	c.ReadyLagMax = cmp.Or(c.ReadyLagMax, 1024)
 	if c.AdminToken == nil {
 		c.AdminToken = noAdminToken{}
+	}
+	if c.RequireTLS == nil {
+		c.RequireTLS = func() {}
+	}
+	if c.Stop == nil {
+		c.Stop = func(error) {}
 	}
 	if c.Local == nil {
 		c.Local = DefaultLocal{}

@@ -18,6 +18,7 @@
 //	reporter.go        exchanges reports; reporttable.go keeps them
 //	featurelevel.go    the level that all members support
 //	heldlevel.go       the setting that keeps this level from rising
+//	oldmembers.go      refuses members that are older than the previous release
 //	diskspace.go       stops new data while a disk is full
 //	drain.go           prepares the stop of this node
 //	status.go          the state of the cluster, as this node sees it

@@ -34,7 +34,7 @@ func (n *Node) AnnounceFailure(cause string) {
 	for _, r := range reports {
 		go func() { // The end of the process ends it.
 			_, _ = peer.CallJSON[struct{}](farewell{n.cfg.NodeID, cause}, func(body []byte) ([]byte, error) {
-				return n.call(ctx, r.NodeID, methodFarewell, body) // An older member refuses it.
+				return n.call(ctx, r.NodeID, methodFarewell, body)
 			})
 			sent <- struct{}{}
 		}()

@@ -58,6 +58,9 @@ type featureLevels struct {
 	stable  consensus.StableStore // stores agreed
 	started time.Time             // of this node
 
+	stop       func(error) // Config.Stop
+	requireTLS func()      // Config.RequireTLS
+
 	updating  sync.Mutex           // held during update, so that the newest result remains; guards newcomers
 	newcomers map[string]*newcomer // by node ID
 	current   atomic.Uint32        // result of the last update; 0 before
@@ -118,10 +121,10 @@ func (f *featureLevels) reserve(q joinRequest) (done func(), _ error) {
 	f.updating.Lock()
 	defer f.updating.Unlock()
 	f.updateLocked()
-	agreed, supported := f.agreedLevel(), max(q.Level, q.Supported)
-	if supported < agreed {
+	agreed := max(f.agreedLevel(), f.floor())
+	if q.Supported < agreed {
 		return nil, peer.Refuse("node %q supports feature level %d, and the log of this cluster may contain commands of level %d; "+
-			"start it with the version of the members%s", q.NodeID, supported, agreed, inParentheses(f.version))
+			"start it with the version of the members%s", q.NodeID, q.Supported, agreed, inParentheses(f.version))
 	}
 	q.Level = max(q.Level, agreed) // The node cannot hold a level that the cluster has left.
 	n := &newcomer{joinRequest: q, isPending: true}
@@ -169,8 +172,10 @@ func (f *featureLevels) updateLocked() byte {
 			lowest = min(lowest, n.Level)
 		}
 	}
-	if complete && f.group.Status().Leading {
+	if isLeader := f.group.Status().Leading; isLeader && complete {
 		f.observeAgreed(lowest)
+	} else if isLeader && len(members) > 0 {
+		f.observeAgreed(min(lowest, f.floor())) // see hasQuorumAtFloor
 	}
 	used := f.local.UsedLevel() // A member below it has stopped, or stops at its next entry.
 	f.observeAgreed(used)
@@ -189,13 +194,19 @@ func (f *featureLevels) levelOf(id string) (level byte, reported bool) {
 	if r, ok := f.reports.get(id); ok {
 		return r.Level, true
 	}
-	return max(f.agreedLevel(), stream.OldestFeatureLevel), false
+	if level = f.agreedLevel(); level < f.floor() && f.hasQuorumAtFloor() {
+		return f.floor(), false
+	}
+	return max(level, stream.OldestFeatureLevel), false
 }
 
 func (f *featureLevels) agreedLevel() byte { return byte(f.agreed.Load()) }
 
 // observeAgreed is called with a level that all members supported at one time.
 func (f *featureLevels) observeAgreed(level byte) {
+	if level >= stream.PeerTLSFeatureLevel {
+		f.requireTLS()
+	}
 	for {
 		before := f.agreed.Load()
 		if uint32(level) <= before || f.agreed.CompareAndSwap(before, uint32(level)) {
@@ -216,8 +227,9 @@ func (f *featureLevels) behind(needs byte) (ids []string) {
 }
 
 // loadAgreed reads the agreed level of the last run. Without it, a cluster that restarts without one
-// of its members would reject commands that it has accepted before.
+// of its members would reject commands that it has accepted before, and would accept plain connections again.
 func (f *featureLevels) loadAgreed() {
+	f.observeAgreed(f.local.UsedLevel())
 	f.stored = stream.OldestFeatureLevel
 	if b, err := f.stable.Get([]byte(agreedLevelKey)); err == nil && len(b) == 1 {
 		f.stored = b[0]

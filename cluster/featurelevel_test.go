@@ -25,6 +25,11 @@ func withLevels(levels map[string]byte) clustertest.Options {
 	return o
 }
 
+// firstLevels returns the levels of three nodes, of which only n3 does not support an append.
+func firstLevels() map[string]byte {
+	return map[string]byte{"n1": stream.OldestFeatureLevel, "n2": stream.OldestFeatureLevel, "n3": stream.OldestFeatureLevel - 1}
+}
+
 func wantTooNew(t *testing.T, m *clustertest.Member, behind ...string) {
 	t.Helper()
 	_, err := m.Submit(t.Context(), command("x"))
@@ -39,7 +44,7 @@ func wantTooNew(t *testing.T, m *clustertest.Member, behind ...string) {
 
 func TestNoCommandAboveTheLowestLevelIsProposed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		levels := map[string]byte{"n3": stream.OldestFeatureLevel - 1}
+		levels := firstLevels()
 		c := clustertest.Of(t, 3, withLevels(levels))
 		time.Sleep(3 * time.Second) // all nodes have exchanged reports
 		for _, id := range c.IDs() {
@@ -58,7 +63,7 @@ func TestNoCommandAboveTheLowestLevelIsProposed(t *testing.T) {
 		for _, id := range c.IDs() {
 			wantTooNew(t, c.Node(id), "n3") // it may return with the old version
 		}
-		delete(levels, "n3")
+		levels["n3"]++
 		c.Start("n3", 3, "n1", "n2", "n3")
 		c.WaitReady("n3")
 		time.Sleep(3 * time.Second) // all nodes have exchanged reports
@@ -68,9 +73,10 @@ func TestNoCommandAboveTheLowestLevelIsProposed(t *testing.T) {
 	})
 }
 
-func TestLargeAppendIsNotPackedDuringAnUpgrade(t *testing.T) {
+func TestLargeAppendIsNotPackedBelowItsLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.Of(t, 3, withLevels(map[string]byte{"n3": stream.BoundsFeatureLevel}))
+		const old = stream.BoundsFeatureLevel
+		c := clustertest.Of(t, 3, withLevels(map[string]byte{"n1": old, "n2": old, "n3": old}))
 		body := strings.Repeat("x", stream.PackedBytesMin)
 		for _, id := range c.IDs() {
 			submit(t, c.Node(id), body)
@@ -131,7 +137,7 @@ func TestAStoppedMemberCountsWithTheAgreedLevel(t *testing.T) {
 	})
 }
 
-func TestAMemberWithoutAReportHasTheLowestLevel(t *testing.T) {
+func TestAfterAFullStopAnAbsentMemberHasTheLevelOfThePreviousRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		above := byte(stream.FeatureLevel + 5)
@@ -147,8 +153,8 @@ func TestAMemberWithoutAReportHasTheLowestLevel(t *testing.T) {
 		c.WaitReady("n1", "n2")
 		err := c.WaitLeader("n1", "n2").CheckLevel(above)
 		var no *cluster.LevelError
-		if !errors.As(err, &no) || !slices.Equal(no.Behind, []string{"n3"}) || no.Has != stream.OldestFeatureLevel {
-			t.Fatalf("got %v, want a refusal for n3 at level %d", err, stream.OldestFeatureLevel)
+		if !errors.As(err, &no) || !slices.Equal(no.Behind, []string{"n3"}) || no.Has != stream.OldestPeerFeatureLevel {
+			t.Fatalf("got %v, want a refusal for n3 at level %d", err, stream.OldestPeerFeatureLevel)
 		}
 		for _, part := range []string{"nothing was written", "upgrade, start or remove n3"} {
 			if !strings.Contains(err.Error(), part) {
@@ -188,7 +194,7 @@ func TestANodeWithALowerLevelDoesNotBecomeAMember(t *testing.T) {
 // LevelError after the next report.
 func TestANodeLearnsTheLevelWhileABatchWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.Of(t, 3, withLevels(map[string]byte{"n3": stream.OldestFeatureLevel - 1}))
+		c := clustertest.Of(t, 3, withLevels(firstLevels()))
 		time.Sleep(3 * time.Second)
 		m := c.Node("n1")
 		if m.ID == c.WaitLeader().ID {
@@ -212,10 +218,8 @@ func TestEntriesContainCountLimitsIfAllMembersSupportThem(t *testing.T) {
 	for level, want := range map[byte]stream.CountLimits{stream.BoundsFeatureLevel - 1: {}, stream.BoundsFeatureLevel: limits} {
 		synctest.Test(t, func(t *testing.T) {
 			o := options()
-			o.Config = func(id string, cfg *cluster.Config) {
-				if cfg.CountLimits = limits; id == "n3" {
-					cfg.Level = &level
-				}
+			o.Config = func(_ string, cfg *cluster.Config) {
+				cfg.CountLimits, cfg.Level = limits, &level
 			}
 			c := clustertest.Of(t, 3, o)
 			time.Sleep(3 * time.Second) // all nodes have exchanged reports
@@ -313,4 +317,40 @@ func TestANodeNamesTheVersionOfANewerMember(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Commands that wait for the first leader must not meet a lower level, and a hold must be in effect from the first entry.
+func TestANewClusterStartsAtTheLevelOfItsFounders(t *testing.T) {
+	for holder, want := range map[string]byte{"none": stream.FeatureLevel, "n1": heldLevel, "n3": heldLevel} {
+		synctest.Test(t, func(t *testing.T) {
+			o := options()
+			o.Config = func(id string, cfg *cluster.Config) {
+				if id == holder {
+					cfg.MaxLevel = heldLevel
+				}
+			}
+			c := clustertest.New(t, o)
+			ids := []string{"n1", "n2", "n3"}
+			for _, from := range ids {
+				for _, to := range ids {
+					c.Net.SetQuality(from, to, clustertest.Quality{Delay: 10 * time.Millisecond})
+				}
+			}
+			for _, id := range ids {
+				c.Start(id, 3, ids...)
+			}
+			for range 5000 {
+				for _, id := range ids {
+					if err := c.Node(id).CheckLevel(want); err != nil {
+						t.Fatalf("holder %s: %s: %v", holder, id, err)
+					}
+				}
+				time.Sleep(time.Millisecond)
+			}
+			submit(t, c.Node("n2"), "x")
+			if got := c.WaitLeader().Machine.(*clustertest.Counter).Log()[0].Level; got != want {
+				t.Fatalf("holder %s: got level %d, want %d", holder, got, want)
+			}
+		})
+	}
 }

@@ -9,7 +9,7 @@ import (
 	"mainstem/stream"
 )
 
-// A node holds a feature level by reporting it as its own. Members of all versions then treat it like a node of the
+// A node holds a feature level by reporting it as its own. The members then treat it like a node of the
 // older version, so one such node is enough, and the log needs no command.
 
 // maxLevelKey is the setting of Config.MaxLevel.
@@ -18,13 +18,14 @@ const maxLevelKey = "cluster.max_feature_level"
 // CheckMaxLevel returns an error if this version cannot hold a level. A level that is too high is a mistake, and would
 // make the upgrade final.
 func CheckMaxLevel(level int) error {
-	const remedy = "use the level of the version to which you may go back, which docs/releases.md lists"
 	switch {
 	case level > stream.FeatureLevel:
-		return fmt.Errorf("%d is above the feature level of this version, which is %d; %s", level, stream.FeatureLevel, remedy)
-	case level < stream.OldestHeldFeatureLevel:
-		return fmt.Errorf("%d is below the lowest feature level that this version can hold, which is %d; %s",
-			level, stream.OldestHeldFeatureLevel, remedy)
+		return fmt.Errorf("%d is above the feature level of this version, which is %d; use the level of the previous release, %d",
+			level, stream.FeatureLevel, stream.OldestPeerFeatureLevel)
+	case level < stream.OldestPeerFeatureLevel:
+		return fmt.Errorf("%d is below the lowest feature level that this version can hold, which is %d; "+
+			"first make the previous upgrade final, or remove the setting and upgrade by a full stop: docs/upgrading.md",
+			level, stream.OldestPeerFeatureLevel)
 	}
 	return nil
 }

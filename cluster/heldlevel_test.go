@@ -17,15 +17,16 @@ import (
 	"mainstem/stream"
 )
 
-const heldLevel = stream.OldestHeldFeatureLevel
+const heldLevel = stream.OldestPeerFeatureLevel
 
 // holdingCluster is a cluster whose nodes can start with Config.MaxLevel. The node r1 is a read replica.
 type holdingCluster struct {
 	*clustertest.Cluster
-	t     *testing.T
-	holds map[string]bool
-	isOld map[string]bool // The version of the node has heldLevel.
-	used  atomic.Uint32   // level of all databases
+	t       *testing.T
+	holds   map[string]bool
+	isOld   map[string]bool // The version of the node has heldLevel.
+	isNewer bool            // The version of all nodes is two levels above heldLevel.
+	used    atomic.Uint32   // level of all databases
 }
 
 func startHolding(t *testing.T, size int, holders ...string) *holdingCluster {
@@ -38,6 +39,9 @@ func startHolding(t *testing.T, size int, holders ...string) *holdingCluster {
 		cfg.ReadReplica, cfg.Local = id == "r1", usedLevel{level: &h.used}
 		cfg.Conditions = conditions.New(conditions.Config{NodeID: id})
 		go cfg.Conditions.Run(t.Context())
+		if h.isNewer {
+			cfg.Level = new(byte(heldLevel + 2))
+		}
 		if h.isOld[id] {
 			cfg.Level = new(byte(heldLevel))
 		} else if h.holds[id] {
@@ -136,7 +140,7 @@ func TestAHeldLevelIsAReminderAndNoProblem(t *testing.T) {
 		h := startHolding(t, 3, "n1", "n2")
 		time.Sleep(5 * time.Second)
 		for _, id := range h.IDs() {
-			const want = "cluster.max_feature_level holds feature level 9 on n1, n2, but not on n3"
+			const want = "cluster.max_feature_level holds feature level 13 on n1, n2, but not on n3"
 			st := h.Node(id).Status(t.Context())
 			if len(st.Conditions) != 1 || st.Conditions[0].Message != want || st.Summary.Level != cluster.SeverityOK {
 				t.Errorf("%s: got %+v and %+v, want only the reminder %q", id, st.Summary, st.Conditions, want)
@@ -157,7 +161,7 @@ func TestTheStatusSaysWhyAnUpgradeIsNotFinal(t *testing.T) {
 			}
 		}
 		h.wantLevel(heldLevel)
-		want("cluster.max_feature_level holds feature level 9 on n3, but not on n1, n2", h.IDs()...)
+		want("cluster.max_feature_level holds feature level 13 on n3, but not on n1, n2", h.IDs()...)
 		restartWithoutN3 := func() {
 			for _, id := range h.IDs() {
 				h.Stop(id)
@@ -207,7 +211,7 @@ func TestALimitCannotLowerTheLevel(t *testing.T) {
 			h.restart("n2", false)
 			h.restart("n4", false)
 		})
-		if want := "on n2, the upgrade is already final: cluster.max_feature_level is 9, but the cluster already uses level"; !strings.HasPrefix(got.Message, want) {
+		if want := "on n2, the upgrade is already final: cluster.max_feature_level is 13, but the cluster already uses level"; !strings.HasPrefix(got.Message, want) {
 			t.Errorf("got %q, want %q", got.Message, want)
 		}
 	})
@@ -216,6 +220,8 @@ func TestALimitCannotLowerTheLevel(t *testing.T) {
 func TestALimitBelowTheLevelInUseHoldsThatLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := startHolding(t, 1, "n1")
+		h.isNewer = true
+		h.restart("n1", true)
 		h.used.Store(heldLevel + 1)
 		h.wantLevel(heldLevel + 1)
 		time.Sleep(5 * time.Second)

@@ -21,12 +21,11 @@ type joinRequest struct {
 	DirectoryID string `json:"directory_id"`
 	PeerAddr    string `json:"peer_addr"`
 	Level       byte   `json:"level"`                // Config.MaxLevel of the node
-	Supported   byte   `json:"supported,omitempty"`  // feature level of its version; 0 up to 0.3.0
+	Supported   byte   `json:"supported,omitempty"`  // feature level of its version
 	ClusterID   string `json:"cluster_id,omitempty"` // of which the node was a member before
 	Forwarded   bool   `json:"forwarded,omitempty"`  // by a member to the leader
 
-	// readReplica is sent as the method. An older version would ignore a field, and add a voter.
-	readReplica bool
+	readReplica bool // sent as the method
 }
 
 func (q joinRequest) method() byte {
@@ -38,6 +37,7 @@ func (q joinRequest) method() byte {
 
 type joinResponse struct {
 	ClusterID string `json:"cluster_id"`
+	Level     byte   `json:"level,omitempty"` // featureLevels.agreed
 }
 
 // memberChanges changes the members of the cluster. All changes happen on the leader, one at a time.
@@ -60,11 +60,6 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 	defer c.lock.Unlock()
 	if !c.group.Status().LeaderReady {
 		return joinResponse{}, peer.NoEffect(ErrNoLeader)
-	}
-	if q.readReplica {
-		if err := c.levels.checkReadReplicas(); err != nil {
-			return joinResponse{}, err
-		}
 	}
 	members := c.group.Members()
 	old, returns := findMember(members, q.NodeID)
@@ -93,7 +88,7 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 		return joinResponse{}, peer.NoEffect(fmt.Errorf("add node %q: %w", q.NodeID, err))
 	}
 	c.log.Info("new member, a non-voter", "member", q.NodeID, "addr", q.PeerAddr, "read_replica", q.readReplica)
-	return joinResponse{ClusterID: clusterID}, nil
+	return joinResponse{ClusterID: clusterID, Level: c.levels.agreedLevel()}, nil
 }
 
 // checkReplacement returns an error if the old member is alive. Then two nodes have the same node ID.

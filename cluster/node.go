@@ -105,7 +105,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
 	n.levels = &featureLevels{nodeID: cfg.NodeID, version: cfg.Version, own: *cfg.Level, limit: byte(cfg.MaxLevel),
-		log: cfg.Log, group: n.group, reports: n.reports,
+		log: cfg.Log, group: n.group, reports: n.reports, stop: cfg.Stop, requireTLS: cfg.RequireTLS,
 		local: cfg.Local, stable: stores.Stable, started: time.Now(), newcomers: map[string]*newcomer{}}
 	n.levels.loadAgreed()
 	n.catchUp = &catchUp{cfg: cfg, machine: n.machine, group: n.group, reports: n.reports, exchange: exchange}
@@ -114,7 +114,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	}
 	n.admission = &admission{
 		cfg: cfg, log: cfg.Log, stable: stores.Stable, identity: n.identity, group: n.group, peers: n.peers, discovery: n.discovery,
-		seeds: n.seeds(), done: make(chan struct{}), unequal: map[string]int{},
+		levels: n.levels, seeds: n.seeds(), done: make(chan struct{}), unequal: map[string]int{},
 	}
 	n.access = openAccessWatch(cfg, n.group, stores.Stable, hasState)
 	departure := &departure{}
@@ -163,6 +163,9 @@ func (n *Node) start(hasState bool) error {
 		}
 		if err := a.become(n.ctx, n.identity.clusterID(), nil, "restarted"); err != nil {
 			return err
+		}
+		if n.cfg.RefusePeers != nil && len(n.group.Members()) > 1 {
+			return fmt.Errorf("the cluster of this node has other members, but %w", n.cfg.RefusePeers)
 		}
 		n.addresses.warnIfMoved()
 		n.guardAgainstSplit(a.stable, a.seeds)

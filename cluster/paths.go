@@ -208,7 +208,7 @@ func (p *pathProbe) probeGossip(ctx context.Context, r report) (faults []conditi
 func explainContact(err error) netfault.Fault {
 	if errors.Is(err, peer.ErrNoTLS) {
 		return netfault.Fault{Cause: "it closes the TLS handshake, as a node without TLS does, or a proxy in front of a stopped node",
-			Remedy: "if the node runs, set cluster.tls.mode to permissive on all nodes before one of them gets required " +
+			Remedy: "if the node runs, give it the join token and the version of the others, and compare cluster.tls.mode " +
 				"(docs/guides/tls.md); otherwise start it"}
 	}
 	if _, ok := errors.AsType[*peer.HandshakeError](err); !ok {

@@ -8,19 +8,15 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/gossip"
-	"mainstem/cluster/peer"
-	"mainstem/stream"
 )
 
 // A read replica is a non-voter that the leader never promotes. The configuration of the group has its
 // role; see consensus.Member. docs/design/raft.md lists what a read replica does not count for.
 
 const (
-	// readReplicaLevel is the feature level from which on members support read replicas.
-	readReplicaLevel = stream.PositionsFeatureLevel
 	// replicaAbsenceMax is the time for which a read replica without reports holds back the feature level.
 	replicaAbsenceMax = 10 * time.Minute
-	// replicaNotReady is in each report of a read replica. No version promotes a member that is not ready.
+	// replicaNotReady is in each report of a read replica. A leader never promotes a member that is not ready.
 	replicaNotReady = "this node is a read replica"
 )
 
@@ -59,15 +55,6 @@ func (a *admission) storeRole(clusterID string) error {
 		return fmt.Errorf("store the role of this node: %w", err)
 	}
 	return nil
-}
-
-// checkReadReplicas returns an error unless all members support read replicas.
-func (f *featureLevels) checkReadReplicas() error {
-	if f.update() >= readReplicaLevel {
-		return nil
-	}
-	return peer.Refuse("read replicas need feature level %d; upgrade, start or remove %v",
-		readReplicaLevel, f.behind(readReplicaLevel))
 }
 
 // counted returns the members that determine the feature level. A read replica counts, so that it continues

@@ -159,22 +159,6 @@ func TestAMemberKeepsItsRole(t *testing.T) {
 	})
 }
 
-func TestAReadReplicaJoinsOnlyAfterAnUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		levels := map[string]byte{"n3": stream.PositionsFeatureLevel - 1}
-		c := clustertest.Of(t, 3, withReadReplicas(withLevels(levels)))
-		replica := c.Start("a1", 1, "n1")
-		time.Sleep(5 * time.Second)
-		if w := replica.Status(t.Context()).Waiting; w == nil || !strings.Contains(w.Message, "[n3]") {
-			t.Fatalf("the read replica waits for %v, want the upgrade of n3", w)
-		}
-		c.Stop("n3")
-		clear(levels)
-		addNodes(c, "n3")
-		c.WaitReady()
-	})
-}
-
 func TestAnAbsentReadReplicaDoesNotHoldBackTheFeatureLevel(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

@@ -150,6 +150,9 @@ func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) 
 	if theirs.NodeID != id {
 		return report{}, fmt.Errorf("node %q has responded", theirs.NodeID)
 	}
+	if err := r.levels.refuseOld(theirs); err != nil {
+		return report{}, err
+	}
 	if theirs.Removed {
 		r.exclusion.leaveRemoved()
 	}
@@ -182,6 +185,9 @@ func (r *reporter) applyReport(theirs report) report {
 
 // serveReport responds to the report of another node with the report of this node.
 func (r *reporter) serveReport(ctx context.Context, theirs report) (report, error) {
+	if err := r.levels.refuseOld(theirs); err != nil {
+		return report{}, err
+	}
 	stays, removed, token := false, false, ""
 	if r.admission.isMember() {
 		members := r.group.Members()

@@ -31,6 +31,8 @@ func (n requests) AddrsOf(nodeID string) []string {
 func (n requests) CheckCaller(h peer.Hello) string {
 	own := n.identity.clusterID()
 	switch {
+	case n.cfg.RefusePeers != nil:
+		return n.cfg.RefusePeers.Error()
 	case h.From == "":
 		return "the caller has sent no node ID"
 	case h.To != "" && h.To != n.cfg.NodeID:
@@ -49,6 +51,7 @@ func (n requests) CheckCaller(h peer.Hello) string {
 	case n.admission.isMember():
 		return ""
 	case h.Kind == peer.KindRaw && n.admission.bootstrapVote.isFor(h.ClusterID):
+		n.levels.observeAgreed(n.admission.bootstrapVote.level())
 		if err := n.admission.become(n.ctx, h.ClusterID, nil, "created by node "+h.From); err != nil {
 			return "this node could not start: " + err.Error()
 		}

@@ -248,8 +248,12 @@ func (n *Node) LeaderProgress() uint64 { return n.group.LeaderProgress() }
 // ownInfo returns what this node publishes with gossip.
 func (n *Node) ownInfo() gossip.Node {
 	id := n.identity.get()
-	return gossip.Node{
+	info := gossip.Node{
 		NodeID: id.NodeID, ClusterID: id.ClusterID, DirectoryID: id.DirectoryID, PeerAddr: n.cfg.AdvertisePeer,
 		HTTPAddr: n.cfg.AdvertiseHTTP, Expect: n.cfg.BootstrapExpect, Version: n.cfg.Version,
 	}
+	if id.ClusterID == "" { // Members report their level, and their metadata has no room to spare.
+		info.Level = n.levels.offered()
+	}
+	return info
 }

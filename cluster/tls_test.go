@@ -1,10 +1,12 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/peer"
 	"mainstem/cluster/peer/peertls"
+	"mainstem/stream"
 	"mainstem/test/harness"
 )
 
@@ -203,5 +206,66 @@ func TestWhoIsNeedsTheJoinToken(t *testing.T) {
 			}
 		}
 		c.Close()
+	})
+}
+
+func TestTLSIsRequiredFromItsLevelOnAndAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isRequired atomic.Bool // on n1
+		held, o := stream.PeerTLSFeatureLevel-1, options()
+		o.Config = func(id string, cfg *cluster.Config) {
+			if id == "n1" {
+				cfg.RequireTLS = func() { isRequired.Store(true) }
+			} else {
+				cfg.Level = new(byte(held))
+			}
+		}
+		c := clustertest.Of(t, 2, o)
+		time.Sleep(3 * time.Second)
+		if isRequired.Load() {
+			t.Fatal("TLS is required beside an older member")
+		}
+		c.Stop("n2")
+		held++
+		c.Start("n2", 2)
+		if !c.Eventually(isRequired.Load) {
+			t.Fatal("TLS is not required after the upgrade")
+		}
+		time.Sleep(2 * time.Second)
+		c.Close()
+		isRequired.Store(false)
+		if c.Start("n1", 2); !isRequired.Load() {
+			t.Fatal("TLS is not required after a restart")
+		}
+	})
+}
+
+func TestANodeThatRefusesPeersHasNoMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refusal, o := errors.New("it needs a join token"), options()
+		o.Config = func(id string, cfg *cluster.Config) {
+			if id == "n1" {
+				cfg.RefusePeers = refusal
+			}
+		}
+		c := clustertest.Of(t, 1, o)
+		n2 := c.Start("n2", 1, "n1")
+		time.Sleep(10 * time.Second)
+		if w := n2.Status(t.Context()).Waiting; w == nil || !strings.Contains(w.Message, refusal.Error()) {
+			t.Fatalf("the new node waits for %v, want the refusal", w)
+		}
+		if err := cluster.Greet(t.Context(), c.Net.Host("n3"), clustertest.Addr("n1"), "n3", c.Node("n1").ClusterID(), nil); err == nil {
+			t.Fatal("a caller with the ID of the cluster was accepted")
+		}
+		c.Stop("n1")
+		want := refusal
+		refusal = nil
+		c.Start("n1", 1)
+		c.WaitReady()
+		c.Stop("n1")
+		refusal = want
+		if _, err := c.TryStart("n1", 1); !errors.Is(err, want) {
+			t.Fatalf("with another member: got %v, want the refusal", err)
+		}
 	})
 }

@@ -18,7 +18,7 @@ type Config struct {
 	Dir string
 	// HTTP configures the handler: the path below which it serves streams, limits, timeouts and access control.
 	HTTP httpapi.Config
-	// MaxFeatureLevel keeps the data at the feature level of an older version, so that you can go back to it: 9 for 0.3.0.
+	// MaxFeatureLevel keeps the data at the feature level of the previous release, so that you can go back to it.
 	// It has no effect on data that has a higher level. 0: the data gets the level of this version.
 	MaxFeatureLevel int
 	// Fatal is called when the disk or its data has failed, so that nothing can be written any more. It must not return.

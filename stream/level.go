@@ -10,13 +10,13 @@ import "errors"
 // commands, and flagsFeatureLevel for new flags. If replicas change what they store, they switch at
 // the first envelope that has the new level; see SetFeatureLevel.
 const (
-	// OldestFeatureLevel is the lowest feature level that this version supports.
+	// OldestFeatureLevel is the floor for stored data: this version opens the data and applies the log of every level.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
 	FeatureLevel = 14
-	// OldestHeldFeatureLevel is the lowest level that a cluster can hold. While a cluster holds a level, the release
-	// with that level must be able to use everything that this version stores.
-	OldestHeldFeatureLevel = 9
+	// OldestPeerFeatureLevel is the floor for running members: the level of the previous release. A cluster can hold it,
+	// and that release must then be able to use everything that this version stores.
+	OldestPeerFeatureLevel = 13
 )
 
 // What each level added. Stored log entries and replicas depend on these numbers, so none of them ever changes.
@@ -79,6 +79,8 @@ const (
 	trimmedIDsFeatureLevel = 14
 	// AliasConditionFeatureLevel accepts an alias as Condition.Incarnation, so that clients can get Info.NewestIncarnation.
 	AliasConditionFeatureLevel = 14
+	// PeerTLSFeatureLevel makes nodes with a join token refuse connections without TLS.
+	PeerTLSFeatureLevel = 14
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

@@ -115,8 +115,8 @@ func checkLog(n *harness.Node, text string) error {
 	return nil
 }
 
-// TestNodeWithoutCertificateIsRejected checks that a node that requires TLS rejects a node without
-// it, and that the logs of both nodes contain the reason.
+// TestNodeWithoutCertificateIsRejected checks that a node that requires certificates rejects a node without
+// one, and that the logs of both nodes contain the reason.
 func TestNodeWithoutCertificateIsRejected(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	c := harness.NewCluster(t, 2)
@@ -135,9 +135,9 @@ func TestNodeWithoutCertificateIsRejected(t *testing.T) {
 	two.Args = []string{"--log-level=debug", "--join-token-file", token}
 	two.Start()
 	harness.Eventually(t, reloadTimeout, "the reason in the log of the member",
-		func() error { return checkLog(one, "the connection is plain, and this node accepts only TLS") })
+		func() error { return checkLog(one, "it has shown no certificate; set its cluster.tls.mode") })
 	harness.Eventually(t, reloadTimeout, "the reason in the log of the other node",
-		func() error { return checkLog(two, "the connection is plain, and this node accepts only TLS") })
+		func() error { return checkLog(two, "it has shown no certificate; set its cluster.tls.mode") })
 	if s, err := one.Status(); err != nil || len(s.Members) != 1 {
 		t.Errorf("got %+v, %v; want one member", s, err)
 	}

@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -10,7 +9,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"mainstem/cluster/peer"
 	"mainstem/stream"
 )
 
@@ -31,15 +29,11 @@ func newUnpackedBudget(bytesPerSecond int64) *rate.Limiter {
 }
 
 // submit writes a command to the log and returns its result. It packs a body on the
-// goroutine of the request, so that all cores share this work. During an upgrade, it leaves the body as it is.
+// goroutine of the request, so that all cores share this work.
 func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
 	if size, level := stream.PackableSize(c, stream.MediumBytesMin); size > 0 && p.shouldPack(c, size) {
 		if envelope := p.pack(c, size, level); envelope != nil {
-			result, err := p.submitChecked(ctx, envelope, stage)
-			// The leader can know of an older member before this node does.
-			if !errors.Is(err, stream.ErrUpgradeUnfinished) || errors.Is(err, peer.ErrOutcomeUnknown) {
-				return result, err
-			}
+			return p.submitChecked(ctx, envelope, stage)
 		}
 	}
 	return p.submitPlain(ctx, c, stage)

@@ -34,7 +34,7 @@ type Conflict struct {
 	NodeID    string       `json:"node_id"`
 	PeerAddr  string       `json:"peer_addr"`
 	ClusterID string       `json:"cluster_id,omitempty"` // only for OtherCluster
-	OtherAddr string       `json:"other_addr,omitempty"` // only for DuplicateNodeID: the other node with this ID; "" in 0.2.0
+	OtherAddr string       `json:"other_addr,omitempty"` // only for DuplicateNodeID: the other node with this ID
 }
 
 // String describes the conflict for operators.
@@ -43,14 +43,7 @@ func (c Conflict) String() string {
 		return fmt.Sprintf("a join address connects this cluster with another cluster, %s (node %q at %s)",
 			c.ClusterID, c.NodeID, c.PeerAddr)
 	}
-	return fmt.Sprintf("the node at %s uses the node ID %q, and so does %s", c.PeerAddr, c.NodeID, c.other())
-}
-
-func (c Conflict) other() string {
-	if c.OtherAddr == "" {
-		return "another node"
-	}
-	return "the node at " + c.OtherAddr
+	return fmt.Sprintf("the node at %s uses the node ID %q, and so does the node at %s", c.PeerAddr, c.NodeID, c.OtherAddr)
 }
 
 // Subject names the nodes. It is the same whichever of the two has seen the other.

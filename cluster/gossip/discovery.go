@@ -100,7 +100,7 @@ func (d *Discovery) listen() error {
 	on := events{d}
 	mc.Delegate, mc.Events, mc.Alive, mc.Merge, mc.Conflict = on, on, on, on, on
 	mc.DeadNodeReclaimTime = deadReclaimTime
-	mc.EnableCompression = false // It costs CPU time for each probe. All versions read both forms.
+	mc.EnableCompression = false // It costs CPU time for each probe.
 	var err error
 	if mc.BindAddr, mc.BindPort, err = d.resolve(d.cfg.Bind); err != nil {
 		return fmt.Errorf("gossip address: %w", err)

@@ -18,7 +18,8 @@ type Node struct {
 	HTTPAddr    string `json:"h,omitempty"`
 	Expect      int    `json:"e,omitempty"` // number of nodes that create a cluster; 0 on a read replica
 	Version     string `json:"v,omitempty"`
-	Format      int    `json:"f"` // version of this metadata; set by Discovery, 0 in versions before 0.1.0
+	Level       byte   `json:"l,omitempty"` // feature level that a new node offers
+	Format      int    `json:"f"`           // version of this metadata; set by Discovery, 0 in versions before 0.1.0
 
 	// GossipAddr is the address from which the information came. Discovery sets it.
 	GossipAddr string `json:"-"`

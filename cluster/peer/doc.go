@@ -7,18 +7,15 @@
 //
 // # Attackers in the network
 //
-// The join token and TLS protect against different attacks:
+// Without a join token, anyone who reaches the peer port can act as a node, so the port is on loopback.
 //
-//   - Without both, anyone who reaches the peer port can act as a node: read and change all data.
-//   - With a join token only, an attacker without the token cannot open a connection, also not
-//     with a recorded handshake. But nothing is encrypted. An attacker between two nodes can read
-//     everything that they send: the data of all streams, the admin token if the nodes have generated
-//     it, and webhook signing keys without a key-encryption key. It can also change or add messages
-//     after the handshake, because checksums need no secret. With a recorded handshake,
-//     it can test guesses of the token offline, so the token must be random.
-//   - With a join token and required TLS, an attacker between two nodes can only delay or interrupt
-//     connections. During a migration, peertls also accepts connections without TLS, which have the
-//     protection of the join token only.
+// With a token, the Network adds TLS, and the join proofs cover the TLS connection. An attacker without the token can
+// then only delay or interrupt connections: a relay that ends TLS itself has two different connections, and the proofs
+// of one are invalid on the other. Anyone who reaches the port gets a proof, and can test guesses of the token offline,
+// so the token must be random. Certificates add a second, independent check.
+//
+// While a member may lack TLS, peertls also accepts plain connections. An attacker between two nodes can force one, and
+// then read and change its messages.
 //
 // The package has no knowledge of Raft, of members, or of the meaning of a request.
 package peer

@@ -289,10 +289,6 @@ func (e *Endpoint) logRefusal(c net.Conn, h Hello, err error) {
 		if e.refusals.Allow(hostOf(c)) {
 			e.cfg.Log.Warn("a node without the join token of this cluster was refused", "remote", remote, "err", err)
 		}
-	case errors.Is(err, errOlderCaller):
-		if e.refusals.Allow(hostOf(c)) {
-			e.cfg.Log.Warn("a node with an older version was refused", "remote", remote, "err", err)
-		}
 	case own != "" && h.ClusterID != "" && h.ClusterID != own:
 		if e.refusals.Allow("other cluster at " + hostOf(c)) {
 			e.cfg.Log.Warn("a node of another cluster was refused", "from", h.From, "its_cluster", h.ClusterID,

@@ -18,10 +18,7 @@ import (
 // each other in between; see joinproof.go. After the handshake, checksums detect data
 // that was damaged on the way. They do not stop an attacker; only TLS does.
 const (
-	// Nodes with a version before 0.1.0 send olderMagic. They refuse another last byte and log that one
-	// of the nodes must be upgraded.
 	handshakeMagic   = "mainstem\x02"
-	olderMagic       = "mainstem\x01"
 	handshakeVersion = 1
 
 	tlsHandshake = 0x16 // the first byte of each TLS connection
@@ -60,10 +57,6 @@ type welcome struct {
 	Nonce []byte `json:"nonce,omitempty"`
 	Proof []byte `json:"proof,omitempty"`
 }
-
-// errOlderCaller is sent to a node that cannot communicate with this one.
-var errOlderCaller = errors.New("a node with a version before 0.1.0 cannot communicate with a node of this version; " +
-	"see docs/upgrading.md")
 
 // introduce performs the handshake of the dialler. With a HandshakeError, it also returns the welcome.
 func introduce(c net.Conn, h Hello, keys JoinKeys) (w welcome, err error) {
@@ -106,10 +99,7 @@ func receive(c net.Conn, self string, keys JoinKeys, decide func(Hello) welcome)
 		return Hello{}, fmt.Errorf("read hello: %w", err)
 	}
 	if head[0] == tlsHandshake {
-		return Hello{}, errors.New("the caller uses TLS, and this node does not (cluster.tls.mode = off)")
-	}
-	if string(head[:len(olderMagic)]) == olderMagic {
-		return Hello{}, refuse(c, errOlderCaller)
+		return Hello{}, errors.New("the caller uses TLS, and this node does not, because it has no join token")
 	}
 	if string(head[:len(handshakeMagic)]) != handshakeMagic {
 		return Hello{}, errors.New("the caller does not use the peer protocol of Mainstem")

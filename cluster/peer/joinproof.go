@@ -25,7 +25,7 @@ import (
 // With TLS, the HMAC also includes the TLS connection; see SecureConn. The role of the prover is
 // part of the HMAC, so a node's own proof is invalid when it is sent back to the node.
 //
-// The proofs authenticate the nodes, but not the data after the handshake; see the package comment.
+// Only through TLS do the proofs also authenticate the data after the handshake; see the package comment.
 const nonceBytes = 32
 
 var (

@@ -94,14 +94,18 @@ func (c *clientTLS) serverConfig() *tls.Config {
 	}
 }
 
-// openPeerTLS loads the certificate files for connections between nodes. It returns nil if these have no
-// TLS.
-func openPeerTLS(c peertls.Config, log *slog.Logger, r *prometheus.Registry) (_ *peertls.Layer, expiry *atomic.Int64, _ error) {
-	if c.Mode == peertls.Off {
+// openPeerTLS returns the TLS between nodes, or nil for a node without a join token. expiry is nil without certificate files.
+func openPeerTLS(p settings.Peers, log *slog.Logger, r *prometheus.Registry) (_ *peertls.Layer, expiry *atomic.Int64, _ error) {
+	if !p.Authenticated() {
 		return nil, nil, nil
 	}
-	metrics, first := newCertificateMetrics(r, "peers"), true
+	c := p.TLS
 	c.Log, c.Metrics = log, r
+	if c.Mode == peertls.Off {
+		layer, err := peertls.Open(c)
+		return layer, nil, err
+	}
+	metrics, first := newCertificateMetrics(r, "peers"), true
 	c.Loaded = func(expires time.Time) {
 		metrics.setExpiry(expires)
 		if !first {

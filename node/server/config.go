@@ -25,6 +25,10 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	c.Cluster.AdvertiseHTTP = c.Peers.Advertised(s.ports.clients.listener.Addr())
 	c.Cluster.AdminToken = &s.credentials.adminToken
 	c.Cluster.JoinKeys = s.credentials.joinTokens.peerKeys
+	c.Cluster.RefusePeers, c.Cluster.Stop = c.RefusesPeers(), s.refuse
+	if s.credentials.peerTLS != nil {
+		c.Cluster.RequireTLS = s.credentials.peerTLS.RefusePlain
+	}
 	c.Cluster.Describe = s.describe
 	c.Cluster.Access = s.accessConfig()
 	c.HTTP.Gate = gate{s}
@@ -90,7 +94,7 @@ func (s *server) overviewConfig() overview.Config {
 		DeliveryErrors: s.node.Webhooks.LastErrors, EachSubscription: s.node.Machine.EachSubscription,
 		LeaderChanged: func() <-chan struct{} { return s.node.Cluster.Group().Leader().Changed },
 	}
-	if _, port, err := net.SplitHostPort(s.cfg.Peers.GossipAddr); err == nil {
+	if _, port, err := net.SplitHostPort(s.cfg.Peers.GossipAddr); err == nil && s.cfg.RefusesPeers() == nil {
 		c.JoinAddress = net.JoinHostPort(s.cfg.Peers.Host(), port)
 	}
 	return c

@@ -30,8 +30,8 @@ type credentials struct {
 	log *slog.Logger
 
 	clientTLS  *clientTLS     // nil if clients connect without TLS
-	peerTLS    *peertls.Layer // nil if nodes connect without TLS
-	peerExpiry *atomic.Int64  // of the certificate of peerTLS
+	peerTLS    *peertls.Layer // nil without a join token
+	peerExpiry *atomic.Int64  // of the certificate file of peerTLS; nil without one
 	joinTokens *joinTokens
 	webhookKey []byte // encrypts the signing keys of webhooks; nil for none
 	clients    *auth.Authenticator
@@ -46,7 +46,7 @@ func openCredentials(cfg settings.Config, log *slog.Logger, metrics *prometheus.
 	c := &credentials{log: log, adminConfigured: cfg.Auth.AdminToken}
 	var clientErr, peerErr, joinErr, webhookErr, authErr error
 	c.clientTLS, clientErr = openClientTLS(cfg.TLS, log, metrics)
-	c.peerTLS, c.peerExpiry, peerErr = openPeerTLS(cfg.Peers.TLS, log, metrics)
+	c.peerTLS, c.peerExpiry, peerErr = openPeerTLS(cfg.Peers, log, metrics)
 	c.joinTokens, joinErr = openJoinTokens(cfg.Peers.JoinTokenFile, log, c.configureAdminToken)
 	c.webhookKey, webhookErr = readWebhookKey(cfg.Webhooks)
 	c.clients, authErr = openAuthenticator(cfg, &c.adminToken, log)

@@ -18,7 +18,7 @@ func (c *credentials) watchExpiries(list *conditions.List) {
 	if c.clientTLS != nil {
 		watchExpiry(list, "clients", c.clientTLS.metrics.expiry)
 	}
-	if c.peerTLS != nil {
+	if c.peerExpiry != nil {
 		watchExpiry(list, "peers", c.peerExpiry)
 	}
 }

@@ -110,6 +110,10 @@ func (s *server) logPeerAccess() {
 	if p.Authenticated() || p.GossipAddr == "" {
 		return
 	}
+	if err := s.cfg.RefusesPeers(); err != nil {
+		s.log.Info("no other node can join this one", "reason", err)
+		return
+	}
 	level := slog.LevelInfo
 	if p.Bind(p.Addr) != p.Addr || p.Bind(p.GossipAddr) != p.GossipAddr {
 		level = slog.LevelWarn // the configured address is not a loopback address

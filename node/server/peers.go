@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"mainstem/cluster/hosts"
 	"mainstem/cluster/peer"
 	"mainstem/httpapi/attempts"
+	"mainstem/internal/phase"
 	"mainstem/node/settings"
 )
 
@@ -17,13 +19,33 @@ import (
 func (s *server) peerNetwork() peer.Network {
 	network := boundNetwork{listener: observedListener{s.ports.peers, portObserver{s, attempts.PeerPort}}}
 	network.Hosts = hosts.NewCache(net.DefaultResolver)
-	if !s.cfg.Peers.Authenticated() {
+	if err := s.cfg.RefusesPeers(); err != nil {
+		network.MayDial = func(netip.Addr) error { return err }
+	} else if !s.cfg.Peers.Authenticated() {
 		network.MayDial = (&localPeers{log: s.log}).mayDial
 	}
 	if s.credentials.peerTLS == nil {
 		return network
 	}
 	return s.credentials.peerTLS.Wrap(network)
+}
+
+// refuse ends Run, because this node must not run beside another member.
+func (s *server) refuse(reason error) {
+	select {
+	case s.refusal <- phase.Join.In(reason):
+	default: // The first reason is sufficient.
+	}
+}
+
+// awaitRefusal returns the error of refuse, or nil when ctx ends.
+func (s *server) awaitRefusal(ctx context.Context) error {
+	select {
+	case err := <-s.refusal:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
 }
 
 // boundNetwork is the TCP network with a listener that is already open. A port that is in use is thus

@@ -64,6 +64,7 @@ type server struct {
 
 	conditions  *conditions.List
 	stopping    <-chan struct{} // closed when the context of Run ends
+	refusal     chan error      // see refuse
 	credentials *credentials
 	ports       *ports
 	startup     *startup
@@ -81,7 +82,7 @@ type server struct {
 // phase in which it occurred.
 func Run(ctx context.Context, cfg Config) (err error) {
 	s := newServer(cfg)
-	s.stopping = ctx.Done()
+	s.stopping, s.refusal = ctx.Done(), make(chan error, 1)
 	var deadline time.Time // end of the shutdown timeout
 	tasksErr := make(chan error, 1)
 	defer func(ctx context.Context) {
@@ -118,6 +119,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		tasks.Go(s.ports.admin.serve)
 	}
 	tasks.Go(func() error { return s.credentials.run(ctx) })
+	tasks.Go(func() error { return s.awaitRefusal(ctx) })
 	tasks.Go(func() error { s.reloadOn(ctx, cfg.Reloads); return nil })
 	if err = s.start(ctx); err == nil && s.node != nil {
 		s.awaitReady(ctx, cfg.Ready)

@@ -5,12 +5,12 @@ import (
 	"strconv"
 
 	"mainstem/cluster"
+	"mainstem/stream"
 )
 
 const (
 	maxLevelKey = "cluster.max_feature_level"
-	// maxLevelVariable lacks envPrefix, because 0.3.0 does not start with an unknown key, flag or variable of that prefix.
-	// An operator can set this variable before the upgrade, and can leave it on the way back.
+	// maxLevelVariable is the name that the manual teaches for a hold. To ignore it would make an upgrade final.
 	maxLevelVariable = "MAINSTEM_MAX_FEATURE_LEVEL"
 )
 
@@ -19,7 +19,7 @@ func maxLevel(field *int) value {
 	return value{kind: "number", number: true, set: func(s string) error {
 		level, err := strconv.Atoi(s)
 		if err != nil {
-			return fmt.Errorf("%q is not a feature level; use a whole number, for example 9 for version 0.3.0", s)
+			return fmt.Errorf("%q is not a feature level; use a whole number, for example %d", s, stream.OldestPeerFeatureLevel)
 		}
 		if err := cluster.CheckMaxLevel(level); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -16,8 +17,19 @@ const JoinTokenAdvice = "run `mainstem cluster new-token --file join-token` once
 const JoinTokenFileVariable = "DS_CLUSTER__JOIN_TOKEN_FILE"
 
 // Authenticated reports whether this node has a join token. With it, nodes authenticate each other
-// and encrypt gossip. Without it, this node accepts only nodes on the same machine.
+// and encrypt all that they exchange. Without it, this node accepts at most nodes on the same machine.
 func (p Peers) Authenticated() bool { return p.JoinTokenFile != "" }
+
+var errCredentialsWithoutJoinToken = errors.New("a node that requires credentials from clients admits members only with " +
+	"a join token, because a member can read all data; " + JoinTokenAdvice)
+
+// RefusesPeers returns the reason why this node can have no other members, or nil.
+func (c *Config) RefusesPeers() error {
+	if !c.Peers.Authenticated() && (c.Auth.required() || c.TLS.Mode == ModeMTLS) {
+		return errCredentialsWithoutJoinToken
+	}
+	return nil
+}
 
 // Bind returns the address at which this node listens for other nodes, given the configured one.
 func (p Peers) Bind(addr string) string {
@@ -102,7 +114,12 @@ func (c *Config) validatePeers() (problems []error) {
 		return !isLoopback(host)
 	})
 	check = checkInto(&problems, "cluster.join", "cluster.tls.mode")
-	if remote >= 0 {
+	switch refusal := c.RefusesPeers(); {
+	case refusal != nil && len(c.Cluster.Join) > 0:
+		check(false, "cluster.join (--join): %v", refusal)
+	case refusal != nil && c.Cluster.BootstrapExpect > 1:
+		check(false, "cluster.bootstrap_expect (--bootstrap-expect): %v", refusal)
+	case remote >= 0:
 		check(false, "cluster.join (--join): %s is not a loopback address, "+
 			"and nodes on different machines have to authenticate each other; %s", c.Cluster.Join[remote], JoinTokenAdvice)
 	}

@@ -156,8 +156,9 @@ func clusterSettings(c *Config) []setting {
 				"for the quorum. A new read replica needs cluster.join. A member cannot change its role."},
 		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve, example: "/etc/mainstem/join-token",
 			value: text(&c.Peers.JoinTokenFile),
-			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +
-				"one. The file can have one token per line: nodes use the first and accept all, so you can " +
+			usage: "File with the secret with which the nodes of a cluster authenticate each other and encrypt their " +
+				"connections. `mainstem cluster new-token` creates one. " +
+				"The file can have one token per line: nodes use the first and accept all, so you can " +
 				"[replace the secret](guides/tls.md#replace-the-join-token). The node reads the file again when it changes."},
 		{key: maxLevelKey, flag: "max-feature-level", example: strconv.Itoa(stream.FeatureLevel - 1),
 			value: maxLevel(&c.Cluster.MaxLevel),
@@ -176,9 +177,10 @@ func clusterSettings(c *Config) []setting {
 		{key: "cluster.tls.mode", flag: "peer-tls", def: string(peertls.Off), command: Serve,
 			exampleFile: peerTLSExample,
 			value:       choice(&c.Peers.TLS.Mode, peertls.Off, peertls.Permissive, peertls.Required),
-			usage: "TLS between nodes. permissive uses TLS if the other node supports it, and logs which connections " +
-				"required would reject. Both need a join token and the three files of cluster.tls. You can " +
-				"[enable TLS in a running cluster](guides/tls.md#enable-it-in-a-running-cluster)."},
+			usage: "Whether nodes verify each other's certificates, in addition to the join token, which encrypts their " +
+				"connections in every mode. permissive logs which connections required would reject. Both need a join token " +
+				"and the three files of cluster.tls. You can " +
+				"[add certificates to a running cluster](guides/tls.md#add-certificates-to-a-running-cluster)."},
 		{key: "cluster.tls.cert_path", flag: "peer-tls-cert", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.CertPath),
 			usage: "PEM file with the certificate of this node for connections between nodes, followed by its chain. " +

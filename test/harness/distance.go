@@ -9,9 +9,18 @@ import (
 	"time"
 )
 
-// SetDistance delays the connections between the nodes, so that a round trip takes the given time. Call it before
-// Start. It needs Linux, where all of 127.0.0.0/8 is loopback: the nodes advertise 127.0.0.2, where a relay listens.
+// SetDistance is Relay with a delay, so that a round trip takes the given time.
 func (c *Cluster) SetDistance(roundTrip time.Duration) {
+	c.t.Helper()
+	c.Relay(func(near, far net.Conn) {
+		go c.copyLater(near, far, roundTrip/2)
+		c.copyLater(far, near, roundTrip/2)
+	})
+}
+
+// Relay passes each connection between the nodes to forward, which closes both ends. near is the dialler. Call it before
+// Start. It needs Linux, where all of 127.0.0.0/8 is loopback: the nodes advertise 127.0.0.2, where a relay listens.
+func (c *Cluster) Relay(forward func(near, far net.Conn)) {
 	c.t.Helper()
 	NeedLinux(c.t)
 	const nodeHost, relayHost = "127.0.0.1", "127.0.0.2"
@@ -28,7 +37,7 @@ func (c *Cluster) SetDistance(roundTrip time.Duration) {
 			c.t.Fatal(err)
 		}
 		c.t.Cleanup(func() { l.Close() })
-		go c.relay(l, n.PeerAddr, roundTrip/2)
+		go relay(l, n.PeerAddr, forward)
 	}
 }
 
@@ -36,7 +45,7 @@ func (c *Cluster) SetDistance(roundTrip time.Duration) {
 func (c *Cluster) DropInFlight() { c.drops.Add(1) }
 
 // relay forwards the connections of l until l is closed. Each connection ends with one of its nodes.
-func (c *Cluster) relay(l net.Listener, target string, delay time.Duration) {
+func relay(l net.Listener, target string, forward func(near, far net.Conn)) {
 	for {
 		near, err := l.Accept()
 		if err != nil {
@@ -47,8 +56,7 @@ func (c *Cluster) relay(l net.Listener, target string, delay time.Duration) {
 			near.Close()
 			continue
 		}
-		go c.copyLater(near, far, delay)
-		go c.copyLater(far, near, delay)
+		go forward(near, far)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"testing"
 )
 
@@ -24,10 +26,13 @@ func JoinTokenIn(t testing.TB, dir string) string {
 	return path
 }
 
-// needsToken reports whether nodes on other hosts can connect to this one, so that they must
-// authenticate.
+// credentialSetting matches an argument or a variable that makes a node require credentials from clients.
+var credentialSetting = regexp.MustCompile(`^--auth-|^DS_AUTH__(API|JWT|SIGNED|FORWARD)|mtls$`)
+
+// needsToken reports whether the nodes must authenticate each other: nodes on other hosts can connect to this one, or it
+// requires credentials and has join addresses.
 func (n *Node) needsToken() bool {
 	host, _, _ := net.SplitHostPort(n.PeerAddr)
 	ip := net.ParseIP(host)
-	return ip == nil || !ip.IsLoopback()
+	return ip == nil || !ip.IsLoopback() || len(n.Join) > 0 && slices.ContainsFunc(slices.Concat(n.Wrap, n.Args), credentialSetting.MatchString)
 }

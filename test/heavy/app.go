@@ -69,7 +69,7 @@ func Start(t testing.TB, program string, roundTrip time.Duration) *App {
 			t.Fatal(err)
 		}
 	}
-	cluster := harness.NewCluster(t, 3, "--config", config)
+	cluster := harness.NewCluster(t, 3, "--config", config, "--join-token-file", harness.JoinTokenIn(t, dir))
 	for _, n := range cluster.Nodes {
 		n.Program = program
 	}

@@ -189,15 +189,8 @@ func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 	}
 }
 
-func TestMaxFeatureLevelHoldsTheData(t *testing.T) {
+func TestAnInvalidMaxFeatureLevelIsRefused(t *testing.T) {
 	if _, err := embed.Open(embed.Config{MaxFeatureLevel: 3}); err == nil || !strings.Contains(err.Error(), "MaxFeatureLevel") {
 		t.Fatalf("got %v, want an error that names the field", err)
-	}
-	for level, hasName := range map[int]bool{9: false, 0: true} { // A block has its name from level 10 on.
-		n := open(t, embed.Config{MaxFeatureLevel: level})
-		ask(t, n, http.MethodDelete, "/v1/streams?prefix=user/&block=60", "", http.StatusOK)
-		if got := ask(t, n, http.MethodGet, "/v1/streams?blocks=true", "", http.StatusOK); strings.Contains(got, `"user/"`) != hasName {
-			t.Errorf("level %d: got %s", level, got)
-		}
 	}
 }

@@ -177,34 +177,9 @@ func TestALateWriteInTheLogCausesAnotherRound(t *testing.T) {
 	}
 }
 
-func TestALateWriteCausesAPurgeForOlderMembers(t *testing.T) {
-	inBubble(t, func(t *testing.T, dir string) {
-		c := New(t, Options{Dir: dir, Cluster: func(cfg *cluster.Config) {
-			if strings.HasPrefix(cfg.AdvertiseHTTP, "n3") {
-				cfg.Level = new(byte(stream.BlocksFeatureLevel))
-			}
-		}})
-		id := eraseUser(t, c, "&block=3600")
-		n := c.Node("n1")
-		late := n.Machine.AppliedIndex() + 1
-		proposeLate(t, c.Node("n3"))
-		if err := n.Cluster.WaitCurrent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		waitForErase(t, n, id)
-		if got := c.Node("n3").Engine.Reclaimer().Backlog().Purged; got <= late {
-			t.Errorf("the last purge of the older member is %d, and the late write has at least the index %d", got, late)
-		}
-		time.Sleep(time.Minute)
-		if purges, err := n.Engine.Tier().Purges(); err != nil || len(purges) > 3 {
-			t.Errorf("got %d purges, %v, want at most one more for each newer member", len(purges), err)
-		}
-	})
-}
-
 func TestAnUpgradedMemberRemovesTheLateWritesThatItHasNotNoted(t *testing.T) {
 	inBubble(t, func(t *testing.T, dir string) {
-		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.MaxLevel = stream.BlocksFeatureLevel }})
+		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.Level = new(byte(stream.BlocksFeatureLevel)) }})
 		id := eraseUser(t, c, "&block=3600")
 		leader := c.WaitLeader()
 		upgraded := c.Others(leader.ID)[0]

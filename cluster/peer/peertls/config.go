@@ -10,15 +10,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Mode determines which connections a node accepts. Nodes with the same mode or with adjacent modes can
+// Mode determines how a node uses certificates. Nodes with the same mode or with adjacent modes can
 // connect, so a cluster changes the mode by restarting its nodes one after the other.
 type Mode string
 
 const (
-	// Off uses no TLS. There is no Layer with this mode.
+	// Off uses TLS without certificate files. Only the join token authenticates the nodes.
 	Off Mode = "off"
-	// Permissive uses TLS with all nodes that support it. It also accepts connections that Required
-	// would refuse, and logs a warning.
+	// Permissive shows and verifies certificates. It also accepts those that Required would refuse,
+	// and logs a warning.
 	Permissive Mode = "permissive"
 	// Required accepts only TLS connections with nodes that have proved their identity.
 	Required Mode = "required"
@@ -26,7 +26,7 @@ const (
 
 // Config configures a Layer. All files are in PEM format.
 type Config struct {
-	Mode     Mode   // Permissive or Required
+	Mode     Mode   // Off ignores the files and the names.
 	CertPath string // certificate of this node and its chain, for servers and clients
 	KeyPath  string // private key of the certificate
 	CAPath   string // certificate authorities that sign the certificates of nodes, and of nothing else
@@ -47,8 +47,9 @@ type Config struct {
 // Validate returns an error that names the missing setting.
 func (c Config) Validate() error {
 	switch {
+	case c.Mode == Off:
 	case c.Mode != Permissive && c.Mode != Required:
-		return fmt.Errorf("mode %q is neither %s nor %s", c.Mode, Permissive, Required)
+		return fmt.Errorf("mode %q is none of %s, %s and %s", c.Mode, Off, Permissive, Required)
 	case c.CertPath == "" || c.KeyPath == "" || c.CAPath == "":
 		return errors.New("a certificate, its key and the certificate authorities are required")
 	case c.NodeID == "" && c.Host == "":

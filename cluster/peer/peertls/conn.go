@@ -48,8 +48,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// Dial connects and performs the TLS handshake. In mode permissive, it connects again without TLS
-// if the other node does not support TLS.
+// Dial connects and performs the TLS handshake. While plain connections are allowed, it connects
+// again without TLS if the handshake fails.
 func (n *secured) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.dialTLS(ctx, addr)
 	failed, ok := errors.AsType[*handshakeError](err)
@@ -57,15 +57,15 @@ func (n *secured) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return c, err
 	}
 	l := n.layer
-	if l.cfg.Mode == Required {
+	if l.refusesPlain.Load() {
 		l.conns.WithLabelValues(outgoing, refused).Inc()
 		switch warn := l.warnings.Allow("dial " + addr); {
 		case warn && failed.unproven:
 			l.cfg.Log.Warn("no connection to another node: it does not prove its identity, "+
 				"and cluster.tls.mode is required on this node", "addr", addr, "err", failed.cause)
 		case warn:
-			l.cfg.Log.Info("no TLS connection to another node, and cluster.tls.mode is required on this node: "+
-				"the other node is stopping, or its mode is off", "addr", addr, "err", failed.cause)
+			l.cfg.Log.Info("no TLS connection to another node: it is stopping, has no join token, or runs an older version",
+				"addr", addr, "err", failed.cause)
 		}
 		return nil, err
 	}
@@ -95,6 +95,9 @@ func (n *secured) dialTLS(ctx context.Context, addr string) (net.Conn, error) {
 		return nil
 	})
 	config.ServerName = hostOf(addr)
+	if n.layer.cfg.Mode == Off {
+		config.Certificates = nil
+	}
 	secure := tls.Client(raw, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		raw.Close()
@@ -136,17 +139,29 @@ type conn struct {
 	leaf    *x509.Certificate // of the other end; nil if it has shown none
 	invalid error             // why this node does not trust the certificate
 	secure  bool              // the connection uses TLS
+
+	// isProvedPlain is set by Proves. Until then, a plain connection stays usable for the reason of a refusal.
+	isProvedPlain bool
+}
+
+// prepare returns an error unless the connection can carry data.
+func (c *conn) prepare() error {
+	if c.isProvedPlain && c.layer.refusesPlain.Load() {
+		c.Close()
+		return errPlain
+	}
+	return c.handshake()
 }
 
 func (c *conn) Read(b []byte) (int, error) {
-	if err := c.handshake(); err != nil {
+	if err := c.prepare(); err != nil {
 		return 0, err
 	}
 	return c.data.Read(b)
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	if err := c.handshake(); err != nil {
+	if err := c.prepare(); err != nil {
 		return 0, err
 	}
 	return c.data.Write(b)

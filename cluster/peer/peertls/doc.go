@@ -1,5 +1,5 @@
-// Package peertls adds TLS to the connections between nodes. Both ends show a certificate. During a
-// migration, the same port also accepts connections without TLS.
+// Package peertls adds TLS to the connections between nodes. The certificates come from files, or the
+// node makes a throwaway one. Until Layer.RefusePlain, the same port also accepts connections without TLS.
 //
 //	peer ── Dial, Listen ──▶ Layer.Wrap ── TLS, or none ──▶ Network
 //	  └──── Proves(node ID, hosts) ◀── connection

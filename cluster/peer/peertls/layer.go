@@ -34,10 +34,12 @@ const (
 // Layer adds TLS to a network. It holds the last valid content of the certificate files.
 type Layer struct {
 	cfg      Config
-	files    *filewatch.Watcher
+	files    *filewatch.Watcher // nil in mode off
 	current  atomic.Pointer[credentials]
 	warnings loglimit.Limiter
 	conns    *prometheus.CounterVec
+
+	refusesPlain atomic.Bool
 }
 
 // Open reads the files. It returns a *filewatch.ReadError if a file cannot be read, and another
@@ -49,13 +51,22 @@ func Open(cfg Config) (*Layer, error) {
 	l := &Layer{cfg: cfg.withDefaults(), warnings: loglimit.Limiter{Interval: warnInterval}}
 	l.conns = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mainstem_peer_connections_total",
-		Help: "Connections between nodes, by direction and by the proof of identity. Mode required allows only " +
-			"verified connections.",
+		Help: "Connections between nodes, by direction and by security: plain (no TLS), unverified (TLS), " +
+			"verified (TLS with a valid certificate) or refused.",
 	}, []string{"direction", "security"})
 	for _, direction := range []string{incoming, outgoing} {
 		for _, security := range []string{plain, unverified, verified, refused} {
 			l.conns.WithLabelValues(direction, security)
 		}
+	}
+	l.refusesPlain.Store(cfg.Mode == Required)
+	if cfg.Mode == Off {
+		c, err := throwawayCredentials()
+		if err != nil {
+			return nil, err
+		}
+		l.current.Store(c)
+		return l, l.cfg.Metrics.Register(l.conns)
 	}
 	var err error
 	l.files, err = filewatch.Open(filewatch.Config{
@@ -83,7 +94,14 @@ func Open(cfg Config) (*Layer, error) {
 
 // Run reloads the files when they change, until ctx ends. The new content applies to later handshakes.
 // Existing connections stay open.
-func (l *Layer) Run(ctx context.Context) { l.files.Run(ctx) }
+func (l *Layer) Run(ctx context.Context) {
+	if l.files != nil {
+		l.files.Run(ctx)
+	}
+}
+
+// RefusePlain refuses all later connections without TLS, and makes the open ones fail at their next use.
+func (l *Layer) RefusePlain() { l.refusesPlain.Store(true) }
 
 // Watch adds rejected files and a certificate that other nodes do not trust to a list.
 func (l *Layer) Watch(list *conditions.List) {
@@ -140,7 +158,7 @@ func (l *Layer) checkOwn(c *credentials) error {
 }
 
 // tlsConfig returns the configuration of one handshake. crypto/tls does not verify the certificate,
-// because mode permissive accepts invalid ones, and because a node may have two names. check and Proves
+// because only mode required refuses invalid ones, and because a node may have two names. check and Proves
 // verify it instead.
 func (l *Layer) tlsConfig(check func(tls.ConnectionState) error) *tls.Config {
 	c := l.current.Load()

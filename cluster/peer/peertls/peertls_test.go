@@ -30,11 +30,14 @@ func (loopback) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
+// noTLS is the mode of an end without a Layer, such as a node of the previous release in mode off.
+const noTLS peertls.Mode = ""
+
 // end is one node.
 type end struct {
 	id      string
 	network peer.Network
-	layer   *peertls.Layer // nil for off
+	layer   *peertls.Layer // nil for noTLS
 	log     *harness.LogBuffer
 	files   harness.Credentials
 	metrics *prometheus.Registry
@@ -61,7 +64,7 @@ func newEnd(t *testing.T, id string, mode peertls.Mode, o offered) *end {
 func tryEnd(t *testing.T, id string, mode peertls.Mode, o offered) (*end, error) {
 	t.Helper()
 	e := &end{id: id, network: loopback{}, log: &harness.LogBuffer{}, metrics: prometheus.NewPedanticRegistry()}
-	if mode == peertls.Off {
+	if mode == noTLS {
 		return e, nil
 	}
 	if o.trusts == nil {
@@ -209,15 +212,21 @@ func TestNodesWithAdjacentModesConnect(t *testing.T) {
 		refused           bool
 		want              string
 	}{
-		"off to off":               {peertls.Off, peertls.Off, false, ""},
-		"off to permissive":        {peertls.Off, peertls.Permissive, false, "b in plain"},
-		"permissive to off":        {peertls.Permissive, peertls.Off, false, "a out plain"},
+		"none to off":              {noTLS, peertls.Off, false, "b in plain"},
+		"off to none":              {peertls.Off, noTLS, false, "a out plain"},
+		"none to permissive":       {noTLS, peertls.Permissive, false, "b in plain"},
+		"permissive to none":       {peertls.Permissive, noTLS, false, "a out plain"},
+		"off to off":               {peertls.Off, peertls.Off, false, "a out unverified, b in unverified"},
+		"off to permissive":        {peertls.Off, peertls.Permissive, false, "a out unverified, b in unverified"},
+		"permissive to off":        {peertls.Permissive, peertls.Off, false, "a out unverified, b in unverified"},
 		"permissive to permissive": {peertls.Permissive, peertls.Permissive, false, "a out verified, b in verified"},
 		"permissive to required":   {peertls.Permissive, peertls.Required, false, "a out verified, b in verified"},
 		"required to permissive":   {peertls.Required, peertls.Permissive, false, "a out verified, b in verified"},
 		"required to required":     {peertls.Required, peertls.Required, false, "a out verified, b in verified"},
-		"off to required":          {peertls.Off, peertls.Required, true, "b in refused"},
+		"off to required":          {peertls.Off, peertls.Required, true, "a out unverified, b in refused"},
 		"required to off":          {peertls.Required, peertls.Off, true, "a out refused"},
+		"none to required":         {noTLS, peertls.Required, true, "b in refused"},
+		"required to none":         {peertls.Required, noTLS, true, "a out refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := newEnd(t, "a", c.dialler, offered{ca: ca}), newEnd(t, "b", c.listener, offered{ca: ca})
@@ -225,13 +234,13 @@ func TestNodesWithAdjacentModesConnect(t *testing.T) {
 			if (m.dialler != nil) != c.refused || (m.listener != nil) != c.refused {
 				t.Errorf("got %v at the dialler and %v at the listener, want refused %v", m.dialler, m.listener, c.refused)
 			}
-			if errors.Is(m.dialler, peer.ErrNoTLS) != (name == "required to off") {
+			if errors.Is(m.dialler, peer.ErrNoTLS) != (name == "required to none") {
 				t.Errorf("got %v, want ErrNoTLS only from a node without TLS", m.dialler)
 			}
 			if got := counted(t, a, b); got != c.want {
 				t.Errorf("counted %q, want %q", got, c.want)
 			}
-			if c.refused && !strings.Contains(a.log.String()+b.log.String(), "cluster.tls.mode") {
+			if c.refused && c.listener != noTLS && !strings.Contains(a.log.String()+b.log.String(), "cluster.tls.mode") {
 				t.Errorf("the log names no setting: %s%s", a.log, b.log)
 			}
 		})
@@ -468,7 +477,7 @@ func TestChangedFilesApplyToTheNextConnection(t *testing.T) {
 
 func TestRepeatedRefusalsAreLoggedOnce(t *testing.T) {
 	ca := harness.NewAuthority(t)
-	a, b := newEnd(t, "a", peertls.Off, offered{}), newEnd(t, "b", peertls.Required, offered{ca: ca})
+	a, b := newEnd(t, "a", noTLS, offered{}), newEnd(t, "b", peertls.Required, offered{ca: ca})
 	for range 20 {
 		meet(t, a, b, "a")
 	}
@@ -477,5 +486,22 @@ func TestRepeatedRefusalsAreLoggedOnce(t *testing.T) {
 	}
 	if n := strings.Count(counted(t, b), "b in refused"); n != 20 {
 		t.Errorf("%d of 20 refusals were counted", n)
+	}
+}
+
+func TestAfterRefusePlainOnlyTLSConnects(t *testing.T) {
+	ca := harness.NewAuthority(t)
+	for _, mode := range []peertls.Mode{peertls.Off, peertls.Permissive} {
+		a, b, old := newEnd(t, "a", mode, offered{ca: ca}), newEnd(t, "b", mode, offered{ca: ca}), newEnd(t, "old", noTLS, offered{})
+		a.layer.RefusePlain()
+		if m := meet(t, a, old, "a"); !errors.Is(m.dialler, peer.ErrNoTLS) || m.listener == nil {
+			t.Errorf("%s: to a node without TLS: got %+v", mode, m)
+		}
+		if m := meet(t, old, a, "old"); !errors.As(m.dialler, new(refusal)) || m.listener == nil {
+			t.Errorf("%s: from a node without TLS: got %+v, want a refusal that arrives", mode, m)
+		}
+		if m := meet(t, a, b, "a"); m != (result{}) {
+			t.Errorf("%s: with TLS: got %+v", mode, m)
+		}
 	}
 }

@@ -2,11 +2,11 @@ package peertls
 
 import "errors"
 
-var errPlain = errors.New("the connection is plain, and this node accepts only TLS (cluster.tls.mode = required); " +
-	"set the mode of the other node to permissive or required")
+var errPlain = errors.New("the connection is plain, and this node accepts only TLS; " +
+	"give the other node the version and the cluster.tls.mode of this one")
 
 // Proves returns an error unless the other end has proved that it is the node with this ID, which
-// other nodes reach at these hosts. In mode permissive, it logs a warning and returns nil. Call it
+// other nodes reach at these hosts. Only mode required refuses an invalid certificate. Call it
 // once for each connection, after the first read or after Dial. It also counts the connection.
 func (c *conn) Proves(id string, hosts ...string) error {
 	if err := c.handshake(); err != nil {
@@ -18,7 +18,7 @@ func (c *conn) Proves(id string, hosts ...string) error {
 	case err == nil:
 		l.conns.WithLabelValues(c.direction, verified).Inc()
 		return nil
-	case l.cfg.Mode == Required:
+	case l.cfg.Mode == Required, !c.secure && l.refusesPlain.Load():
 		l.conns.WithLabelValues(c.direction, refused).Inc()
 		if l.warnings.Allow("refuse " + hostOf(c.RemoteAddr().String())) {
 			l.cfg.Log.Warn("connection refused: the other node has not proved its identity", "node", id, "remote",
@@ -26,11 +26,12 @@ func (c *conn) Proves(id string, hosts ...string) error {
 		}
 		return err
 	case !c.secure:
+		c.isProvedPlain = true
 		l.conns.WithLabelValues(c.direction, plain).Inc()
 		return nil
 	}
 	l.conns.WithLabelValues(c.direction, unverified).Inc()
-	if l.warnings.Allow("unverified " + hostOf(c.RemoteAddr().String())) {
+	if l.cfg.Mode == Permissive && l.warnings.Allow("unverified "+hostOf(c.RemoteAddr().String())) {
 		l.cfg.Log.Warn("another node has not proved its identity; "+
 			"with cluster.tls.mode = required it would be refused",
 			"node", id, "remote", c.RemoteAddr(), "direction", c.direction, "err", err)

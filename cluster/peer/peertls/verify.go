@@ -18,7 +18,7 @@ type credentials struct {
 	untrusted error // why other nodes do not trust pair
 }
 
-var errNoCertificate = errors.New("it has shown no certificate")
+var errNoCertificate = errors.New("it has shown no certificate; set its cluster.tls.mode to permissive or required")
 
 // verify returns an error unless the first certificate of the chain was signed by a trusted
 // authority, has not expired, and allows the usage.

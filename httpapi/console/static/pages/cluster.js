@@ -87,7 +87,7 @@ function addNode({ join_address: address, join_flags: access = [] }) {
       ...access.map((flag) => flag.replace(/=(.*)/, (_, value) => `=${quote(value)}`)),
       `--join ${quote(address)}`].join(" \\\n  "))))
   const same = "Give the node the same key files, secrets and other settings as this one."
-  if (!address) return show("This node accepts no other nodes. Use mainstem serve to run a cluster.")
+  if (!address) return show("This node accepts no other nodes. Use mainstem serve with a join token to run a cluster.")
   if (address.startsWith("127.")) {
     return show(`Only nodes on the same machine can join. Replace NAME, and use free ports. ${same}`,
       ["--data-dir NAME --addr 127.0.0.1:4467", "--peer-addr 127.0.0.1:4468", "--gossip-addr 127.0.0.1:4469"])
