@@ -172,7 +172,7 @@ func (r *reporter) applyReport(theirs report) report {
 	r.reports.put(theirs, caughtUp)
 	r.group.Observe(theirs.NodeID, consensus.Report{
 		LogEnd: theirs.LogEnd, Applied: theirs.Applied, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited, SyncTime: theirs.SyncTime,
-		WeightedSyncTime: theirs.WeightedSyncTime, LogStart: theirs.LogStart, Incoming: theirs.Snapshot.Index,
+		WeightedSyncTime: theirs.WeightedSyncTime, LogStart: theirs.LogStart, Incoming: theirs.Snapshot,
 	})
 	r.space.update()
 	r.levels.observeAgreed(theirs.Agreed)

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -38,7 +39,7 @@ type logTruncater struct {
 	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
 
-	checkedBudget uint64      // see hasOutgrownBudget; only check uses it
+	checkedBudget uint64      // the highest budget since it last halved; only check uses it
 	lastAtStart   uint64      // end of the log at the start of this node
 	isExtended    atomic.Bool // The last snapshot has left more than BaseTrailingBytes.
 }
@@ -67,8 +68,8 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	}
 	level, isAwaited := t.diskLevel(), t.prepareAwaited(r)
 	released := r.transport.transfers.review()
-	isTooLong := t.hasOutgrownBudget(r, level) || t.hasExtensionEnded(r)
-	requested := t.requested.Swap(false) || released || isAwaited || isTooLong
+	t.reviewBudget(r, level)
+	requested := t.requested.Swap(false) || released || isAwaited
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return
 	}
@@ -88,6 +89,73 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	if requested {
 		t.requested.Store(true)
 	}
+}
+
+// reviewBudget requests a snapshot if the budget has halved and the log exceeds it, or if the extension has ended. Only a
+// snapshot shortens the log, and an idle cluster never takes a regular one.
+func (t *logTruncater) reviewBudget(r *instance, disk diskspace.Level) {
+	budget := trailingBudget(t.cfg, disk, t.cfg.Replica.Room(false))
+	hasHalved := budget <= t.checkedBudget/2
+	if hasHalved || budget > t.checkedBudget {
+		t.checkedBudget = budget
+	}
+	wasExtended := t.isExtended.Load()
+	if !hasHalved && !wasExtended {
+		return
+	}
+	first, err := r.log.FirstIndex()
+	if err != nil {
+		return // Raft reports a log that cannot be read.
+	}
+	log := t.measure(first, r.LastIndex())
+	if hasHalved && log.exceedsBudget() || wasExtended && !log.isExtended() {
+		t.isExtended.Store(false)
+		t.requested.Store(true)
+	}
+}
+
+// inherit notes the log that the previous process has left. It is called before Raft starts.
+func (t *logTruncater) inherit(log LogStore) {
+	first, _ := log.FirstIndex() // Raft reports a log that cannot be read.
+	t.lastAtStart, _ = log.LastIndex()
+	t.isExtended.Store(t.cfg.allowsExtension() && first > 0 && t.beyond(BaseTrailingBytes, 0) >= first)
+}
+
+// removableTo returns the last entry that a snapshot removes from a log from first to last, and notes its budget.
+func (t *logTruncater) removableTo(first, last uint64) uint64 {
+	log := t.measure(first, last)
+	t.isExtended.Store(log.isExtended())
+	return log.firstToKeep() - 1
+}
+
+// measure reads the disk, the database, the log and the reports of the members, each once.
+func (t *logTruncater) measure(first, last uint64) trailingLog {
+	disk, room := t.diskLevel(), t.cfg.Replica.Room(false)
+	budget, extended := trailingBudget(t.cfg, disk, room), extendedBudget(t.cfg, disk, room, t.cfg.Replica.DataBytes())
+	log := trailingLog{
+		first: first, last: last, lastAtStart: t.lastAtStart, droppedTo: t.droppedTo.Load(),
+		margin: cmp.Or(t.cfg.TrailingLogs, defaultTrailingLogs) / divisorOf(disk), isFixed: t.cfg.TrailingLogs != 0,
+		beyondHalf: t.beyond(budget/2, last), beyondBudget: t.beyond(budget, last), canExtend: extended > 0,
+	}
+	if log.canExtend {
+		log.beyondExtended = t.beyond(extended, last)
+	}
+	for _, s := range t.node.servers() {
+		if string(s.ID) != t.cfg.NodeID {
+			log.memberEnds = append(log.memberEnds, t.reports.continuesAfter(string(s.ID)))
+		}
+	}
+	return log
+}
+
+// beyond returns the last entry before those that fit into a budget. It returns last for a log that cannot be measured, so
+// that a snapshot removes the damage.
+func (t *logTruncater) beyond(bytes, last uint64) uint64 {
+	first, err := t.sizes.FirstWithin(bytes)
+	if err != nil {
+		return last
+	}
+	return max(first, 1) - 1
 }
 
 // refreshSnapshot returns the ID of the snapshot to send instead of the newest one, id. It takes a new one if another voter has

@@ -99,7 +99,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 		suspects: make(chan string, 1)}
 	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, reports: &g.reports, snapshots: stores.Snapshots, submit: g.Submit,
 		sizes: measured(stores.Log)}
-	g.truncater.checkedBudget = g.truncater.trailingBytes(diskspace.OK)
+	g.truncater.checkedBudget = trailingBudget(cfg, diskspace.OK, 0)
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
 	g.entries.pending.awaited = map[*byte]chan any{}
@@ -222,6 +222,9 @@ func (g *Group) Applied(index, term uint64) {
 func (g *Group) Observe(id string, r Report) {
 	g.reports.put(id, r)
 	g.node.adaptTimeouts(&g.reports)
+	if running := g.node.current.Load(); running != nil && !g.cfg.ReadReplica { // A read replica never sends entries.
+		running.transport.transfers.observe(id, r.Incoming, r.LogEnd)
+	}
 }
 
 // ObserveClock stores the current time of another member.

@@ -22,7 +22,8 @@ type Report struct {
 	Applied    uint64 // index of its last applied entry
 	HasReaders bool   // clients wait for new data there
 	Awaited    uint64 // see Status.Awaited
-	Incoming   uint64 // index of the snapshot that it is receiving, or 0
+
+	Incoming SnapshotProgress // of the snapshot that it is receiving, or the zero value
 
 	SyncTime         time.Duration // that an fsync may need there; 0 if unknown
 	WeightedSyncTime time.Duration // see Group.WeightedSyncTime
@@ -81,7 +82,7 @@ func (r *reports) logStart(id string) uint64 {
 func (r *reports) continuesAfter(id string) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return cmp.Or(r.last[id].Incoming, r.last[id].LogEnd)
+	return cmp.Or(r.last[id].Incoming.Index, r.last[id].LogEnd)
 }
 
 func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {

@@ -375,3 +375,60 @@ func TestTheTransferToASlowReceiverContinues(t *testing.T) {
 		there.Close()
 	})
 }
+
+func TestTheLogIsKeptForTheSnapshotOfAnotherNode(t *testing.T) {
+	const snapshot, cutTo = 300, 900
+	copying := SnapshotProgress{Index: snapshot, ReceivedBytes: 1}
+	for name, tt := range map[string]struct {
+		then   func(*snapshotTransfers)
+		wantTo uint64
+	}{
+		"it receives it":       {func(*snapshotTransfers) {}, snapshot - 1},
+		"it has installed it":  {func(s *snapshotTransfers) { s.observe("x", SnapshotProgress{}, snapshot) }, snapshot - 1},
+		"the copy has failed":  {func(s *snapshotTransfers) { s.observe("x", SnapshotProgress{}, 5) }, cutTo},
+		"it receives a later":  {func(s *snapshotTransfers) { s.observe("x", SnapshotProgress{Index: 800}, 5) }, 799},
+		"the space is needed":  {func(s *snapshotTransfers) { s.suspend()(); s.observe("x", copying, 5) }, cutTo},
+		"it makes no progress": {func(s *snapshotTransfers) { time.Sleep(time.Hour); s.observe("x", copying, 5) }, cutTo},
+		"it is slow, but reads": {func(s *snapshotTransfers) {
+			for i := range int64(60) {
+				time.Sleep(time.Minute)
+				s.observe("x", SnapshotProgress{Index: snapshot, ReceivedBytes: i}, 5)
+				s.review()
+			}
+		}, snapshot - 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := newRetainingLog(t, 1000, func(string) (uint64, time.Time) { return 5, time.Now() })
+			l.transfers.observe("x", copying, 5)
+			tt.then(l.transfers)
+			if got := l.transfers.truncatableTo(cutTo); got != tt.wantTo {
+				t.Errorf("%s: the log is truncated up to %d, want %d", name, got, tt.wantTo)
+			}
+		})
+	}
+}
+
+func TestTheFirstEntryToKeep(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*trailingLog)
+		want   uint64
+	}{
+		"all members are current":    {func(*trailingLog) {}, 991},
+		"one is behind":              {func(l *trailingLog) { l.memberEnds[0] = 850 }, 841},
+		"beyond the budget":          {func(l *trailingLog) { l.memberEnds[0] = 500 }, 801},
+		"within the extended budget": {func(l *trailingLog) { l.memberEnds[0], l.canExtend = 500, true }, 491},
+		"beyond the extended budget": {func(l *trailingLog) { l.memberEnds[0], l.canExtend = 300, true }, 801},
+		"it needs a snapshot anyway": {func(l *trailingLog) { l.memberEnds[0] = 50 }, 991},
+		"it has not reported":        {func(l *trailingLog) { l.memberEnds[0], l.lastAtStart = 0, 950 }, 801},
+		"a fixed number":             {func(l *trailingLog) { l.memberEnds[0], l.isFixed = 850, true }, 991},
+		"the margin is large":        {func(l *trailingLog) { l.margin = 500 }, 901},
+		"the log is dropped":         {func(l *trailingLog) { l.memberEnds[0], l.droppedTo = 850, 950 }, 951},
+	} {
+		log := trailingLog{first: 100, last: 1000, memberEnds: []uint64{1000, 1000}, margin: 10,
+			beyondHalf: 900, beyondBudget: 800, beyondExtended: 400}
+		tt.change(&log)
+		if got := log.firstToKeep(); got != tt.want {
+			t.Errorf("%s: got %d, want %d", name, got, tt.want)
+		}
+	}
+}

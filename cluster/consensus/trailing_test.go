@@ -233,12 +233,21 @@ func (s pacedSink) Write(p []byte) (int, error) {
 }
 
 func TestACopySurvivesAnElection(t *testing.T) {
-	for _, hasNewVolume := range []bool{false, true} {
-		t.Run(fmt.Sprint("new volume: ", hasNewVolume), func(t *testing.T) {
+	for name, tt := range map[string]struct {
+		hasNewVolume bool
+		budget       uint64
+		written      int // during the copy, before the election
+	}{
+		"old volume":                 {false, 0, gib},
+		"new volume":                 {true, 0, gib},
+		"beyond an explicit budget":  {false, consensus.BaseTrailingBytes, gib},
+		"beyond the extended budget": {true, 0, 6 * gib},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startHugeCluster(t, 3)
-				leader, _ := c.beginCopy(hasNewVolume)
-				c.write(gib)
+				c := startHugeCluster(t, 3, func(cfg *cluster.Config) { cfg.TrailingBytes = tt.budget })
+				leader, _ := c.beginCopy(tt.hasNewVolume)
+				c.write(tt.written)
 				c.snapshot(c.others...)
 				if err := leader.StepDown(t.Context()); err != nil {
 					t.Fatal(err)

@@ -20,11 +20,11 @@ var (
 	errTransferEnded = errors.New("the leader has removed the log after this snapshot, or needs its disk space; it sends a later one")
 )
 
-// Transfer is the return of a member through a snapshot of this node. It lasts until the member has also received the
+// Transfer is the return of a member through a snapshot of this node or of another one. It lasts until the member has also received the
 // entries after the snapshot.
 type Transfer struct {
 	Member    string
-	IsSending bool   // The member has not installed the snapshot yet.
+	IsSending bool   // The snapshot is from this node, and the member has not installed it yet.
 	Has       uint64 // index of the snapshot, and later of the last entry of the member
 	LogBytes  uint64 // growth of the log since the start, if the transfer has prevented a truncation
 }
@@ -52,6 +52,8 @@ func (g *Group) EndTransfers() (resume func()) {
 // limit is too small for some cluster. The log is therefore kept while the member makes progress: it reads the
 // snapshot, and then it reduces its lag. The owner of the disk decides whether there is room; see Group.EndTransfers.
 // A snapshot is useless without this log, so the end of a transfer also stops its sender.
+//
+// Any voter can be the leader when the member has its snapshot, so each one also follows the transfers of the others.
 type snapshotTransfers struct {
 	ends     logEnds
 	log      *sizedLog
@@ -59,6 +61,7 @@ type snapshotTransfers struct {
 
 	mu          sync.Mutex                 // guards the fields below, and the transfers
 	active      map[*snapshotTransfer]bool // Raft can have two goroutines for a member that was added again.
+	incoming    map[string]uint64          // by member, the index of the snapshot in its last report
 	suspensions int
 	released    bool // a prevented truncation has become possible since the last review
 }
@@ -70,6 +73,8 @@ type logEnds interface {
 
 type snapshotTransfer struct {
 	member    string
+	isOfOther bool      // Another node sends the snapshot; see observe.
+	received  int64     // bytes of that snapshot, as last reported
 	logBytes  uint64    // size of the log at the start
 	begun     time.Time // of the transfer
 	read      time.Time // of the last read of the snapshot, or begun
@@ -81,13 +86,19 @@ type snapshotTransfer struct {
 }
 
 func newSnapshotTransfers(log *sizedLog, ends logEnds) *snapshotTransfers {
-	return &snapshotTransfers{ends: ends, log: log, active: map[*snapshotTransfer]bool{}, isMember: func(string) bool { return true }}
+	return &snapshotTransfers{ends: ends, log: log, active: map[*snapshotTransfer]bool{}, incoming: map[string]uint64{},
+		isMember: func(string) bool { return true }}
 }
 
 // begin keeps the log after a snapshot. It fails if a newer snapshot has removed this log since Raft has opened the older one.
 func (t *snapshotTransfers) begin(id string, index uint64) (*snapshotTransfer, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.add(id, index)
+}
+
+// add is begin for a caller that holds mu.
+func (t *snapshotTransfers) add(id string, index uint64) (*snapshotTransfer, error) {
 	if first, err := t.log.FirstIndex(); t.suspensions > 0 || err == nil && first > index+1 {
 		return nil, errTransferEnded
 	}
@@ -109,9 +120,48 @@ func (t *snapshotTransfers) sending(transfer *snapshotTransfer) bool {
 			t.remove(earlier)
 		}
 	}
-	transfer.read = time.Now()
-	transfer.deadline = transfer.read.Add(transferStallMax + time.Since(transfer.begun))
+	transfer.noteRead()
 	return t.active[transfer]
+}
+
+func (s *snapshotTransfer) noteRead() {
+	s.read = time.Now()
+	s.deadline = s.read.Add(transferStallMax + time.Since(s.begun))
+}
+
+// observe follows a snapshot of another node by the reports of its receiver. Each snapshot begins one transfer at most, so a
+// transfer that has ended for lack of progress or of room does not return with the next report.
+func (t *snapshotTransfers) observe(id string, incoming SnapshotProgress, logEnd uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isNew := incoming.Index != 0 && incoming.Index != t.incoming[id]
+	t.incoming[id] = incoming.Index
+	for transfer := range t.active {
+		isReceiving := transfer.installed.IsZero()
+		switch {
+		case transfer.member != id:
+		case !transfer.isOfOther && transfer.has == incoming.Index:
+			isNew = false
+		case isNew && !isReceiving: // The member needs another snapshot.
+			t.remove(transfer)
+		case !transfer.isOfOther || !isReceiving:
+		case transfer.has == incoming.Index:
+			if incoming.ReceivedBytes > transfer.received {
+				transfer.received = incoming.ReceivedBytes
+				transfer.noteRead()
+			}
+		case incoming.Index == 0 && logEnd >= transfer.has:
+			transfer.installed = time.Now()
+		default: // The copy has failed.
+			t.remove(transfer)
+		}
+	}
+	if !isNew {
+		return
+	}
+	if transfer, err := t.add(id, incoming.Index); err == nil { // Otherwise this node lacks the entries, or needs their space.
+		transfer.isOfOther, transfer.received = true, incoming.ReceivedBytes
+	}
 }
 
 // answered records the end of the request with the snapshot.
@@ -130,7 +180,7 @@ func (t *snapshotTransfers) list() (all []Transfer) {
 	defer t.mu.Unlock()
 	t.update()
 	for transfer := range t.active {
-		next := Transfer{Member: transfer.member, IsSending: transfer.installed.IsZero(), Has: transfer.has}
+		next := Transfer{Member: transfer.member, IsSending: transfer.installed.IsZero() && !transfer.isOfOther, Has: transfer.has}
 		if transfer.held > 0 {
 			next.LogBytes = t.log.stored() - transfer.logBytes
 		}
