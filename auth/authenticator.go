@@ -26,9 +26,6 @@ type Authenticator struct {
 	SignedURLs  *SignedURLs
 	JWTs        *JWTs
 	ForwardAuth *ForwardAuth
-	// AnyOrigin permits web pages of all origins to write, except with a cookie as the only
-	// credential.
-	AnyOrigin bool
 
 	trustedOrigins cors.Origins
 	jwts, urls     tokenFailures

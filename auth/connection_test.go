@@ -43,7 +43,7 @@ func newConnectionCase(t *testing.T) *connectionCase {
 	c.APIKeys, err = OpenAPIKeys(APIKeysConfig{Path: c.keyPath})
 	must(err)
 
-	claims := map[string]any{"server": true, "exp": expires.Unix()}
+	claims := map[string]any{"server": true, "iss": "app", "aud": "streams", "exp": expires.Unix()}
 	secret := pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: make([]byte, 32)})
 	c.tokens["JWT"], err = SignJWT(secret, "", claims)
 	must(err)
@@ -55,7 +55,7 @@ func newConnectionCase(t *testing.T) *connectionCase {
 	c.issuer.jwks.Store((*json.RawMessage)(&jwks))
 	c.jwtPath = write(t, "key.pem", string(secret))
 	c.JWTs, err = OpenJWTs(JWTsConfig{KeyPath: c.jwtPath, Algorithms: []string{"HS256", "EdDSA"}, Leeway: -1,
-		JWKSURL: "http://issuer.example", Client: &http.Client{Transport: &c.issuer}})
+		Issuer: "app", Audience: "streams", JWKSURL: "https://issuer.example", Client: &http.Client{Transport: &c.issuer}})
 	must(err)
 
 	urlSecret := []byte(strings.Repeat("s", 16))

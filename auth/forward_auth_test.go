@@ -238,7 +238,6 @@ func TestTheServiceDecidesAboutOtherSchemes(t *testing.T) {
 		}
 	})
 	a := forwardAuthenticator(t, ForwardAuthConfig{URL: s.URL})
-	a.AnyOrigin = true
 	for _, c := range []struct{ authorization, site, want string }{
 		{"Basic dTpw", "", ""}, {"Token t", "", ""}, {"key", "", ""}, {"Basic eDp5", "", "AUTH_SERVICE"},
 		{"Basic dTpw", "same-origin", ""}, {"Token t", "cross-site", ""},

@@ -65,6 +65,10 @@ func (c jwtClaims) checkParties(cfg JWTsConfig) error {
 	switch {
 	case cfg.Issuer != "" && c.text("iss") != cfg.Issuer:
 		return errIssuer
+	case cfg.Audience == noAudience:
+		if c.has("aud") || c.audience() != nil {
+			return errAudience
+		}
 	case cfg.Audience != "" && !slices.Contains(c.audience(), cfg.Audience):
 		return errAudience
 	}

@@ -95,10 +95,6 @@ func (g JWTGrant) Warnings() (warnings []string) {
 }
 
 func parseGrants(cfg JWTsConfig) (grants []grant, err error) {
-	if len(cfg.Grants) > 0 && cfg.AcceptsAllTenants() {
-		return nil, errors.New("with grants and a URL of keys, every customer of the issuer could sign a token " +
-			"for any of your users; set auth.jwt.issuer and auth.jwt.audience")
-	}
 	for i, g := range cfg.Grants {
 		parsed, err := g.parse()
 		if err != nil {

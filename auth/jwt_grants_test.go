@@ -110,10 +110,6 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 			t.Errorf("the scopes %v are accepted", scopes)
 		}
 	}
-	_, err := OpenJWTs(JWTsConfig{JWKSURL: "http://127.0.0.1:1/keys", Grants: []JWTGrant{ownStreams}})
-	if !strings.Contains(fmt.Sprint(err), "auth.jwt.issuer") {
-		t.Fatalf("got %v for grants that accept all tenants", err)
-	}
 }
 
 func TestSignedTokensAreAccepted(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"reflect"
 	"sync/atomic"
@@ -66,14 +67,23 @@ func newFetchedKeys(cfg JWTsConfig, revision *atomic.Uint64) *fetchedKeys {
 		revision: revision,
 	}
 	if f.client == nil {
-		f.client = &http.Client{CheckRedirect: redirectWithoutReferer}
+		f.client = &http.Client{CheckRedirect: checkKeyRedirect}
 	}
 	f.latest.Store(&keyFetches{})
 	return f
 }
 
-// redirectWithoutReferer keeps the query of the configured URL from the target of a redirect.
-func redirectWithoutReferer(req *http.Request, via []*http.Request) error {
+// isSecure reports whether the network can neither read nor change the response from a URL.
+func isSecure(u *url.URL) bool {
+	addr, _ := netip.ParseAddr(u.Hostname()) // The address of a name is not loopback.
+	return u.Scheme == "https" || addr.IsLoopback() || u.Hostname() == "localhost"
+}
+
+// checkKeyRedirect refuses an insecure target, and keeps the query of the configured URL from all others.
+func checkKeyRedirect(req *http.Request, via []*http.Request) error {
+	if !isSecure(req.URL) {
+		return errors.New("the issuer redirects to a URL without https")
+	}
 	if len(via) >= fetchRedirectsMax {
 		return fmt.Errorf("stopped after %d redirects", len(via))
 	}

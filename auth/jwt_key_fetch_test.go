@@ -41,7 +41,7 @@ func (i *issuer) authenticator(t *testing.T, v vectors) *Authenticator {
 	i.jwks.Store(&v.JWKS)
 	start := time.Now()
 	return jwtAuthenticator(t, v, func(c *JWTsConfig) {
-		c.JWKSURL, c.Client = "http://issuer.example", &http.Client{Transport: i}
+		c.JWKSURL, c.Client = "https://issuer.example", &http.Client{Transport: i}
 		c.Now = func() time.Time { return v.now().Add(time.Since(start)) }
 	})
 }
@@ -165,7 +165,7 @@ func TestFailedFetchesBackOff(t *testing.T) {
 				_, err := w.Write(v.JWKS)
 				return w.Result(), err
 			})}
-			a := jwtAuthenticator(t, v, func(c *JWTsConfig) { c.JWKSURL, c.Client, c.Now = "http://issuer.example", client, nil })
+			a := jwtAuthenticator(t, v, func(c *JWTsConfig) { c.JWKSURL, c.Client, c.Now = "https://issuer.example", client, nil })
 			go a.Run(t.Context())
 			for len(fetches) < 10 {
 				admits(t.Context(), a, v.Tokens["unknown_kid"])
@@ -188,7 +188,7 @@ func TestKeysOfAFileDoNotHideThoseOfTheURL(t *testing.T) {
 	from := &issuer{}
 	from.jwks.Store(&v.JWKS2)
 	a := jwtAuthenticator(t, v, func(c *JWTsConfig) {
-		c.KeyPath, c.JWKSURL, c.Client = write(t, "k.pem", v.PEM), "http://issuer.example", &http.Client{Transport: from}
+		c.KeyPath, c.JWKSURL, c.Client = write(t, "k.pem", v.PEM), "https://issuer.example", &http.Client{Transport: from}
 	})
 	if got := admits(t.Context(), a, v.Tokens["es256"]); got != "admitted" || from.fetches.Load() != 0 {
 		t.Errorf("key of the file: got %s after %d fetches", got, from.fetches.Load())

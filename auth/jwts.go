@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,8 @@ import (
 const (
 	leewayStd   = 30 * time.Second
 	jwtBytesMax = 16 << 10
+	// noAudience is the JWTsConfig.Audience for tokens without the claim aud.
+	noAudience = "none"
 	// patternWarningInterval is the minimum time between two warnings about patterns in tokens.
 	patternWarningInterval = 10 * time.Minute
 )
@@ -30,10 +33,10 @@ const (
 type JWTsConfig struct {
 	KeyPath  string // PEM file with public keys, or with shared secrets as blocks of type SECRET
 	JWKSPath string // JWKS file
-	JWKSURL  string // URL of a JWKS
+	JWKSURL  string // URL of a JWKS, with https or a loopback host; it requires Issuer and Audience
 
 	Issuer     string        // required value of iss; "" accepts any
-	Audience   string        // required element of aud; "" accepts any
+	Audience   string        // required element of aud; "" accepts any, and "none" only tokens without aud
 	Algorithms []string      // accepted algorithms; ES256, EdDSA and RS256 if empty
 	Cookie     string        // name of a cookie that may contain the token; "" for none
 	MaxAge     time.Duration // interval between two fetches of JWKSURL; 5 min if 0
@@ -41,7 +44,6 @@ type JWTsConfig struct {
 	// valid for this time after it expires. 0 selects 30 s, and a negative value none.
 	Leeway time.Duration
 	// Grants give permissions to tokens without claims of this server, such as those of a login provider.
-	// With JWKSURL, they need Issuer or Audience.
 	Grants []JWTGrant
 	// BackendSubjects are the subjects of programs whose tokens look like those of users; see Principal.IsUser.
 	BackendSubjects []string
@@ -51,10 +53,21 @@ type JWTsConfig struct {
 	Log    *slog.Logger     // nothing is logged if nil
 }
 
-// AcceptsAllTenants reports whether keys come from a URL, and no claim must name this application. An
-// issuer can use the same keys for all its customers, so such tokens do not get the action Admin.
-func (c JWTsConfig) AcceptsAllTenants() bool {
-	return c.JWKSURL != "" && c.Issuer == "" && c.Audience == ""
+// checkURL returns an error if tokens of strangers could pass. An issuer can use the same keys for all its customers and
+// their applications.
+func (c JWTsConfig) checkURL() error {
+	if c.JWKSURL == "" {
+		return nil
+	}
+	if c.Issuer == "" || c.Audience == "" {
+		return errors.New("with auth.jwt.jwks_url, tokens for other applications have a valid signature too; " +
+			"set both auth.jwt.issuer and auth.jwt.audience, or the audience " + noAudience + " if your tokens have no claim aud")
+	}
+	if u, err := url.Parse(c.JWKSURL); err != nil || !isSecure(u) {
+		return errors.New("the network could replace the keys of auth.jwt.jwks_url; use https or a loopback host, " +
+			"or save the keys in a file for auth.jwt.jwks_path")
+	}
+	return nil
 }
 
 // JWTs verifies JSON Web Tokens.
@@ -76,6 +89,9 @@ var supportedAlgorithms = []string{
 // OpenJWTs loads the keys in files. It does not fetch JWKSURL, so that a node can start while the
 // issuer is not reachable.
 func OpenJWTs(cfg JWTsConfig) (*JWTs, error) {
+	if err := cfg.checkURL(); err != nil {
+		return nil, err
+	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -137,11 +153,6 @@ func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, e
 	p, err := j.principalOf(payload)
 	if err != nil {
 		return nil, signedError{err}
-	}
-	if j.cfg.AcceptsAllTenants() && !containsKey(*j.keys.fromFile.Load(), key, algorithm) {
-		for i := range p.permissions {
-			p.permissions[i].actions &^= setOf(Admin)
-		}
 	}
 	p.keyValid = func() bool { return j.keys.contains(key, algorithm) }
 	return p, nil

@@ -1,10 +1,13 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,7 +47,7 @@ func openTenant(t *testing.T, cfg JWTsConfig, from *issuer) *Authenticator {
 	from.publish(tenantKeys)
 	cfg.Algorithms = []string{"HS256"}
 	if cfg.JWKSPath == "" {
-		cfg.JWKSURL = "http://issuer.example"
+		cfg.JWKSURL, cfg.Issuer, cfg.Audience = "https://issuer.example", "app", cmp.Or(cfg.Audience, "streams")
 	}
 	cfg.Client = &http.Client{Transport: from}
 	tokens, err := OpenJWTs(cfg)
@@ -54,27 +57,47 @@ func openTenant(t *testing.T, cfg JWTsConfig, from *issuer) *Authenticator {
 	return &Authenticator{JWTs: tokens}
 }
 
-func TestTokensOfAllTenantsGetNoAdministrativeRights(t *testing.T) {
-	file := write(t, "jwks.json", tenantKeys)
-	for name, c := range map[string]struct {
-		cfg   JWTsConfig
-		admin bool
-	}{
-		"URL alone":             {JWTsConfig{}, false},
-		"URL and issuer":        {JWTsConfig{Issuer: "app"}, true},
-		"URL and audience":      {JWTsConfig{Audience: "streams"}, true},
-		"key of a file and URL": {JWTsConfig{JWKSPath: file, JWKSURL: "http://issuer.example"}, true},
+func TestAKeyURLNeedsBothPartiesAndASecureScheme(t *testing.T) {
+	for _, c := range []struct{ url, issuer, audience, want string }{
+		{"https://a.example", "", "", "auth.jwt.issuer"},
+		{"https://a.example", "i", "", "auth.jwt.audience"},
+		{"https://a.example", "", "a", "auth.jwt.issuer"},
+		{"http://a.example", "i", "a", "https"},
+		{"http://localhost.a.example", "i", "a", "https"},
+		{"https://a.example", "i", "none", ""},
+		{"http://[::1]:1", "i", "a", ""},
+		{"http://localhost:1", "i", "a", ""},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			a := openTenant(t, c.cfg, &issuer{})
-			for _, claims := range []map[string]any{{"server": true}, {"streams": []string{"**"}, "scopes": []string{"admin"}}} {
-				p, rejection := a.Authenticate(requestWith("Bearer " + tenantToken(t, claims)))
-				if rejection != nil || p.Can(Admin, "") != c.admin || !p.Can(Read, "s") {
-					t.Errorf("%s, %v: got %+v, %v; want read, and admin %v", name, claims, p, rejection, c.admin)
-				}
-			}
-		})
+		_, err := OpenJWTs(JWTsConfig{JWKSURL: c.url, Issuer: c.issuer, Audience: c.audience})
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: got %v", c, err)
+		}
 	}
+	if checkKeyRedirect(httptest.NewRequest(http.MethodGet, "http://a.example/keys", nil), nil) == nil {
+		t.Error("a redirect can leave https")
+	}
+}
+
+func TestTheAudienceNoneAcceptsOnlyTokensWithoutOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := openTenant(t, JWTsConfig{Audience: "none"}, &issuer{})
+		for _, c := range []struct {
+			claims map[string]any
+			want   bool
+		}{
+			{map[string]any{"aud": nil}, true},
+			{map[string]any{"aud": "other"}, false},
+			{map[string]any{"aud": "none"}, false},
+			{map[string]any{"aud": 7}, false},
+			{map[string]any{"aud": nil, "token_use": "access", "client_id": "other"}, false},
+			{map[string]any{"aud": nil, "iss": "other"}, false},
+		} {
+			c.claims["server"] = true
+			if got := admits(t.Context(), a, tenantToken(t, c.claims)); (got == "admitted") != c.want {
+				t.Errorf("%v: got %s", c.claims, got)
+			}
+		}
+	})
 }
 
 func TestAKeySetWithoutKeysWithdrawsAllKeys(t *testing.T) {

@@ -12,40 +12,27 @@ func AsRead(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), readKey{}, true))
 }
 
-// TrustOrigin permits web pages of an origin to write, also with a cookie. The server's own origin
+// TrustOrigin permits web pages of an origin to write with a cookie. The server's own origin
 // is always trusted. An origin such as https://*.example.com stands for all hosts below a domain.
 func (a *Authenticator) TrustOrigin(origin string) error {
 	return a.trustedOrigins.Add(origin)
 }
 
-// CheckOrigin rejects a write from a web page whose origin is not trusted, unless AnyOrigin is set.
-// It is needed because browsers send simple requests of every page without a preflight. Clients
-// other than browsers send no origin and are accepted.
-func (a *Authenticator) CheckOrigin(r *http.Request) *Rejection {
-	if a.AnyOrigin || a.trustsOrigin(r) {
-		return nil
-	}
-	return untrustedOrigin("web pages of this origin cannot write")
-}
-
-// checkCookieWrite rejects a write from a web page whose origin is not trusted, also if AnyOrigin
-// is set. Call it if a cookie is the only credential of the write: browsers also send cookies with
+// checkCookieWrite rejects a write from a web page whose origin is not trusted, also if all origins
+// may send requests. Call it if a cookie is the only credential of the write: browsers also send cookies with
 // requests that the user did not intend.
 func (a *Authenticator) checkCookieWrite(r *http.Request) *Rejection {
-	if a.trustsOrigin(r) || r.Context().Value(readKey{}) != nil {
+	var ownOrigin http.CrossOriginProtection
+	if ownOrigin.Check(r) == nil || a.trustedOrigins.Lists(r) || r.Context().Value(readKey{}) != nil {
 		return nil
 	}
-	return untrustedOrigin("a web page of another origin cannot write with a cookie or with the login of a browser; " +
+	return ForeignOrigin("a web page of another origin cannot write with a cookie or with the login of a browser; " +
 		"send Authorization: Bearer and a token")
 }
 
-func (a *Authenticator) trustsOrigin(r *http.Request) bool {
-	var ownOrigin http.CrossOriginProtection
-	return ownOrigin.Check(r) == nil || a.trustedOrigins.Lists(r)
-}
-
-func untrustedOrigin(problem string) *Rejection {
+// ForeignOrigin returns the rejection of a request from a web page. problem says what the page cannot do.
+func ForeignOrigin(problem string) *Rejection {
 	return &Rejection{Status: http.StatusForbidden, Reason: "FOREIGN_ORIGIN", Detail: problem +
-		"; nothing was written; to permit the origin, add it to http.cors_origins, " +
+		"; nothing was read or written; to permit the origin, add it to http.cors_origins, " +
 		"or set server.public_url if it belongs to this server"}
 }

@@ -18,8 +18,7 @@ func TestCookiesWriteOnlyFromTrustedOrigins(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := v.Tokens["es256"]
-	local.AnyOrigin = true // does not apply to cookies
-	for kind, a := range map[string]*Authenticator{"JWT": local, "service": {ForwardAuth: forward, AnyOrigin: true}} {
+	for kind, a := range map[string]*Authenticator{"JWT": local, "service": {ForwardAuth: forward}} {
 		if err := a.TrustOrigin("https://app.example"); err != nil {
 			t.Fatal(err)
 		}
@@ -70,47 +69,6 @@ func TestCookiesWriteOnlyFromTrustedOrigins(t *testing.T) {
 			case !c.rejected && rejection != nil:
 				t.Errorf("%s: %s: got %v", kind, name, rejection)
 			}
-		}
-	}
-}
-
-// The credential makes no difference.
-func TestOnlyTrustedPagesWrite(t *testing.T) {
-	var a Authenticator
-	if err := a.TrustOrigin("https://app.example"); err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]struct {
-		method, origin, site string
-		rejected             bool
-	}{
-		"no browser":              {method: "POST"},
-		"own page":                {method: "POST", origin: "http://streams.example"},
-		"own page behind a proxy": {method: "POST", origin: "https://public.example", site: "same-origin"},
-		"named page":              {method: "POST", origin: "https://app.example", site: "cross-site"},
-		"other page":              {method: "POST", origin: "https://evil.example", site: "cross-site", rejected: true},
-		"other page, old browser": {method: "POST", origin: "https://evil.example", rejected: true},
-		"sandboxed page":          {method: "POST", origin: "null", rejected: true},
-		"other page, creates":     {method: "PUT", origin: "https://evil.example", rejected: true},
-		"other page, reads":       {method: "GET", origin: "https://evil.example", site: "cross-site"},
-		"preflight":               {method: "OPTIONS", origin: "https://evil.example", site: "cross-site"},
-	} {
-		r := httptest.NewRequest(c.method, "http://streams.example/v1/stream/s", nil)
-		r.Header.Set("Authorization", "Bearer x")
-		for header, value := range map[string]string{"Origin": c.origin, "Sec-Fetch-Site": c.site} {
-			if value != "" {
-				r.Header.Set(header, value)
-			}
-		}
-		a.AnyOrigin = false
-		rejection := a.CheckOrigin(r)
-		if (rejection != nil) != c.rejected ||
-			rejection != nil && (rejection.Status != http.StatusForbidden || rejection.Reason != "FOREIGN_ORIGIN") {
-			t.Errorf("%s: got %v, want a rejection: %v", name, rejection, c.rejected)
-		}
-		a.AnyOrigin = true
-		if rejection := a.CheckOrigin(r); rejection != nil {
-			t.Errorf("%s, any origin: got %v", name, rejection)
 		}
 	}
 }

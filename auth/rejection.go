@@ -66,7 +66,7 @@ var (
 	errKeyID       = fmt.Errorf("%w", errSignature)
 	errAlgorithm   = errors.New("auth.jwt.algorithms does not list")
 	errIssuer      = errors.New("has another issuer: its claim iss differs from auth.jwt.issuer")
-	errAudience    = errors.New("has another audience: its claim aud does not contain auth.jwt.audience")
+	errAudience    = errors.New("has another audience: its claim aud does not match auth.jwt.audience")
 	errNotYetValid = errors.New("is not valid yet")
 )
 

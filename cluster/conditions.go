@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,12 +45,6 @@ func watchConditions(list *conditions.List, status func() Status, now func() tim
 		})
 	}
 	list.Watch(conditions.ClockSkew, func() []conditions.Fault { return clockFaults(status(), offsets()) })
-	list.WatchError(conditions.ClientsRefused, func() error {
-		if status().RefusesClients {
-			return errors.New("other members have access control, and this node has none")
-		}
-		return nil
-	})
 }
 
 // lastStatus returns the status that watchSummary has seen last.

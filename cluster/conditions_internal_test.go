@@ -30,7 +30,6 @@ func TestConditionsOfMembersFollowTheStatus(t *testing.T) {
 		conditions.NodeRefused:       func(st *Status) { st.Conflicts = []Conflict{{Kind: DuplicateNodeID, NodeID: "b"}} },
 		conditions.NotAMember:        func(st *Status) { st.Waiting = &Problem{Message: "a waits"} },
 		conditions.BackupStale:       func(st *Status) { st.Members[1].LastBackup = time.Now().Add(-27 * time.Hour) },
-		conditions.ClientsRefused:    func(st *Status) { st.RefusesClients = true },
 		conditions.ClockSkew:         func(st *Status) { st.Term = 1 },
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -121,7 +121,8 @@ type Config struct {
 	JoinKeys   peer.JoinKeys // nil: nodes do not authenticate each other
 	AdminToken AdminToken    // no token
 	Local      Local         // DefaultLocal
-	Access     *Access       // nil: the node does not compare its access control with that of the others
+	// KeyDigests returns a checksum for each kind of keys that must be the same on all members. It may be nil.
+	KeyDigests func() map[string]string
 
 	// RefusePeers is the reason why this node refuses all other nodes, or nil. A node with other members then does not start.
 	RefusePeers error

@@ -37,7 +37,6 @@ type Node struct {
 	levels    *featureLevels
 	space     *diskSpace
 	tokens    *tokenAdopter
-	access    *accessWatch // nil without Config.Access
 	drainer   *drainer
 	exclusion *exclusion
 	metrics   *metricset.Set
@@ -116,13 +115,12 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		cfg: cfg, log: cfg.Log, stable: stores.Stable, identity: n.identity, group: n.group, peers: n.peers, discovery: n.discovery,
 		levels: n.levels, seeds: n.seeds(), done: make(chan struct{}), unequal: map[string]int{},
 	}
-	n.access = openAccessWatch(cfg, n.group, stores.Stable, hasState)
 	departure := &departure{}
 	n.reporter = &reporter{
 		cfg: cfg, log: cfg.Log, machine: n.machine, discovery: n.discovery, identity: n.identity, group: n.group,
 		peers: n.peers, addresses: n.addresses, admission: n.admission, reports: n.reports, levels: n.levels,
 		space: n.space, tokens: n.tokens, exclusion: n.exclusion, departure: departure, due: exchange,
-		ready: n.Ready, noCommit: n.commitProblem, conflicts: n.ownConflicts, access: n.access, describe: n.Describe,
+		ready: n.Ready, noCommit: n.commitProblem, conflicts: n.ownConflicts,
 	}
 	n.poll = &voterPoll{reporter: n.reporter, lock: tasks.NewMutex()}
 	n.drainer = &drainer{
@@ -197,7 +195,7 @@ func (n *Node) runMember() {
 	}
 	n.loops.Go(func() { n.reporter.run(n.ctx) })
 	n.loops.Go(func() { n.catchUp.run(n.ctx) })
-	n.access.watch(n.cfg.Conditions, n.reports)
+	n.cfg.Conditions.Watch(conditions.KeysDiffer, n.differingKeys)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenWritesFail(n.ctx) })

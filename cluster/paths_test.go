@@ -227,23 +227,19 @@ func TestTheStatusSaysWhyAMemberIsUnreachable(t *testing.T) {
 	})
 }
 
-func TestDifferencesOfAccessControlAreConditions(t *testing.T) {
+func TestDifferentKeysAreACondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var digestOfN2 atomic.Value
 		digestOfN2.Store("a")
-		access := map[string]*cluster.Access{}
-		for _, id := range []string{"n1", "n2", "n3"} {
-			access[id] = &cluster.Access{KeyDigests: func() map[string]string {
-				return map[string]string{"API keys": map[string]string{"n1": "a", "n2": digestOfN2.Load().(string), "n3": "a"}[id]}
-			}}
-		}
 		opts := options()
-		current := withListOfN1(&opts, func(id string, c *cluster.Config) { c.Access = access[id] })
-		c := accessCluster{clustertest.Of(t, 3, opts), t, access}
+		current := withListOfN1(&opts, func(id string, c *cluster.Config) {
+			c.KeyDigests = func() map[string]string {
+				return map[string]string{"API keys": map[string]string{"n1": "a", "n2": digestOfN2.Load().(string), "n3": "a"}[id]}
+			}
+		})
+		clustertest.Of(t, 3, opts)
 		got := conditionstest.Cycle(t, conditions.KeysDiffer, current, func() { digestOfN2.Store("b") }, func() { digestOfN2.Store("a") })
 		wantPart(t, got.Message, "the API keys of n1, n3 differ from those of n2")
-		conditionstest.Cycle(t, conditions.StreamsExposed, current,
-			func() { c.restart("n2", cluster.Access{Controlled: true}) }, func() { c.restart("n2", cluster.Access{}) })
 	})
 }
 

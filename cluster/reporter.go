@@ -33,14 +33,12 @@ type reporter struct {
 	ready     func() error      // Node.Ready
 	noCommit  func() error      // Node.commitProblem
 	conflicts func() []Conflict // Node.ownConflicts
-	describe  func(ctx context.Context, id, topic string) ([]byte, error)
 
 	// The reports of other members change these parts.
 	reports   *reportTable
 	levels    *featureLevels
 	space     *diskSpace
 	tokens    *tokenAdopter
-	access    *accessWatch
 	exclusion *exclusion
 	departure *departure
 
@@ -64,7 +62,6 @@ func (r *reporter) run(ctx context.Context) {
 		r.space.update()
 		r.levels.followDatabase()
 		r.levels.storeAgreed()
-		r.access.update()
 		for _, m := range members {
 			if m.ID != r.cfg.NodeID && triggers[m.ID] == nil {
 				due := tasks.NewTrigger()
@@ -118,10 +115,7 @@ func (r *reporter) exchangeOrSearch(ctx context.Context, id string) error {
 	theirs, err := r.exchangeWith(callCtx, id)
 	if err != nil {
 		r.log.Debug("no report", "from", id, "err", err)
-		r.access.observeFailure(id)
 		r.levels.update() // A read replica stops counting after a long absence.
-	} else if theirs.Access == nil {
-		r.access.queryIfDue(callCtx, id, r.describe)
 	}
 	if err != nil || theirs.PeerAddr != "" && theirs.PeerAddr != r.addresses.addrOf(id) {
 		r.addresses.search(ctx, id)
@@ -167,7 +161,6 @@ func (r *reporter) applyReport(theirs report) report {
 	r.reports.commits.observe(max(theirs.Applied, r.machine.AppliedIndex()))
 	theirs.Stalled = r.reports.commits.stalled(theirs.LogEnd, theirs.Stalled) // A member that returns does not know it yet.
 	r.tokens.adoptFrom(theirs)                                                // first, so that a node that is ready has the token
-	r.access.observe(theirs.NodeID, theirs.Access)
 	caughtUp := theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex()
 	r.reports.put(theirs, caughtUp)
 	r.group.Observe(theirs.NodeID, consensus.Report{
@@ -239,7 +232,8 @@ func (r *reporter) ownReport() report {
 		Closing: r.group.Closing(), Draining: r.departure.begun(),
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady, CleanIndex: r.cfg.Local.CleanIndex(),
-		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
+		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), ReachesTier: r.cfg.Local.ReachesTier(),
+		Access:   accessReport{r.cfg.keyDigests()},
 		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
 		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
 		WeightedSyncTime: r.group.WeightedSyncTime(r.cfg.StatusInterval), Term: raft.Term, LogStart: r.group.LogStart(), Snapshot: raft.Incoming,

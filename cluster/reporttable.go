@@ -62,7 +62,7 @@ type report struct {
 	Conditions []conditions.Condition `json:"conditions,omitempty"`  // of the sender
 	LastBackup *time.Time             `json:"last_backup,omitempty"` // Local.LastBackupTime; nil in 0.2.0
 
-	Access     *accessReport   `json:"access,omitempty"`      // nil without Config.Access, and up to feature level 4
+	Access     accessReport    `json:"access"`
 	Conflicts  []Conflict      `json:"conflicts,omitempty"`   // that the sender has detected
 	JoinTokens []string        `json:"join_tokens,omitempty"` // fingerprints
 	Note       json.RawMessage `json:"note,omitempty"`        // Local.Note

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -37,9 +36,6 @@ type Status struct {
 
 	// UpgradeNotFinal says why the cluster has not reached the feature level of this node, or is "".
 	UpgradeNotFinal string `json:"upgrade_not_final,omitempty"`
-
-	// RefusesClients is true if this node refuses clients because only other members have access control.
-	RefusesClients bool `json:"refuses_clients,omitempty"`
 }
 
 // Member describes one member of the cluster. The values of an unreachable member are from its last
@@ -143,7 +139,6 @@ func (n *Node) Status(context.Context) Status {
 		st.Waiting = n.admission.waiting.Load()
 	}
 	st.UpgradeNotFinal = n.levels.whyNotFinal(st.Members)
-	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
 	fault, reported := n.writeFault(), n.reportedConditions(st.Members)
 	if leader != "" && fault.Cause == "" { // Such a claim is outdated, or is about a leader that was replaced.
 		reported = slices.DeleteFunc(reported, claimsOutage)

@@ -2940,7 +2940,6 @@ components:
         waiting: {$ref: '#/components/schemas/ClusterProblem'}
         conditions: {type: array, items: {$ref: '#/components/schemas/Condition'}, description: Of all reachable members.}
         concerns: {type: array, items: {$ref: '#/components/schemas/Concern'}}
-        refuses_clients: {type: boolean}
         tier: {$ref: '#/components/schemas/TierSummary'}
     Summary:
       type: object

@@ -112,7 +112,7 @@ func (g *switchGate) IsClosed() bool { return g.closed.Load() }
 
 func (g *switchGate) Admit(*http.Request) *auth.Rejection {
 	if g.IsClosed() {
-		return &auth.Rejection{Status: http.StatusServiceUnavailable, Reason: "ACCESS_CONTROL_MISSING"}
+		return &auth.Rejection{Status: http.StatusServiceUnavailable, Reason: "NOT_READY"}
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func TestLiveReadsEndWhenTheGateCloses(t *testing.T) {
 			gate.closed.Store(true)
 			time.Sleep(2 * time.Second)
 			synctest.Wait()
-			if !a.ended() || r.live == "long-poll" && !strings.Contains(a.text(), "ACCESS_CONTROL_MISSING") {
+			if !a.ended() || r.live == "long-poll" && !strings.Contains(a.text(), "NOT_READY") {
 				t.Fatalf("%+v: ended: %v, with %s", r, a.ended(), a.text())
 			}
 		})

@@ -181,7 +181,7 @@ func TestAuthenticatedResponsesAreNotSharedByCaches(t *testing.T) {
 	s := n.serve(httpapi.Config{Authenticator: authenticator})
 	do(s, "PUT", "/v1/stream/a", "x", "Content-Type", "text/plain", "Authorization", key).want(t, 201)
 	do(s, "GET", "/v1/stream/a?offset=-1", "", "Authorization", key).want(t, 200,
-		"Cache-Control", "private, max-age=60, stale-while-revalidate=300", "Vary", "Authorization, Cookie")
+		"Cache-Control", "private, no-cache", "Vary", "Authorization, Cookie")
 	do(s, "POST", "/v1/stream/a", "", "Stream-Closed", "true", "Authorization", key).want(t, 204)
 	do(s, "GET", "/v1/stream/a?offset=-1&live=sse", "", "Authorization", key).want(t, 200,
 		"Cache-Control", "private, no-cache, no-transform", "Vary", "Authorization, Cookie")

@@ -76,7 +76,7 @@ func TestReadsUseThePreferredCoding(t *testing.T) {
 	} {
 		for _, query := range []string{"?offset=-1", "?offset=-1&live=long-poll"} {
 			res := do(s, http.MethodGet, "/v1/stream/s"+query, "", "Accept-Encoding", accepted)
-			res.want(t, 200, "Content-Encoding", want, "Vary", "Accept-Encoding")
+			res.want(t, 200, "Content-Encoding", want, "Vary", "Origin, Accept-Encoding")
 			wantDecoded(t, res, body)
 			if want != "" && res.body.Len() > len(body)/10 {
 				t.Errorf("%s leaves %d of %d bytes", want, res.body.Len(), len(body))
@@ -84,7 +84,7 @@ func TestReadsUseThePreferredCoding(t *testing.T) {
 		}
 	}
 	do(s, http.MethodGet, "/v1/stream/s", "", "Authorization", "Bearer x").want(t, 200,
-		"Vary", "Authorization, Cookie, Accept-Encoding")
+		"Vary", "Origin, Authorization, Cookie, Accept-Encoding")
 }
 
 func TestBinaryDataGetsZstdOnlyIfTheClientPrefersIt(t *testing.T) {
@@ -112,6 +112,7 @@ func TestSomeReadsAreNotCompressed(t *testing.T) {
 		"no memory for a copy": {cfg: httpapi.Config{OutgoingBytesMax: 126_000}, body: text + noise(100_000), vary: "Accept-Encoding"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			c.cfg.CORSOrigins = anyOrigin
 			s := newNode(t).serve(c.cfg)
 			do(s, http.MethodPut, "/v1/stream/s", c.body, "Content-Type", "application/octet-stream").want(t, 201)
 			plain := do(s, http.MethodGet, "/v1/stream/s", "")
@@ -137,7 +138,7 @@ func TestEachCodingHasItsOwnETag(t *testing.T) {
 	for accepted := range tags {
 		for stored, tag := range tags {
 			if stored == accepted || stored == "identity" {
-				get(accepted, tag).want(t, 304, "Etag", tag, "Vary", "Accept-Encoding", "Content-Encoding", "")
+				get(accepted, tag).want(t, 304, "Etag", tag, "Vary", "Origin, Accept-Encoding", "Content-Encoding", "")
 			} else {
 				get(accepted, tag).want(t, 200, "Etag", tags[accepted])
 			}

@@ -32,8 +32,11 @@ type Config struct {
 	Aliases []string
 	// PublicURL is the scheme and host with which clients reach the cluster. By default it is taken
 	// from each request.
-	PublicURL   string
-	CORSOrigins []string // origins whose web pages may send requests, such as https://*.example.com; "*"
+	PublicURL string
+	// CORSOrigins are the origins whose web pages may send requests, such as https://*.example.com. "localhost" stands for
+	// all pages on the visitor's own machine, and "*" for all pages. nil selects "*" with an Authenticator, and "localhost"
+	// without one. An empty slice permits only the server's own origin.
+	CORSOrigins []string
 
 	LongPollTimeout      time.Duration // until a long-poll without data ends; 30 s
 	SSEReconnectInterval time.Duration // lifetime of an SSE connection, reduced by a random part of up to 10 %; 60 s
@@ -231,8 +234,11 @@ func (c Config) WithDefaults() Config {
 	if c.Aliases == nil {
 		c.Aliases = []string{"/streams", "/v1/streams"}
 	}
-	if len(c.CORSOrigins) == 0 {
+	if c.CORSOrigins == nil {
 		c.CORSOrigins = []string{"*"}
+		if c.Authenticator == nil {
+			c.CORSOrigins = []string{cors.Local}
+		}
 	}
 	if c.Now == nil {
 		c.Now = time.Now

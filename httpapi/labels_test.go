@@ -369,7 +369,7 @@ func TestAReadWithTheLargestLabelsFitsTheBufferOfNginx(t *testing.T) {
 func TestAStreamWithLabelsExposesItsLease(t *testing.T) {
 	s := newNode(t).serve(httpapi.Config{})
 	textWriter(s)("PUT", "a", 1, labelsHeader, "a=b", "Stream-Lease", "30").want(t, 201)
-	res := do(s, "HEAD", base+"a", "", "Origin", "https://app.example")
+	res := do(s, "HEAD", base+"a", "", "Origin", "http://localhost:5173")
 	if exposed := res.Header().Get("Access-Control-Expose-Headers"); !strings.Contains(exposed, "Stream-Lease") {
 		t.Errorf("the exposed headers are %q", exposed)
 	}

@@ -22,6 +22,7 @@ func TestOpenAPIHasThePathsOfTheNode(t *testing.T) {
 		"public URL": {cfg: httpapi.Config{PublicURL: "https://example.org/"}, root: "https://example.org", base: "/v1/stream"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			c.cfg.CORSOrigins = anyOrigin
 			s := newNode(t).serve(c.cfg)
 			w := httptest.NewRecorder()
 			http.StripPrefix(c.mount, s).ServeHTTP(w, httptest.NewRequest(http.MethodGet, c.mount+"/v1/openapi.json?a", nil))

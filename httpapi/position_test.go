@@ -44,7 +44,7 @@ func wantText(t *testing.T, r *response, part string) {
 }
 
 func TestAPositionRedirectsToItsOffset(t *testing.T) {
-	_, s, offsets := newChat(t, httpapi.Config{})
+	_, s, offsets := newChat(t, httpapi.Config{CORSOrigins: anyOrigin})
 	for position, i := range map[string]int{
 		"tail:0": 4, "tail:2": 2, "tail%3A3": 1, "tail:100": 0, "index:0": 0, "index:2": 1, "index:6": 4,
 		"time:2026-12-26T10:01:00Z": 1, "time:2026-12-26T11:01:00.001+01:00": 2, "time:1900-01-01t00:00:00z": 0,

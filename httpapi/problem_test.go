@@ -21,7 +21,7 @@ const sseTarget = "/v1/stream/s?offset=-1&live=sse"
 var eventSource = []string{"Accept", "text/event-stream", "Cache-Control", "no-cache"}
 
 func TestOnlyAnEventSourceGets200ForATemporaryError(t *testing.T) {
-	s := newNode(t).serve(httpapi.Config{Gate: &rejectingGate{Status: 503, Reason: "STARTING"}})
+	s := newNode(t).serve(httpapi.Config{CORSOrigins: anyOrigin, Gate: &rejectingGate{Status: 503, Reason: "STARTING"}})
 	for _, headers := range [][]string{eventSource, {"Accept", "text/event-stream", "Last-Event-ID", "-1"}} {
 		a := do(s, "GET", sseTarget, "", headers...)
 		a.want(t, 200, "Content-Type", "text/event-stream", "Cache-Control", "no-store", "Access-Control-Allow-Origin", "*")

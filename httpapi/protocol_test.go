@@ -173,7 +173,7 @@ func TestReadResponses(t *testing.T) {
 	get := func(query string, headers ...string) *response {
 		return do(s, http.MethodGet, base+"s"+query, "", headers...)
 	}
-	const cached = "public, max-age=60, stale-while-revalidate=300"
+	const cached = "public, no-cache"
 	first := get("")
 	first.want(t, 200, "Content-Type", "text/plain", "Content-Length", "3", "ETag", `"1:0:3:n:m"`, "Cache-Control", cached,
 		"Stream-Up-To-Date", "", "Stream-Closed", "", "X-Content-Type-Options", "nosniff", "Cross-Origin-Resource-Policy",
@@ -185,8 +185,8 @@ func TestReadResponses(t *testing.T) {
 	get("?offset=now", "If-None-Match", "*").want(t, 200,
 		"Content-Length", "0", "Cache-Control", "no-store", "ETag", "", "Stream-Next-Offset", tail)
 	get("", "Authorization", "Bearer x").want(t, 200,
-		"Cache-Control", "private, max-age=60, stale-while-revalidate=300", "Vary", "Authorization, Cookie")
-	get("").want(t, 200, "Vary", "")
+		"Cache-Control", "private, no-cache", "Vary", "Origin, Authorization, Cookie")
+	get("").want(t, 200, "Vary", "Origin")
 
 	// §10.1: The tag changes when the stream is closed. A 304 has the same headers as a 200.
 	query := "?offset=" + first.header.Get("Stream-Next-Offset")
@@ -257,16 +257,18 @@ func TestHeadResponses(t *testing.T) {
 func TestResponsesAreNotCachedAfterTheExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
-		s := n.serve(httpapi.Config{})
+		s := n.serve(httpapi.Config{ChunkBytes: 1})
+		middle := map[int]string{}
 		for seconds, want := range map[int]string{
 			20: "public, max-age=20", 100: "public, max-age=60", 1000: "public, max-age=60, stale-while-revalidate=300",
 		} {
 			name := stream.Name(fmt.Sprint("s", seconds))
-			n.apply(true, withTTL(create(name, text, "x"), seconds))
-			do(s, http.MethodGet, base+string(name), "").want(t, 200, "Cache-Control", want)
+			middle[seconds] = base + string(name) + "?offset=" + n.apply(true, withTTL(create(name, text, "x"), seconds)).String()
+			n.apply(true, appendTo(name, text, "y"), appendTo(name, text, "z"))
+			do(s, http.MethodGet, middle[seconds], "").want(t, 200, "Cache-Control", want)
 		}
 		time.Sleep(3 * time.Second)
-		do(s, http.MethodGet, base+"s20", "").want(t, 200, "Cache-Control", "public, max-age=17")
+		do(s, http.MethodGet, middle[20], "").want(t, 200, "Cache-Control", "public, max-age=17")
 	})
 }
 

@@ -26,6 +26,8 @@ const (
 var (
 	valCachePublic  = []string{"public, max-age=60, stale-while-revalidate=300"}
 	valCachePrivate = []string{"private, max-age=60, stale-while-revalidate=300"}
+	valCheckPublic  = []string{"public, no-cache"}
+	valCheckPrivate = []string{"private, no-cache"}
 
 	valVaryCredential = []string{"Authorization, Cookie"}
 	valVaryAll        = []string{"Origin, Authorization, Cookie"}
@@ -253,21 +255,30 @@ func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
 	}
 	h[header.ETag] = []string{k.etag(r.tagging.chunkETag(chunk))}
 	private := r.isPrivate()
+	reuse, check := valCachePublic, valCheckPublic
 	if private {
 		addVaryCredential(h)
+		reuse, check = valCachePrivate, valCheckPrivate
 	}
-	if chunk.Deadline != 0 {
-		left := (chunk.Deadline - s.replica.LatestLogTime()) / 1000
-		if left < cacheSeconds+cacheStaleSeconds {
-			h[header.CacheControl] = []string{cacheUntilExpiry(private, int64(left))}
-			return
-		}
+	switch left := (chunk.Deadline - s.replica.LatestLogTime()) / 1000; {
+	case r.canChange(chunk, private):
+		h[header.CacheControl] = check
+	case chunk.Deadline != 0 && left < cacheSeconds+cacheStaleSeconds:
+		h[header.CacheControl] = []string{cacheUntilExpiry(private, int64(left))}
+	default:
+		h[header.CacheControl] = reuse
 	}
-	if private {
-		h[header.CacheControl] = valCachePrivate
-		return
+}
+
+// canChange reports whether a cache must ask the node before it reuses a response. The start belongs to each new stream
+// of this name, and the tail moves with each append. A long-poll with a cursor is the exception: a shared cache can answer
+// all its readers at once, and the next cursor leads them past the cached response (§10.1).
+func (r *readRequest) canChange(chunk *stream.Chunk, private bool) bool {
+	if _, hasOffset := r.query.From.Offset(); !hasOffset {
+		return true
 	}
-	h[header.CacheControl] = valCachePublic
+	isCollapsed := r.query.Mode == replica.LongPoll && r.query.cursor != "" && !private && !chunk.EndOfStream()
+	return chunk.UpToDate() && !isCollapsed
 }
 
 // hasIncrementedOffset reports whether the client has added 1 to an offset. An append of one byte can make the result a real

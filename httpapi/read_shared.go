@@ -31,11 +31,6 @@ type readPart struct {
 	Ticket    string   `json:"ticket"`
 }
 
-// IsSharedRead reports whether r is a POST of /v1/reads. Despite its method, it changes nothing.
-func (s *Server) IsSharedRead(r *http.Request) bool {
-	return r.Method == http.MethodPost && r.URL.Path == pathReads && s.canonicalURL(r.URL).EscapedPath() == pathReads
-}
-
 // readShared returns the handler of POST /v1/reads. The arguments are the routes of the single reads.
 func (s *Server) readShared(read, list request.Route) request.Handler {
 	return func(c *request.Context) error {

@@ -69,7 +69,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		StateOffsets: cfg.StateOffsets, Now: cfg.Now, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 	s.requests = request.New(request.Config{
-		Base: s.base, Origins: cors.New(cfg.CORSOrigins), Authenticator: cfg.Authenticator, Gate: cfg.Gate,
+		Base: s.base, Origins: cors.New(cfg.CORSOrigins, cfg.PublicURL), Authenticator: cfg.Authenticator, Gate: cfg.Gate,
 		Limits: s.limits, Replica: s.replica, BodyBytesMax: cfg.BodyBytesMax, SlowReaderTimeout: cfg.SlowReaderTimeout,
 		Log: cfg.Log, Tracer: cfg.Tracer, Metrics: cfg.Metrics, Vitals: cfg.Vitals,
 	})

@@ -71,7 +71,7 @@ func TestUnknownMethodsReturn405(t *testing.T) {
 func TestProblemDetails(t *testing.T) {
 	n := newNode(t)
 	n.apply(true, create("s", text, "x"), stream.Append{Name: "s", Close: true})
-	s := n.serve(httpapi.Config{})
+	s := n.serve(httpapi.Config{CORSOrigins: anyOrigin})
 	a := do(s, http.MethodPost, "/v1/stream/s?token=secret", "[1]", "Content-Type", "application/json", "Origin",
 		"https://app.example")
 	a.want(t, 409, "Stream-Closed", "true", "Stream-Next-Offset", "0000000000000001_0000000000000001",
@@ -354,7 +354,7 @@ func TestProducerGapExposesHeadersWithoutOrigin(t *testing.T) {
 func TestCORSHeaders(t *testing.T) {
 	n := newNode(t)
 	n.apply(true, create("s", text, "x"))
-	s := n.serve(httpapi.Config{})
+	s := n.serve(httpapi.Config{CORSOrigins: anyOrigin})
 	a := do(s, http.MethodOptions, "/v1/stream/s", "", "Origin", "https://a.example", "Access-Control-Request-Method", "POST")
 	a.want(t, 204, "Access-Control-Allow-Origin", "*", "X-Content-Type-Options", "nosniff")
 	for _, name := range []string{
@@ -377,11 +377,11 @@ func TestCORSHeaders(t *testing.T) {
 	some := n.serve(httpapi.Config{CORSOrigins: []string{"https://a.example"}})
 	do(some, http.MethodGet, "/v1/stream/s", "", "Origin", "https://a.example").want(t, 200,
 		"Access-Control-Allow-Origin", "https://a.example", "Vary", "Origin")
-	do(some, http.MethodGet, "/v1/stream/s", "", "Origin", "https://b.example").want(t, 200,
+	do(some, http.MethodGet, "/v1/stream/s", "", "Origin", "https://b.example").want(t, 403,
 		"Access-Control-Allow-Origin", "", "Vary", "Origin")
 	do(some, http.MethodGet, "/v1/stream/s", "").want(t, 200, "Access-Control-Allow-Origin", "", "Vary", "Origin")
 	do(some, http.MethodOptions, "/v1/stream/s", "", "Origin", "https://b.example").want(t, 204,
-		"Access-Control-Allow-Methods", "")
+		"Access-Control-Allow-Origin", "")
 }
 
 func TestRequestsAreCounted(t *testing.T) {

@@ -352,10 +352,10 @@ func TestSubscriptionRequestsAreCurrent(t *testing.T) {
 
 func TestPublicKeysCanBeCached(t *testing.T) {
 	_, s, k := newSubscriptionNode(t)
-	a := do(s, "GET", "/v1/stream/__ds/jwks.json", "")
+	a := do(s, "GET", "/v1/stream/__ds/jwks.json", "", "Origin", "http://localhost")
 	a.want(t, 200,
 		"Content-Type", "application/jwk-set+json", "Cache-Control", "public, max-age=300",
-		"Access-Control-Allow-Origin", "*", "X-Content-Type-Options", "nosniff")
+		"Access-Control-Allow-Origin", "http://localhost", "X-Content-Type-Options", "nosniff")
 	k.err = errors.New("the key is sealed, and this node has no key to open it")
 	do(s, "GET", "/v1/stream/__ds/jwks.json", "").want(t, 503, "Retry-After", "1")
 	do(s, "POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 503)

@@ -45,7 +45,7 @@ func checkAccessSettings(x Examination) (results []result) {
 	groups := map[string]map[string][]string{} // node IDs by setting and value
 	for _, m := range members {
 		if len(controlled) > 0 && !slices.Contains(controlled, m.ID) {
-			results = append(results, withoutAccessControl(m, controlled))
+			results = append(results, critical(m.ID, "%s has no access control, unlike %s", m.ID, strings.Join(controlled, ", ")))
 			continue
 		}
 		for name, value := range accessValues(m) {
@@ -72,16 +72,6 @@ func (x Examination) seesDifferentKeys(kind string) bool {
 		}
 	}
 	return len(digests) > 1
-}
-
-func withoutAccessControl(m Member, controlled []string) result {
-	others := strings.Join(controlled, ", ")
-	if m.Settings["auth.allow_anonymous"] == "true" {
-		return warning(m.ID, "%s has no access control, unlike %s, and auth.allow_anonymous opens all streams", m.ID, others)
-	}
-	r := critical(m.ID, "%s has no access control, unlike %s", m.ID, others)
-	r.risk = "the node opens all streams to all clients, or refuses them all if it started after the others got access control"
-	return r
 }
 
 // accessValues returns what the members compare, by name. It has no secrets: a node hides those in its settings.

@@ -12,13 +12,6 @@ func accessProblems() map[string]problem {
 	return map[string]problem{
 		"member without access control": {func(f *fixture) { set(f, map[string]string{"auth.api_keys_path": ""}, "c") },
 			[]string{"critical access settings: c has no access control, unlike a, b", "warning access control: c:"}},
-		"member that refuses clients": {func(f *fixture) {
-			set(f, map[string]string{"auth.api_keys_path": ""}, "c")
-			f.member("c").Status.RefusesClients = true
-		}, []string{"critical access settings: c has no access control, unlike a, b"}},
-		"anonymous member": {func(f *fixture) {
-			set(f, map[string]string{"auth.api_keys_path": "", "auth.allow_anonymous": "true"}, "c")
-		}, []string{"warning access settings: auth.allow_anonymous opens all streams", "warning access control: c:"}},
 		"same keys at another path": {func(f *fixture) {
 			set(f, map[string]string{"auth.api_keys_path": "/etc/keys.toml"}, "c")
 		}, nil},
@@ -32,9 +25,5 @@ func accessProblems() map[string]problem {
 			set(f, tokens, "a", "b", "c")
 			set(f, map[string]string{"auth.jwt.audience": "other", "auth.jwt.leeway": "30s"}, "c")
 		}, []string{"warning access settings: auth.jwt.audience: other on c; streams on a, b"}},
-		"all tenants of an issuer": {func(f *fixture) {
-			set(f, tokens, "a", "b", "c")
-			set(f, map[string]string{"auth.jwt.audience": ""}, "a")
-		}, []string{"warning access settings: (none) on a", "warning token issuer: a: auth.jwt.jwks_url is set without"}},
 	}
 }

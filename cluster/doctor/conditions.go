@@ -59,7 +59,7 @@ func (x Examination) conditions() []conditions.Condition {
 		for _, c := range list {
 			isCopy := c.Node != m.ID && slices.ContainsFunc(responding, func(o Member) bool { return o.ID == c.Node })
 			k := conditions.KindOf(c)
-			hasBetterCheck := k == conditions.SubscriptionsFail && x.Failing != nil || k == conditions.ClientsRefused && m.Settings != nil ||
+			hasBetterCheck := k == conditions.SubscriptionsFail && x.Failing != nil ||
 				k == conditions.KeysDiffer && x.seesDifferentKeys(c.Subject)
 			if !isCopy && !hasBetterCheck && !k.IsOfMembers {
 				all = append(all, c)

@@ -51,7 +51,7 @@ func findingsOf(x Examination, check string) []Finding {
 
 func TestEachConditionReplacesTheOKOfItsCheck(t *testing.T) {
 	for _, k := range conditions.Kinds() {
-		if k.IsOfMembers || k == conditions.ClientsRefused || k.Severity == conditions.Notice {
+		if k.IsOfMembers || k.Severity == conditions.Notice {
 			continue
 		}
 		f := newFixture()

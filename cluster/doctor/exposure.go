@@ -11,11 +11,7 @@ func exposureChecks() (checks []check) {
 				if m.Settings == nil {
 					continue // Examination.missing reports it.
 				}
-				find := c.Run
-				if m.Status.RefusesClients {
-					find = c.RunRefusing
-				}
-				if message, level := find(m.Settings); level != exposure.None {
+				if message, level := c.Run(m.Settings); level != exposure.None {
 					results = append(results, result{level: levels[level], node: m.ID, message: m.ID + ": " + message})
 				}
 			}

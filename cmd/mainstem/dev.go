@@ -22,9 +22,6 @@ func runDev(ctx context.Context, cfg settings.Loaded, in cli.Invocation) error {
 	case cfg.Storage.Temporary:
 		data = "in a temporary directory, deleted at exit"
 	}
-	if cfg.Auth.JWTs.AcceptsAllTenants() && cfg.Log.Level == "error" { // The log omits warnings at this level.
-		fmt.Fprintf(out, "Warning: %s\n\n", settings.AllTenantsNote)
-	}
 	return server.Run(ctx, server.Config{Settings: cfg, Version: buildVersion(), LogTo: in.Stderr, Reloads: in.Reloads,
 		Ready: func(addr net.Addr, adminToken string) {
 			fmt.Fprint(out, greeting(cfg.TLS.Scheme()+"://"+dialable(addr), cfg.Config, data, adminToken))

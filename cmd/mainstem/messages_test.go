@@ -3,23 +3,9 @@ package main
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 )
-
-func TestDevWarnsOfAKeySetWithoutIssuerAndAudience(t *testing.T) {
-	keys := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"keys":[]}`)
-	}))
-	defer keys.Close()
-	for audience, want := range map[string]bool{"": true, "streams": false} {
-		p, _ := dev(t, "--auth-jwks-url", keys.URL, "--auth-jwt-audience="+audience)
-		if out := p.stdout.String(); strings.Contains(out, "Warning: auth.jwt.jwks_url") != want {
-			t.Errorf("audience %q: got %s", audience, out)
-		}
-	}
-}
 
 func TestRepairTimeSaysWhatItHasDone(t *testing.T) {
 	_, base := dev(t)

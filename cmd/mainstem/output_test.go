@@ -42,7 +42,7 @@ func TestJSONOutputHasTheResult(t *testing.T) {
 		{"cluster new-token", `{"token":"`, 0},
 		{"cluster new-token --file ~/token", `"created":true`, 0},
 		{"cluster scale-down --prefix n --to 1", `{"done":true}`, 0},
-		{"config check --data-dir d", `{"errors":[],"notes":[],"ok":true,"profile":"default"}`, 0},
+		{"config check --data-dir d --allow-anonymous", `{"errors":[],"notes":[],"ok":true,"profile":"default"}`, 0},
 		{"config check --data-dir d --auth-keys none", `"errors":["[load_config] auth.api_keys_path: open none`, 1},
 		{"context list", `{"contexts":[{"current":false,"has_token":true,"name":"c","urls":["http://a"]}]}`, 0},
 		{"debug bundle --profile 0 -o ~/bundle", `{"file":"` + dir + `/bundle"}`, 0},

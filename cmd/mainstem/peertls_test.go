@@ -36,7 +36,7 @@ func TestPeerCertificateIsCheckedAndReported(t *testing.T) {
 			p := launch(t, "serve", "--node-id=a", "--data-dir="+t.TempDir(), "--addr=127.0.0.1:0",
 				"--peer-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0",
 				"--peer-tls=required", "--peer-tls-cert="+f.Cert, "--peer-tls-key="+f.Key, "--peer-tls-ca="+f.CA,
-				"--join-token-file="+harness.JoinTokenIn(t, t.TempDir()))
+				"--allow-anonymous", "--join-token-file="+harness.JoinTokenIn(t, t.TempDir()))
 			if c.want != "" {
 				if code := p.exit(); code != 1 || !strings.HasPrefix(p.stderr.String(), c.want) {
 					t.Fatalf("exit %d, %q; want 1 and %q", code, p.stderr.String(), c.want)

@@ -54,7 +54,7 @@ func TestCredentialsOfClientsAreNotRecorded(t *testing.T) {
 	for name, args := range map[string][]string{
 		"without access control": nil,
 		"unreachable service": {"--auth-forward", unreachable, "--auth-jwks-url", unreachable,
-			"--auth-jwt-cookie", "session"},
+			"--auth-jwt-issuer", "i", "--auth-jwt-audience", "a", "--auth-jwt-cookie", "session"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spans := newReceiver(t)

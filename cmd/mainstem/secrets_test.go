@@ -62,7 +62,7 @@ func startMarkedNode(t *testing.T, tierURL, closed string) markedNode {
 		"--auth-signed-url-secrets", file("signed", "file"+long), "--tier-url", tierURL, "--tier-local-bytes", "1",
 		"--auth-jwt-key", file("jwt.pem", "-----BEGIN SECRET-----\n"+encoded+"\n-----END SECRET-----\n"),
 		"--auth-jwks-url", closed + "/keys?key=jwks" + mark, "--auth-forward", closed + "/check?key=forward" + mark,
-		"--otlp-endpoint", collector.URL + "?key=endpoint" + mark}
+		"--auth-jwt-issuer", "i", "--auth-jwt-audience", "a", "--otlp-endpoint", collector.URL + "?key=endpoint" + mark}
 	n.process = launchWith(t, n.environ, append([]string{"serve"}, n.args...)...)
 	awaitReady(t, ports[0])
 	mustDo(t, http.MethodPut, n.url+"/v1/stream/__ds/subscriptions/w?token="+key, "application/json",
@@ -166,7 +166,8 @@ func TestRedirectsGetNoSecretOfANode(t *testing.T) {
 	}))
 	defer named.Close()
 	p, base := devWith(t, []string{"DS_OBSERVABILITY__OTLP_HEADERS=Api-Key=" + mark},
-		"--log-level", "info", "--otlp-endpoint", named.URL, "--auth-jwks-url", named.URL+"?key="+mark)
+		"--log-level", "info", "--otlp-endpoint", named.URL, "--auth-jwks-url", named.URL+"?key="+mark,
+		"--auth-jwt-issuer", "i", "--auth-jwt-audience", "a")
 	get(t, base+"/s")
 	eventually(t, "the fetch", func() bool { return strings.Contains(p.stderr.String(), "JWKS fetch failed") })
 	p.signal()
@@ -175,17 +176,8 @@ func TestRedirectsGetNoSecretOfANode(t *testing.T) {
 	}
 }
 
-func TestAKeySetWithoutIssuerAndAudienceCausesWarnings(t *testing.T) {
-	check := []string{"config", "check", "--data-dir", "d", "--auth-jwks-url", "http://" + freeAddresses(t, 1)[0]}
-	for flag, want := range map[string]bool{"--auth-jwt-leeway=0": true, "--auth-jwt-issuer=a": false, "--auth-jwt-audience=a": false} {
-		if _, notes, code := runWith(t, nil, append(check, flag)...); code != 0 || strings.Contains(notes, "audience") != want {
-			t.Errorf("%s: got code %d and %q, want a warning: %v", flag, code, notes, want)
-		}
-	}
-}
-
 func TestConfigCheckReportsBadCredentialsOfTheTier(t *testing.T) {
-	line := []string{"config", "check", "--data-dir", t.TempDir(),
+	line := []string{"config", "check", "--data-dir", t.TempDir(), "--allow-anonymous",
 		"--tier-url", "s3://bucket/p?insecure=true&region=here&endpoint=" + freeAddresses(t, 1)[0]}
 	t.Setenv("AWS_SECRET_KEY", "")
 	t.Setenv("AWS_ACCESS_KEY_ID", mark)

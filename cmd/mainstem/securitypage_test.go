@@ -37,25 +37,15 @@ func openChecks(t *testing.T, args ...string) (open []string) {
 	return open
 }
 
-// TestCommandsOfTheSecurityPage checks that the commands at the beginning of docs/security.md close
-// everything that is open by default.
+// TestCommandsOfTheSecurityPage checks that the commands at the beginning of docs/security.md leave
+// nothing open.
 func TestCommandsOfTheSecurityPage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	table, rest, _ := strings.Cut(string(page), "```sh\n")
+	_, rest, _ := strings.Cut(string(page), "```sh\n")
 	block, _, _ := strings.Cut(rest, "```")
-	open := openChecks(t, "--data-dir=d")
-	for _, name := range open {
-		if !strings.Contains(table, "\n| "+name+" |") {
-			t.Errorf("the page does not say that %q is open by default", name)
-		}
-	}
-	if listed := strings.Count(table, "\n| ") - 1; len(open) == 0 || listed != len(open) {
-		t.Errorf("the page lists %d findings, want %q", listed, open)
-	}
-
 	t.Chdir(t.TempDir())
 	commands := strings.Split(strings.TrimSpace(strings.ReplaceAll(block, "\\\n", "")), "\n")
 	if len(commands) != 3 {

@@ -32,6 +32,8 @@ x-node: &node
 
 x-environment: &environment
   DS_SERVER__BIND_ADDRESS: 0.0.0.0:4437
+  # The ports are published only on this machine. Before you publish them further, replace this with DS_AUTH__API_KEY.
+  DS_AUTH__ALLOW_ANONYMOUS: "true"
   DS_CLUSTER__PEER_ADDRESS: 0.0.0.0:4438
   DS_CLUSTER__GOSSIP_ADDRESS: 0.0.0.0:4439
   DS_CLUSTER__JOIN: node1:4439,node2:4439,node3:4439
@@ -103,7 +105,7 @@ services:
     image: grafana/grafana:12.2.0
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
-      GF_AUTH_ANONYMOUS_ORG_ROLE: Admin
+      GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/mainstem.json
     volumes:

@@ -647,7 +647,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'mainstem_condition{job="m",instance="n1",kind="node_refused",runbook="Membership",alert="MainstemCondition"}', values: '0 1x7 0x5'}
-      - {series: 'mainstem_condition{job="m",instance="n1",kind="clients_refused",runbook="Membership",alert="MainstemCondition"}', values: '0 2x2 0x10'}
+      - {series: 'mainstem_condition{job="m",instance="n1",kind="join_token_differs",runbook="Membership",alert="MainstemCondition"}', values: '0 2x2 0x10'}
       - {series: 'mainstem_condition{job="m",instance="n1",kind="task_stuck",runbook="TaskStuck",alert="MainstemTaskStuck"}', values: '1x14'}
     promql_expr_test:
       - expr: 'ALERTS{alertname="MainstemCondition",alertstate="firing"}'
@@ -656,7 +656,7 @@ tests:
       - expr: 'ALERTS{alertname="MainstemCondition",alertstate="firing"}'
         eval_time: 3m
         exp_samples:
-          - {labels: 'ALERTS{alertname="MainstemCondition",alertstate="firing",job="m",instance="n1",kind="clients_refused",runbook="Membership",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="MainstemCondition",alertstate="firing",job="m",instance="n1",kind="join_token_differs",runbook="Membership",severity="critical"}', value: 1}
       - expr: 'ALERTS{alertname="MainstemCondition",alertstate="firing"}'
         eval_time: 7m
         exp_samples:

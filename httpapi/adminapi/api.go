@@ -70,7 +70,7 @@ type API struct {
 func New(cfg Config) (*API, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	lifetime, stop := context.WithCancel(context.Background())
-	a := &API{guard: cfg.Guard, log: cfg.Log, origins: origins{cors.New(cfg.Origins)}, mux: http.NewServeMux(), stop: stop}
+	a := &API{guard: cfg.Guard, log: cfg.Log, origins: origins{cors.New(cfg.Origins, "")}, mux: http.NewServeMux(), stop: stop}
 	if cfg.Replica != nil {
 		a.add(checksumRoutes(cfg.Replica))
 	}

@@ -30,8 +30,6 @@ type Guard struct {
 	Clients *auth.Authenticator
 	Token   *Token // for the path of its file in errors; Clients checks the token
 	NodeID  string // for the error that names the file with the admin token
-	// RefusesClients reports whether this node has no access control, but its cluster has. nil: never.
-	RefusesClients func() bool
 }
 
 // protect returns a handler that calls next if the client has access. It logs who requests a change.
@@ -41,7 +39,7 @@ func (g Guard) protect(a access, next http.Handler, log *slog.Logger) http.Handl
 	}
 	next = refuseConditions(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if a == adminsIfAccessControl && !g.hasAccessControl() {
+		if a == adminsIfAccessControl && !g.Clients.Required() {
 			next.ServeHTTP(w, r)
 		} else if principal := g.admit(w, r); principal != nil {
 			serveAudited(w, r, next, principal, log)
@@ -57,10 +55,6 @@ func refuseConditions(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-func (g Guard) hasAccessControl() bool {
-	return g.Clients.Required() || g.RefusesClients != nil && g.RefusesClients()
 }
 
 // admit returns the client if it can administer the node. If not, it writes the response and returns nil.

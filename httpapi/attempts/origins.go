@@ -3,7 +3,6 @@ package attempts
 import (
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"mainstem/auth"
@@ -14,11 +13,13 @@ import (
 const (
 	allowOrigin = "Access-Control-Allow-Origin"
 	addOrigin   = "if the site is yours, add its origin to http.cors_origins"
+	// originBytesMax has room for the longest host name. The time to check a name grows with the square of its length.
+	originBytesMax = 300
 )
 
 var (
-	writesRefused = reason{cause: "pages of this origin cannot write (403 FOREIGN_ORIGIN)", fix: addOrigin}
-	notListed     = reason{cause: "http.cors_origins lacks the origin, so browsers block the requests", fix: addOrigin}
+	pageRefused = reason{cause: "pages of this origin are refused (403 FOREIGN_ORIGIN)", fix: addOrigin}
+	notListed   = reason{cause: "http.cors_origins lacks the origin, so browsers block the requests", fix: addOrigin}
 )
 
 // Read counts a successful read with the header Origin if http.cors_origins is a list that lacks the origin. With *, the node
@@ -36,7 +37,6 @@ func (o *Observer) Preflight(r *http.Request, requested string, response http.He
 	if o == nil || r.Header["Access-Control-Request-Method"] == nil {
 		return
 	}
-	allowed := strings.Split(strings.ToLower(response.Get("Access-Control-Allow-Headers")), ", ")
 	switch {
 	case response.Get("Allow") == "" && o.isOfProtocol(r):
 		o.refusedOrigin(r, nil, reason{cause: "their preflights have a path, a host or a port that serves no streams",
@@ -45,8 +45,12 @@ func (o *Observer) Preflight(r *http.Request, requested string, response http.He
 	case response.Get(allowOrigin) == "":
 		o.refusedOrigin(r, nil, notListed)
 	default:
+		allowed := map[string]bool{}
+		for name := range strings.SplitSeq(strings.ToLower(response.Get("Access-Control-Allow-Headers")), ", ") {
+			allowed[name] = true
+		}
 		for name := range strings.SplitSeq(strings.ToLower(requested), ",") {
-			if name = strings.TrimSpace(name); name != "" && !slices.Contains(allowed, name) {
+			if name = strings.TrimSpace(name); name != "" && !allowed[name] {
 				o.refusedOrigin(r, nil, reason{cause: "their preflights ask for the header " + quote(name) + ", which pages may not send",
 					fix: "remove this header from the requests of the page"})
 				return
@@ -77,6 +81,9 @@ func (o *Observer) refusedOrigin(r *http.Request, p *auth.Principal, why reason)
 
 // isOrigin is false for the URLs of pages, which can contain secrets. The origin of a file or of a sandbox is null.
 func isOrigin(text string) bool {
+	if len(text) > originBytesMax {
+		return false
+	}
 	u, err := url.Parse(text)
 	return text == "null" || err == nil && u.Host != "" && u.Scheme+"://"+u.Host == text && cors.Warning(text) == ""
 }

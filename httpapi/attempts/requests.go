@@ -42,7 +42,7 @@ func (o *Observer) Refused(r *http.Request, p *auth.Principal, operation vitals.
 	switch {
 	case k == nil, k.Status >= http.StatusInternalServerError: // Other conditions cover the node itself.
 	case k.Reason == problem.ForeignOrigin.Reason:
-		o.refusedOrigin(r, o.identify(r), writesRefused)
+		o.refusedOrigin(r, o.identify(r), pageRefused)
 	case rejection != nil:
 		o.rejected(r, k, rejection)
 	case k == problem.NoRoute, k == problem.Method:

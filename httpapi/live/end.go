@@ -19,7 +19,7 @@ const (
 	timeout           end = iota // LongPollTimeout or SSEReconnectInterval has passed.
 	credentialExpired            // The credential has expired before that.
 	credentialRevoked
-	gateClosed // The node lacks the access control of its cluster, or was restored beside another cluster.
+	gateClosed // The node was restored beside another cluster.
 	noLeader   // The node may miss new data. A long-poll also ends so if it cannot confirm its result.
 	draining   // The node stops.
 	damaged    // The database of the node is damaged.
@@ -44,7 +44,7 @@ const (
 
 var endNames = [endCount]string{
 	timeout: "timeout", credentialExpired: "credential_expired", credentialRevoked: "credential_revoked",
-	gateClosed: "access_control_missing", noLeader: "no_leader", draining: "draining", damaged: "replica_damaged",
+	gateClosed: "not_ready", noLeader: "no_leader", draining: "draining", damaged: "replica_damaged",
 	displaced: "displaced", answered: "answered", streamClosed: "stream_closed", binaryCreated: "binary_stream_created",
 	streamGone: "stream_gone", dataRemoved: "data_removed", tierUnavailable: "tier_unavailable", noMemory: "no_memory",
 	slowClient: "slow_client", clientLeft: "client_left", failed: "failed",

@@ -300,17 +300,6 @@ func (c *Collector) examine(ctx context.Context) []doctor.Finding {
 	return x.Findings()
 }
 
-// SettingsOf returns the settings of a member, without secrets. describe calls its Collector.Describe.
-func SettingsOf(describe func(topic string) ([]byte, error)) ([]wire.Setting, error) {
-	body, err := describe(topicDiagnosis)
-	if err != nil {
-		return nil, err
-	}
-	var d struct{ Settings []wire.Setting }
-	err = json.Unmarshal(body, &d)
-	return d.Settings, err
-}
-
 // askAll asks all members concurrently. A node without a cluster asks only itself.
 func askAll[T any](ctx context.Context, c Cluster, topic string) []response[T] {
 	status := c.Status(ctx)

@@ -329,11 +329,10 @@ var (
 		What:   "only a backend can lift a block, and not with a right that comes from its own claims",
 		Remedy: "use an API key with the scope delete for the folder"})
 	ForeignOrigin = access.add(Kind{Status: 403, Reason: "FOREIGN_ORIGIN",
-		What: "a web page of another origin tried to write, or to use the console", Remedy: "send the request from a trusted origin"})
+		What:   "the request comes from a web page whose origin may not send it",
+		Remedy: "add the origin to http.cors_origins; the console accepts only its own"})
 	_ = access.add(Kind{Status: 403, Reason: "UNKNOWN_HOST", Guide: "security.md#host-names",
 		What: "the node does not know this host name", Remedy: "add it to http.allowed_hosts"})
-	_ = access.add(Kind{Status: 503, Reason: "ACCESS_CONTROL_MISSING", Guide: "guides/authentication.md#access-control-in-a-cluster",
-		What: "this node has no access control, but other members have it", Remedy: "use another node"})
 	_ = access.add(Kind{Status: 503, Reason: "AUTH_UNAVAILABLE",
 		What: "the node could not check the credential", Remedy: "keep the credential, and try again"})
 )

@@ -3,6 +3,7 @@ package request
 import (
 	"net/http"
 
+	"mainstem/auth"
 	"mainstem/httpapi/header"
 	"mainstem/internal/cors"
 )
@@ -40,13 +41,25 @@ func (c *Context) setCORSHeaders() {
 	}
 }
 
+// checkOrigin refuses the request of a foreign web page. If clients need a credential, such a page may still send a read,
+// because its browser hides the response, and the URL of an image can have a token.
+func (c *Context) checkOrigin() error {
+	r, cfg := c.request, &c.pipeline.cfg
+	if c.isInner || r.Method == http.MethodOptions || cfg.Origins.Admits(r) {
+		return nil
+	}
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead || !c.Operation.isWrite() && !c.Operation.isAuxiliary()
+	if isRead && cfg.Authenticator != nil {
+		return nil
+	}
+	return auth.ForeignOrigin("web pages of this origin cannot send this request")
+}
+
 // Preflight responds to OPTIONS. Browsers send preflight requests without credentials.
 func (c *Context) Preflight() {
 	h := c.response.Header()
-	if _, ok := h["Access-Control-Allow-Origin"]; ok {
-		cors.Preflight(h, c.request, allowedMethods, header.CORSRequest)
-		h["Access-Control-Max-Age"] = valOneDay
-	}
+	cors.Preflight(h, c.request, allowedMethods, header.CORSRequest)
+	h["Access-Control-Max-Age"] = valOneDay
 	h[header.Allow] = valAllowedMethods
 	c.response.WriteHeader(http.StatusNoContent)
 }

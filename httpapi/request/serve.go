@@ -156,6 +156,9 @@ func (c *Context) HasLeft() bool { return stall.HasLeft(c.request) }
 // information, not even about errors in their requests. The limits precede the permissions, whose check can read the
 // body or ask a service.
 func (c *Context) serve() error {
+	if err := c.checkOrigin(); err != nil {
+		return err
+	}
 	if err := c.PassGate(); err != nil {
 		return err
 	}

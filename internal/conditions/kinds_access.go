@@ -26,11 +26,6 @@ var (
 		Risk:    "a removed key still works on some nodes, and a new key works only on the others",
 		Fix:     "give all nodes the same key files and secrets",
 		Runbook: "AccessControl", Ends: "when the reachable members have the same keys", After: 30 * time.Second})
-	StreamsExposed = declare(Kind{Name: "streams_exposed", Check: "access settings", Severity: Critical,
-		Summary: "all streams are served without access control, although other members have it",
-		Risk:    "each client that reaches this node can read and change all streams",
-		Fix:     "restart it with the auth settings of the other members",
-		Runbook: "AccessControl", IsLoggedByPart: true, Ends: "with this restart, or when no member has access control", After: 30 * time.Second})
 	TokensRefused = declare(Kind{Name: "tokens_refused", Check: accessControl, Severity: Warning,
 		Summary: "tokens with a valid signature are refused, and none is accepted",
 		Risk:    "the clients of this issuer get the status 401",

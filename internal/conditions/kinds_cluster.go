@@ -52,12 +52,6 @@ var WritesFail = declare(Kind{Name: "writes_fail", Check: "writes", Severity: Cr
 	Fix:     "see the other problems, and read the log of the leader; if this lasts without a cause, restart the leader",
 	Runbook: "WritesFail", Ends: "when a write succeeds and the leader is ready", After: 2 * time.Second, CauseIsMessage: true})
 
-// ClientsRefused is the condition of a node that lacks the access control of the others.
-var ClientsRefused = declare(Kind{Name: "clients_refused", Check: "access settings", Severity: Critical,
-	Summary: "all clients are refused", Risk: "the node is not ready, and its clients get status 503",
-	Fix: "give the node the auth settings and key files of the others", Runbook: "Membership",
-	Ends: "when all members have access control, or none", IsLoggedByPart: true})
-
 // The conditions of cluster.max_feature_level.
 var (
 	LevelHeld = declare(Kind{Name: "feature_level_held", Check: "feature level", Severity: Advice,

@@ -18,6 +18,9 @@ import (
 // RequestHeaders is the header in which a preflight lists the headers that the page wants to send.
 const RequestHeaders = "Access-Control-Request-Headers"
 
+// Local is the entry for all pages on the visitor's own machine, with any scheme and port.
+const Local = "localhost"
+
 var (
 	valAny        = []string{"*"}
 	valTrue       = []string{"true"}
@@ -28,23 +31,30 @@ var (
 // Origins are the origins whose pages may send requests. The zero value permits none.
 type Origins struct {
 	all    bool     // the list contains *
+	local  bool     // the list contains Local
 	listed []string // as browsers write them, and as they were given; a host can begin with "*."
 }
 
-// New returns the origins of a list. It ignores the entries that Add rejects.
-func New(list []string) (o Origins) {
+// New returns the origins of a list, and the server's public URL, which may be "". It ignores the entries that Add rejects.
+func New(list []string, publicURL string) (o Origins) {
 	for _, entry := range list {
 		_ = o.Add(entry) // The settings report invalid entries.
+	}
+	if !o.all {
+		_ = o.Add(publicURL)
 	}
 	return o
 }
 
-// Add permits an origin: scheme://host, scheme://*.domain for all hosts below a domain, or * for all pages.
-// A host can have a port. An entry of this form with an unusable host or port is no error, because releases have
-// started with it. It matches nothing, and Warning describes it.
+// Add permits an origin: scheme://host, scheme://*.domain for all hosts below a domain, Local, or * for all pages.
+// A host can have a port. An entry of this form with an unusable host or port matches nothing, and Warning describes it.
 func (o *Origins) Add(entry string) error {
-	if entry == "*" {
+	switch entry {
+	case "*":
 		o.all = true
+		return nil
+	case Local:
+		o.local = true
 		return nil
 	}
 	u, err := parse(entry)
@@ -68,25 +78,37 @@ func Warning(entry string) string {
 	return ""
 }
 
-// Lists reports whether an entry other than * matches the origin of a request. Only such pages may use
+// Lists reports whether an entry other than * and Local matches the origin of a request. Only such pages may use
 // cookies.
 func (o Origins) Lists(r *http.Request) bool {
 	origin := r.Header["Origin"]
-	return len(origin) == 1 && slices.ContainsFunc(o.listed, func(entry string) bool {
-		scheme, domain, isWildcard := strings.Cut(entry, "*")
-		if !isWildcard {
-			return entry == origin[0]
+	return len(origin) == 1 && o.lists(origin[0])
+}
+
+// Admits reports whether a request comes from a permitted page, from a page of the server itself, or from no page.
+// The headers of Allow are not enough: a browser sends a simple request without a preflight, and lets each page show
+// an image or run a script of another origin.
+func (o Origins) Admits(r *http.Request) bool {
+	origin, site := r.Header["Origin"], r.Header["Sec-Fetch-Site"]
+	switch {
+	case o.all, origin == nil && site == nil, slices.Contains(site, "same-origin"), slices.Contains(site, "none"):
+		return true
+	case origin == nil: // A link, or a tag such as img. A page can omit Referer, but cannot forge it.
+		if r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" {
+			return true
 		}
-		host, hasScheme := strings.CutPrefix(origin[0], scheme)
-		sub, hasDomain := strings.CutSuffix(host, domain)
-		return hasScheme && hasDomain && sub != "" && !strings.ContainsAny(sub, "/:@ ,?#")
-	})
+		page, err := url.Parse(r.Referer())
+		return err == nil && o.permits(page.Scheme+"://"+page.Host)
+	}
+	_, host, _ := strings.Cut(origin[0], "://")
+	// Browsers send Sec-Fetch-Site only with HTTPS and to localhost.
+	return len(origin) == 1 && (site == nil && host != "" && host == r.Host || o.permits(origin[0]))
 }
 
 // Allow sets the headers that let the page of a request read the response. It returns false if the page
 // may not.
 func (o Origins) Allow(h http.Header, r *http.Request) bool {
-	if len(o.listed) > 0 {
+	if len(o.listed) > 0 || o.local && !o.all {
 		h["Vary"] = valVaryOrigin
 	}
 	switch {
@@ -95,13 +117,15 @@ func (o Origins) Allow(h http.Header, r *http.Request) bool {
 		h["Access-Control-Allow-Credentials"] = valTrue
 	case o.all:
 		h["Access-Control-Allow-Origin"] = valAny
+	case o.local && isLocal(r.Header.Get("Origin")):
+		h["Access-Control-Allow-Origin"] = r.Header["Origin"][:1]
 	default:
 		return false
 	}
 	return true
 }
 
-// Preflight completes the response to a preflight that Allow has accepted. It permits the given headers,
+// Preflight completes the response to a preflight, which has an effect only if Allow has accepted it. It permits the given headers,
 // and all that the page asks for: libraries for tracing and authorisation services define their own. Browsers
 // do not accept * for a request with cookies, and * never includes Authorization.
 func Preflight(h http.Header, r *http.Request, methods, headers string) {
@@ -116,11 +140,38 @@ func Preflight(h http.Header, r *http.Request, methods, headers string) {
 	h.Set("Vary", "Origin, "+RequestHeaders)
 }
 
+func (o Origins) permits(origin string) bool { return o.lists(origin) || o.local && isLocal(origin) }
+
+func (o Origins) lists(origin string) bool {
+	return slices.ContainsFunc(o.listed, func(entry string) bool {
+		scheme, domain, isWildcard := strings.Cut(entry, "*")
+		if !isWildcard {
+			return entry == origin
+		}
+		host, hasScheme := strings.CutPrefix(origin, scheme)
+		sub, hasDomain := strings.CutSuffix(host, domain)
+		return hasScheme && hasDomain && sub != "" && !strings.ContainsAny(sub, "/:@ ,?#")
+	})
+}
+
+// isLocal reports whether the host of an origin is a loopback address, or a name that browsers resolve to one.
+func isLocal(origin string) bool {
+	if origin == "" {
+		return false
+	}
+	u, err := parse(origin)
+	if err != nil {
+		return false
+	}
+	addr, _ := netip.ParseAddr(u.Hostname()) // The address of a name is not loopback.
+	return addr.IsLoopback() || strings.HasSuffix("."+u.Hostname(), ".localhost")
+}
+
 func parse(entry string) (*url.URL, error) {
 	u, err := url.Parse(entry)
 	if err != nil || u.Scheme == "" || u.Host == "" ||
 		!strings.EqualFold(u.Scheme+"://"+u.Host, strings.TrimSuffix(entry, "/")) {
-		return nil, fmt.Errorf("%q is not an origin; write scheme://host, scheme://*.domain, or *", entry)
+		return nil, fmt.Errorf("%q is not an origin; write scheme://host, scheme://*.domain, localhost, or *", entry)
 	}
 	return u, nil
 }

@@ -74,7 +74,7 @@ func TestOnlyListedOriginsMayUseCookies(t *testing.T) {
 		"https://b.example":   ",,Origin",
 	} {
 		h := http.Header{}
-		cors.New(strings.Fields(list)).Allow(h, &http.Request{Header: http.Header{"Origin": {"https://a.example"}}})
+		cors.New(strings.Fields(list), "").Allow(h, &http.Request{Header: http.Header{"Origin": {"https://a.example"}}})
 		got := h.Get("Access-Control-Allow-Origin") + "," + h.Get("Access-Control-Allow-Credentials") + "," + h.Get("Vary")
 		if got != want {
 			t.Errorf("%s: got %q, want %q", list, got, want)
@@ -87,5 +87,58 @@ func TestPreflightPermitsTheRequestedHeaders(t *testing.T) {
 	cors.Preflight(h, r, "GET", "Authorization")
 	if got, want := h.Get("Access-Control-Allow-Headers"), "Authorization, baggage, sentry-trace, x-api-key"; got != want {
 		t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+func TestOnlyPermittedPagesAreAdmitted(t *testing.T) {
+	origins := cors.New([]string{cors.Local, "https://app.example"}, "https://public.example")
+	// Each key has the method and headers.
+	for request, want := range map[string]bool{
+		"POST":                               true,
+		"POST Origin=http://streams.example": true,
+		"POST Origin=https://proxy.example Sec-Fetch-Site=same-origin": true,
+		"POST Origin=https://public.example":                           true,
+		"POST Origin=https://app.example Sec-Fetch-Site=cross-site":    true,
+		"POST Origin=http://localhost:5173 Sec-Fetch-Site=cross-site":  true,
+		"POST Origin=https://app.localhost":                            true,
+		"POST Origin=tauri://localhost":                                true,
+		"POST Origin=http://127.0.0.2:1":                               true,
+		"POST Origin=http://[::1]:1":                                   true,
+		"GET Sec-Fetch-Site=none":                                      true,
+		"GET Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate":        true,
+		"GET Sec-Fetch-Site=cross-site Referer=http://localhost:1/a":   true,
+
+		"POST Origin=https://site.example":                              false,
+		"POST Origin=https://streams.example Sec-Fetch-Site=cross-site": false,
+		"POST Origin=null": false,
+		"POST Origin=":     false,
+		"POST Origin=http://localhost.site.example":                  false,
+		"POST Origin=http://notlocalhost":                            false,
+		"POST Origin=http://127.0.0.1.site.example":                  false,
+		"POST Origin=http://site.example@localhost":                  false,
+		"POST Origin=http://192.168.0.1":                             false,
+		"POST Origin=http://localhost Origin=https://site.example":   false,
+		"POST Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate":     false,
+		"GET Origin=https://site.example Referer=http://localhost/":  false,
+		"GET Sec-Fetch-Site=cross-site Sec-Fetch-Mode=no-cors":       false,
+		"GET Sec-Fetch-Site=same-site Referer=https://site.example/": false,
+	} {
+		words := strings.Fields(request)
+		r := &http.Request{Method: words[0], Host: "streams.example", Header: http.Header{}}
+		for _, word := range words[1:] {
+			name, value, _ := strings.Cut(word, "=")
+			r.Header.Add(name, value)
+		}
+		if got := origins.Admits(r); got != want || !cors.New([]string{"*"}, "").Admits(r) {
+			t.Errorf("%s: got %v, want %v, and admission with *", request, got, want)
+		}
+	}
+}
+
+func TestLocalPagesCanReadWithoutCookies(t *testing.T) {
+	h, r := http.Header{}, &http.Request{Header: http.Header{"Origin": {"http://localhost:5173"}}}
+	if !cors.New([]string{cors.Local}, "").Allow(h, r) || h.Get("Access-Control-Allow-Origin") != "http://localhost:5173" ||
+		h.Get("Vary") != "Origin" || h.Get("Access-Control-Allow-Credentials") != "" {
+		t.Fatalf("got %v", h)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 
-	"mainstem/cluster"
 	"mainstem/cluster/doctor/exposure"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
@@ -30,7 +29,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 		c.Cluster.RequireTLS = s.credentials.peerTLS.RefusePlain
 	}
 	c.Cluster.Describe = s.describe
-	c.Cluster.Access = s.accessConfig()
+	c.Cluster.KeyDigests = s.credentials.clients.Digests
 	c.HTTP.Gate = gate{s}
 	c.HTTP.DeliveryErrors = func(ctx context.Context) map[uint64]string { return s.overview.DeliveryErrors(ctx) }
 	c.HTTP.ListingSecret = s.credentials.sharedSecret()
@@ -52,19 +51,6 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	}
 }
 
-// accessConfig returns what the members compare.
-func (s *server) accessConfig() *cluster.Access {
-	return &cluster.Access{
-		Controlled:     exposure.HasAccessControl(wire.SettingValues(s.cfg.Redacted())),
-		AllowAnonymous: s.cfg.Auth.AllowAnonymous,
-		KeyDigests:     s.credentials.clients.Digests,
-		Query: func(describe func(topic string) ([]byte, error)) (bool, error) {
-			settings, err := overview.SettingsOf(describe)
-			return exposure.HasAccessControl(wire.SettingValues(settings)), err
-		},
-	}
-}
-
 // describe responds to the overview of another member, which can ask before this node has started.
 func (s *server) describe(ctx context.Context, topic string) ([]byte, error) {
 	if !s.startup.isFinished() {
@@ -75,11 +61,9 @@ func (s *server) describe(ctx context.Context, topic string) ([]byte, error) {
 
 // adminConfig returns the configuration of the complete admin API.
 func (s *server) adminConfig() adminapi.Config {
-	guard := s.guard()
-	guard.RefusesClients = gate{s}.lacksAccessControl
 	return adminapi.Config{
-		Guard: guard, Origins: s.cfg.HTTP.CORSOrigins,
-		Health: gate{s}, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,
+		Guard: s.guard(), Origins: s.cfg.HTTP.CORSOrigins,
+		Health: s.node, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,
 		Diagnosis: s.diagnosis(), Metrics: s.metrics, Log: s.log,
 		Tier: s.node.Tier, TierLog: s.node.Tier, LogTime: s.node, Conditions: s.conditions,
 	}
@@ -107,14 +91,18 @@ func (s *server) guard() adminapi.Guard {
 // joinFlags returns the flags with which a new node admits clients and members like this one. Without access
 // control, everyone can read them, so they then contain no value of a setting.
 func (s *server) joinFlags() []string {
-	if s.accessConfig().Controlled {
+	if exposure.HasAccessControl(wire.SettingValues(s.cfg.Redacted())) {
 		return s.cfg.FlagsOf("auth.", "http.cors_origins", "transport.mode", "transport.tls.", "cluster.tls.",
 			"cluster.join_token_file")
 	}
+	var flags []string
 	if s.cfg.Peers.JoinTokenFile != "" {
-		return []string{"--join-token-file=join-token"}
+		flags = append(flags, "--join-token-file=join-token")
 	}
-	return nil
+	if s.cfg.Auth.AllowAnonymous {
+		flags = append(flags, "--allow-anonymous")
+	}
+	return flags
 }
 
 func (s *server) diagnosis() *adminapi.Diagnosis {

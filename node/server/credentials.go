@@ -168,10 +168,6 @@ func openAuthenticator(cfg settings.Config, token auth.Secrets, log *slog.Logger
 		check("server.public_url", c.TrustOrigin(own))
 	}
 	for _, origin := range cfg.HTTP.CORSOrigins {
-		if origin == "*" {
-			c.AnyOrigin = true
-			continue
-		}
 		check("http.cors_origins", c.TrustOrigin(origin))
 	}
 	return c, err

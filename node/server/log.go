@@ -86,13 +86,8 @@ func (s *server) logSettings() {
 // logExposure logs everything that the settings leave open. mainstem doctor reports the same.
 func (s *server) logExposure() {
 	values := wire.SettingValues(s.cfg.Redacted())
-	canRefuse := s.cfg.Peers.GossipAddr != "" && exposure.CanRefuseClients(values)
 	for _, check := range exposure.Checks() {
 		finding, level := check.Run(values)
-		// The settings of the other members are not known yet.
-		if other, _ := check.RunRefusing(values); other != finding && canRefuse {
-			finding += ", unless another member already has access control; this node then refuses clients"
-		}
 		switch level {
 		case exposure.None:
 		case exposure.Notice:

@@ -90,30 +90,6 @@ func TestDiagnosisContainsNoSecrets(t *testing.T) {
 	}
 }
 
-func TestTheLogNamesTheConditionForOpenAccess(t *testing.T) {
-	for anonymous, want := range map[string]bool{"false": true, "true": false} {
-		cmd := &cobra.Command{}
-		settings.AddFlags(cmd, settings.Serve)
-		if err := cmd.ParseFlags([]string{"--data-dir=d", "--node-id=a", "--allow-anonymous=" + anonymous}); err != nil {
-			t.Fatal(err)
-		}
-		loaded, err := settings.Load(settings.Serve, cmd.Flags(), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var out bytes.Buffer
-		(&server{cfg: loaded, log: slog.New(slog.NewTextHandler(&out, nil))}).logExposure()
-		if !strings.Contains(out.String(), "no credentials") {
-			t.Fatalf("got %s", &out)
-		}
-		for line := range strings.Lines(out.String()) {
-			if strings.Contains(line, "no credentials") && strings.Contains(line, "unless another member") != want {
-				t.Errorf("auth.allow_anonymous is %s: got %s", anonymous, line)
-			}
-		}
-	}
-}
-
 // disk is the output of a log that can be full.
 type disk struct {
 	isFull atomic.Bool

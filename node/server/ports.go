@@ -65,7 +65,7 @@ func (p *httpPort) serve() error {
 // nothing behind.
 func (s *server) listen() error {
 	c := s.cfg
-	s.ports, s.startup = &ports{}, &startup{origins: cors.New(c.HTTP.WithDefaults().CORSOrigins)}
+	s.ports, s.startup = &ports{}, &startup{origins: cors.New(c.HTTP.CORSOrigins, c.HTTP.PublicURL)}
 	clients, err := s.listenTCP("client port", "--addr", c.Server.Addr)
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"mainstem/auth"
-	"mainstem/cluster"
 	"mainstem/cluster/vitals"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
@@ -31,7 +30,7 @@ import (
 //	(paths of the port)      answers 404 to paths of the other port
 //	startup                  answers 503 until the node is open
 //	protectConsoleEndpoints  rejects other origins for the endpoints of the console
-//	routes                   checks the origin, and selects adminapi or httpapi
+//	routes                   selects adminapi or httpapi, and checks the origin for the former
 
 // clientHandler returns the handler of the client port. If there is an admin port, it serves only streams
 // and probes.
@@ -137,9 +136,6 @@ func (s *server) withConsole(apis console.APIs, next http.Handler) http.Handler 
 			next.ServeHTTP(w, r)
 		case !s.startup.isFinished():
 			s.startup.ServeHTTP(w, r)
-		case gate{s}.lacksAccessControl():
-			refusal := gateError(cluster.ErrAccessMissing)
-			problem.Write(w, r, problem.Named(http.StatusServiceUnavailable, refusal.Reason).Text(refusal.Detail))
 		default:
 			c.ServeHTTP(w, r)
 		}
@@ -165,15 +161,13 @@ func (s *server) clientAddresses() (own string, others []string) {
 // routes returns the handler of a node that has started.
 func (s *server) routes() http.Handler {
 	return s.protectConsoleEndpoints(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rejection := s.credentials.clients.CheckOrigin(r)
 		switch {
-		case rejection != nil && !s.node.Streams.IsSharedRead(r):
-			s.attempts.Load().Refused(r, nil, vitals.Operation{}, rejection)
-			problem.Write(w, r, rejection)
-		case adminapi.Serves(r.URL.Path):
+		case !adminapi.Serves(r.URL.Path):
+			s.node.Streams.ServeHTTP(w, r)
+		case r.Method == http.MethodGet, r.Method == http.MethodHead, r.Method == http.MethodOptions, s.startup.origins.Admits(r):
 			s.admin.ServeHTTP(w, r)
 		default:
-			s.node.Streams.ServeHTTP(w, r)
+			problem.Write(w, r, auth.ForeignOrigin("web pages of this origin cannot send this request"))
 		}
 	}))
 }

@@ -359,16 +359,11 @@ func adviseRecovery(err error, dir string) error {
 		"or see \"A single node is damaged\" in docs/guides/troubleshooting.md", err, arguments)
 }
 
-func (s *server) servesClients() bool {
-	_, refusal := s.node.Cluster.CheckAccess()
-	return refusal == nil && s.node.Cluster.Ready() == nil
-}
-
 // awaitReady returns when the node is ready or has to stop.
 func (s *server) awaitReady(ctx context.Context, ready func(clients net.Addr, adminToken string)) {
 	tick := time.NewTicker(readyPollInterval)
 	defer tick.Stop()
-	for !s.servesClients() {
+	for s.node.Cluster.Ready() != nil {
 		select {
 		case <-ctx.Done():
 			return

@@ -96,7 +96,7 @@ func TestStartupProbeShowsTheProgress(t *testing.T) {
 }
 
 func TestPagesWithCookiesOutlastTheStart(t *testing.T) {
-	s := &startup{origins: cors.New([]string{"https://a.example"})}
+	s := &startup{origins: cors.New([]string{"https://a.example"}, "")}
 	for method, want := range map[string]string{"GET": "200 retry: 1000\n", "OPTIONS": "204 "} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/v1/stream/s?offset=-1&live=sse", nil)
 		r.Header = http.Header{"Accept": {"text/event-stream"}, "Cache-Control": {"no-cache"}, "Origin": {"https://a.example"}}

@@ -49,6 +49,9 @@ func otherNames() []setting {
 			usage: "Name of observability.log_level in durable-streams-server. In a filter, only the level for the " +
 				"whole server has an effect. The variable RUST_LOG also works: it overrides files, but no other " +
 				"variable."},
+		{key: "http.allow_wildcard_cors", flag: "allow-wildcard-cors",
+			value: boolean(new(bool)),
+			usage: "Setting of durable-streams-server without effect: http.cors_origins alone decides."},
 		{key: "proxy.identity.require_tls",
 			value: boolean(new(bool)),
 			usage: "Setting of durable-streams-server without effect: the node accepts the header only with mtls."},

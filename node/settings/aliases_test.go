@@ -117,20 +117,9 @@ func TestValuesOfTheRustCrate(t *testing.T) {
 		"RUST_LOG=other_program=debug":                    {logLevelKey, "info"},
 		"RUST_LOG=warn DS_OBSERVABILITY__LOG_LEVEL=error": {logLevelKey, "error"},
 	} {
-		l, err := loadServe(t, nil, strings.Fields(environ))
+		l, err := loadWords(t, "serve --node-id=n --allow-anonymous DS_STORAGE__DATA_DIR=d "+environ)
 		if err != nil || l.texts[c.key] != c.want {
 			t.Errorf("%s: %s is %q, %v, want %q", environ, c.key, l.texts[c.key], err, c.want)
-		}
-	}
-}
-
-func TestProductionProfileNeedsADecisionAboutAuthentication(t *testing.T) {
-	environ := []string{"DS_PROFILE=prod", "DS_HTTP__CORS_ORIGINS=https://app.example"}
-	_, err := loadServe(t, nil, environ)
-	wantError(t, err, "DS_AUTH__ALLOW_ANONYMOUS=true")
-	for _, decision := range []string{"DS_AUTH__ALLOW_ANONYMOUS=true", "DS_AUTH__API_KEYS_PATH=/keys"} {
-		if _, err := loadServe(t, nil, append(environ, decision)); err != nil {
-			t.Fatalf("%s: %v", decision, err)
 		}
 	}
 }

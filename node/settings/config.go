@@ -41,8 +41,6 @@ type Config struct {
 	Webhooks   Webhooks
 	Proxy      Proxy
 	Tracing    tracing.Config
-
-	allowWildcardCORS bool // in the profiles for production
 }
 
 // Server configures the ports for clients and operators, and the end of the process.
@@ -83,7 +81,7 @@ const (
 // Auth configures the authentication of clients and operators.
 type Auth struct {
 	AdminToken          string // "" if the node derives or generates it
-	AllowAnonymous      bool   // in the profiles for production, and if other members have access control
+	AllowAnonymous      bool   // A node that is not local may run without a credential.
 	APIKeys             auth.APIKeysConfig
 	SignedURLSecret     string
 	SignedURLSecretPath string

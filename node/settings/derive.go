@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mainstem/cluster/peer/peertls"
+	"mainstem/internal/cors"
 	"mainstem/node/convert"
 	"mainstem/storage/datadir"
 )
@@ -53,6 +54,13 @@ func (l *Loaded) derive(command string) {
 	c.Cluster.BatchGap = cmp.Or(c.Cluster.BatchGap, -1)     // In consensus.Config, 0 selects the default.
 	if len(c.TLS.ALPN) == 0 {
 		c.TLS.ALPN = c.TLS.alpnOfVersions()
+	}
+	if c.HTTP.CORSOrigins == nil {
+		l.texts[originsKey], l.sources[originsKey] = cors.Local, "default"
+		if c.Auth.required() {
+			l.texts[originsKey] = "*"
+		}
+		c.HTTP.CORSOrigins = []string{l.texts[originsKey]}
 	}
 	c.Cluster.NodeID = c.nodeID()
 	if command == Dev {

@@ -125,10 +125,12 @@ path begins in the working directory, also if it stands in a file.
 ` + "`mainstem config show --sources`" + ` prints all values and where each comes from.
 
 If a setting is invalid or unknown, the node does not start: it prints all errors, creates no files, and ends with the exit
-code 1. An empty variable counts as not set.
+code 1. An empty variable counts as not set, but an empty credential, secret or data directory is an error.
 
-| profile | values | conditions |
-|---|---|---|
+The profiles have the names that ` + "`durable-streams-server`" + ` uses:
+
+| profile | values |
+|---|---|
 %s
 In a TOML file, write texts in quotes, and numbers, ` + "`true` and `false`" + ` without. Write a list as an array of texts, or as one text
 with commas. Examples of durations are ` + "`500ms`, `30s`, `2m`, `1d` and `1w`" + `.
@@ -153,11 +155,7 @@ func documentProfiles() string {
 		for _, key := range slices.Sorted(maps.Keys(values)) {
 			list = append(list, code(key+" = "+values[key]))
 		}
-		conditions := ""
-		if isProduction(name) {
-			conditions = "authentication, or `auth.allow_anonymous`; origins in `http.cors_origins`, or `http.allow_wildcard_cors`"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", name, strings.Join(list, ", "), conditions)
+		fmt.Fprintf(&b, "| `%s` | %s |\n", name, strings.Join(list, ", "))
 	}
 	return b.String()
 }

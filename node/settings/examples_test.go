@@ -14,7 +14,7 @@ var secretExampleForm = regexp.MustCompile("^```sh\nexport (\\w+)=\"\\$\\(cat [\
 // TestEachExampleIsAValidConfiguration loads each example alone. Load opens none of the files and addresses in it.
 func TestEachExampleIsAValidConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "example.toml")
-	defaults, err := load(t, Serve, []string{"--data-dir=d"}, nil)
+	defaults, err := load(t, Serve, []string{"--data-dir=d", "--auth-keys=k"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,6 +37,9 @@ func TestEachExampleIsAValidConfiguration(t *testing.T) {
 				args = append(args, "--data-dir=d")
 			}
 			l, err := load(t, Serve, args, environ)
+			if !l.Auth.required() && !l.Auth.AllowAnonymous {
+				l, err = load(t, Serve, append(args, "--auth-keys=k"), environ)
+			}
 			if err != nil {
 				t.Fatalf("%v\n%s", err, example)
 			}

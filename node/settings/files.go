@@ -87,7 +87,7 @@ func flatten(values map[string]any, prefix string, table map[string]any) {
 }
 
 func fileLayer(rows []setting, path string, values map[string]any) layer {
-	l := layer{texts: map[string]string{}, name: func(setting) string { return path }}
+	l := layer{texts: map[string]string{}, name: func(setting) string { return path }, isFile: true}
 	byKey, keys := map[string]setting{}, make([]string, 0, len(rows))
 	for _, s := range rows {
 		byKey[s.key] = s

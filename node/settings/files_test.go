@@ -14,7 +14,6 @@ limits.max_body_bytes = 4096
 limits.max_header_bytes = "128KiB"
 [http]
 cors_origins = ["https://a.example", "https://b.example"]
-allow_wildcard_cors = true
 state_offsets = true
 [cluster]
 join = "localhost:1,localhost:2"
@@ -33,8 +32,7 @@ rust_log = "mainstem=trace,warn"
 		"size as a number": {l.HTTP.BodyBytesMax, int64(4096)},
 		"size with a unit": {l.Server.HeaderBytesMax, int64(128 << 10)},
 		"array":            {strings.Join(l.HTTP.CORSOrigins, " "), "https://a.example https://b.example"},
-		"boolean":          {l.allowWildcardCORS, true},
-		"second boolean":   {l.HTTP.StateOffsets, true},
+		"boolean":          {l.HTTP.StateOffsets, true},
 		"list as a text":   {strings.Join(l.Cluster.Join, " "), "localhost:1 localhost:2"},
 		"number":           {l.Cluster.BootstrapExpect, 3},
 		"seconds":          {l.HTTP.LongPollTimeout.String(), "2.5s"},
@@ -129,7 +127,7 @@ func TestOneMistakeGivesOneError(t *testing.T) {
 		dir + "[transport]\nmode = \"tls\u200b\"\ntls.cert_path = \"c\"\n": "it contains a zero-width space",
 	} {
 		harness.InDirWith(t, map[string]string{"own.toml": content})
-		_, err := load(t, Serve, []string{"--config=own.toml", "--node-id=n"}, nil)
+		_, err := load(t, Serve, []string{"--config=own.toml", "--node-id=n", "--allow-anonymous"}, nil)
 		if wantError(t, err, want); strings.Contains(err.Error(), "\n") {
 			t.Errorf("%q: got several errors: %v", content, err)
 		}

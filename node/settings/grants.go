@@ -26,8 +26,6 @@ func (a Auth) validateGrants() (problems []error) {
 	check := checkInto(&problems, "auth.jwt.")
 	check(a.UsesJWTs(), "auth.jwt.grants: the node has no keys for JWTs, so the grants would restrict nobody; "+
 		"set auth.jwt.jwks_url, auth.jwt.jwks_path or auth.jwt.key_path")
-	check(!a.JWTs.AcceptsAllTenants(), "auth.jwt.grants: with only auth.jwt.jwks_url, every customer of the issuer "+
-		"could sign a token for any of your users; set auth.jwt.issuer and auth.jwt.audience")
 	return problems
 }
 

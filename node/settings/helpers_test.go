@@ -25,10 +25,14 @@ func load(t *testing.T, command string, args, environ []string) (Loaded, error) 
 	return l, err
 }
 
-// loadServe reads the settings of serve with a data directory and a node ID.
+// loadServe reads the settings of serve with a data directory and a node ID. Without a credential, the node is open.
 func loadServe(t *testing.T, args, environ []string) (Loaded, error) {
 	t.Helper()
-	return load(t, Serve, append([]string{"--data-dir=d", "--node-id=n"}, args...), environ)
+	args = append([]string{"--data-dir=d", "--node-id=n"}, args...)
+	if l, _ := load(t, Serve, args, environ); !l.Auth.required() && l.sources["auth.allow_anonymous"] == "default" {
+		args = append(args, "--allow-anonymous")
+	}
+	return load(t, Serve, args, environ)
 }
 
 func parseFlags(t *testing.T, command string, args ...string) *pflag.FlagSet {

@@ -6,7 +6,8 @@ type layer struct {
 	empty    []string             // keys with an empty text, which does not override earlier layers
 	name     func(setting) string // name of a setting in this source, for messages
 	problems []error              // texts that are not settings
-	aliases  map[string]setting   // by key: the other name under which the setting was found; see replaceAliases
+	isFile   bool
+	aliases  map[string]setting // by key: the other name under which the setting was found; see replaceAliases
 }
 
 // source returns the name under which a setting was found.

@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,7 +9,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"mainstem/httpapi"
+	"mainstem/internal/cors"
 	"mainstem/internal/tracing"
 	"mainstem/node/deliver"
 	"mainstem/stream"
@@ -71,14 +70,18 @@ func addresses(field *[]string) value {
 
 func entryIDs(field *[]stream.EntryID) value { return list(field, "ENTRY", stream.ParseEntryID) }
 
-// origins accepts scheme://host, and * for all origins.
+// origins accepts the entries of httpapi.Config.CORSOrigins.
 func origins(field *[]string) value {
-	return list(field, "ORIGIN", func(s string) (string, error) {
-		if err := (httpapi.Config{CORSOrigins: []string{s}}).Validate(); err != nil {
-			return "", errors.Unwrap(err) // without the name of the field
+	v := list(field, "ORIGIN", func(s string) (string, error) { return s, new(cors.Origins).Add(s) })
+	parse := v.set
+	v.set = func(s string) error {
+		err := parse(s)
+		if err == nil && *field == nil {
+			*field = []string{} // nil would select the default.
 		}
-		return s, nil
-	})
+		return err
+	}
+	return v
 }
 
 // prefixes accepts IP addresses and ranges.

@@ -23,12 +23,8 @@ type Loaded struct {
 	texts   map[string]string // values by key, as they were written
 	sources map[string]string // by key: a file, a variable, a flag, a profile, or "default"
 	emptyIn map[string]string // by key: the last source with an empty value
+	ranks   map[string]int    // by key: the position of the source among the layers
 }
-
-// AllTenantsNote is the warning for a key set whose tokens need no particular issuer or audience.
-const AllTenantsNote = "auth.jwt.jwks_url is set without auth.jwt.issuer and auth.jwt.audience: every " +
-	"tenant of a shared issuer can sign tokens for all streams, and these tokens get no administrative " +
-	"rights; set auth.jwt.issuer or auth.jwt.audience"
 
 // Load reads the settings for a command, Dev or Serve. Flags override environment variables, and
 // these override files, the profile and the defaults. environ has the form of os.Environ. The error
@@ -39,7 +35,7 @@ func Load(command string, flags *pflag.FlagSet, environ []string) (Loaded, error
 	for _, p := range problems {
 		errs = append(errs, phase.Load.In(p))
 	}
-	for _, p := range l.validate(command, l.Profile) {
+	for _, p := range slices.Concat(l.validate(command), l.validateDataDir(), l.validateAccess(command)) {
 		if !followsFrom(p, problems) {
 			errs = append(errs, phase.Validate.In(p))
 		}
@@ -79,7 +75,8 @@ func followsFrom(err error, problems []error) bool {
 
 // read returns the settings of all layers, before validate and derive.
 func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []error) {
-	l := &Loaded{texts: map[string]string{}, sources: map[string]string{}, emptyIn: map[string]string{}}
+	l := &Loaded{texts: map[string]string{}, sources: map[string]string{}, emptyIn: map[string]string{},
+		ranks: map[string]int{}}
 	rows := table(&l.Config)
 	files, profile, problems := readFiles(rows, flags, environ)
 	l.Profile = profile
@@ -88,13 +85,19 @@ func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []er
 	layers = append(layers, rustLogLayer(environ), variableLayer(environ, maxLevelVariable, maxLevelKey),
 		readEnv(rows, environ), changedFlags(rows, flags))
 	olderTLS := false
-	for _, from := range layers {
+	for rank, from := range layers {
 		olderTLS = olderTLS || from.texts["tls.cert_path"] != "" || from.texts["tls.key_path"] != ""
 		from.replaceOtherValues()
 		problems = append(problems, from.problems...)
 		problems = append(problems, from.replaceAliases(rows)...)
 		l.Notes = append(l.Notes, from.notes(rows)...)
+		if command == Dev && from.isFile {
+			l.Notes = append(l.Notes, from.keepOnLoopback(rows)...)
+		}
 		problems = append(problems, l.apply(rows, from, environ)...)
+		for key := range from.texts {
+			l.ranks[key] = rank
+		}
 	}
 	problems = append(problems, l.apply(rows, l.containerLayer(resources.ContainerBytes()), environ)...)
 	problems = append(problems, l.apply(rows, l.dependentLayer(), environ)...)

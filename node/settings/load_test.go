@@ -50,6 +50,7 @@ func TestAllProblemsAreReportedWithTheirPhase(t *testing.T) {
 		"[load_config] cluster.bootstrap_expect (--bootstrap-expect): ",
 		"[validate_config] storage.data_dir (--data-dir)",
 		"[validate_config] cluster.advertise_host (--advertise-host)",
+		"[validate_config] auth: the node has no credential",
 	}
 	if len(lines) != len(wants) {
 		t.Fatalf("got %d lines, want %d:\n%s", len(lines), len(wants), b.String())
@@ -102,13 +103,13 @@ func TestOtherVariablesAreIgnored(t *testing.T) {
 		"DS_PORT=tcp://10.0.0.1:4437", "DS_PORT_4437_TCP=tcp://10.0.0.1:4437", "DS_PORT_4437_TCP_ADDR=10.0.0.1",
 		"DS_STORE_PORT_4437_TCP_PROTO=tcp", "DS_STORE_SERVICE_HOST=10.0.0.1",
 	}
-	if _, err := load(t, Serve, []string{"--data-dir=d"}, environ); err != nil {
+	if _, err := loadServe(t, nil, environ); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestRepeatedListFlagAddsElements(t *testing.T) {
-	got, err := load(t, Serve, []string{"--data-dir=d", "--join=localhost:1", "--join", "localhost:2,localhost:3,"}, nil)
+	got, err := loadServe(t, []string{"--join=localhost:1", "--join", "localhost:2,localhost:3,"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ func TestDefaultNodeIDIsTheStoredOne(t *testing.T) {
 		return "--data-dir=" + dir
 	}
 	for want, args := range map[string][]string{"stored": nil, "given": {"--node-id=given"}} {
-		l, err := load(t, Serve, append(args, dirOf("stored")), nil)
+		l, err := load(t, Serve, append(args, dirOf("stored"), "--allow-anonymous"), nil)
 		if err != nil || l.Cluster.NodeID != want || l.Peers.TLS.NodeID != want {
 			t.Fatalf("got %q, for TLS %q, error %v, want %q", l.Cluster.NodeID, l.Peers.TLS.NodeID, err, want)
 		}

@@ -13,10 +13,3 @@ func TestOriginsThatMatchNothingGetANote(t *testing.T) {
 		t.Fatalf("got %q, notes %q, %v", l.HTTP.CORSOrigins, l.Notes, err)
 	}
 }
-
-func TestAnEmptyListOfOriginsGetsANote(t *testing.T) {
-	l, err := loadServe(t, []string{"--cors-origins", ""}, nil)
-	if err != nil || len(l.Notes) != 1 || !strings.Contains(l.Notes[0], "pages of all origins can read") {
-		t.Fatalf("got notes %q, %v", l.Notes, err)
-	}
-}

@@ -10,31 +10,25 @@ import (
 )
 
 const (
-	profileFlag       = "profile"
-	defaultProfile    = "default"
-	productionProfile = "prod"
+	profileFlag    = "profile"
+	defaultProfile = "default"
 )
 
 // builtInProfiles returns the values of each built-in profile by key. The profiles are those of
 // durable-streams-server. An operator can define other profiles as files in ./config.
 func builtInProfiles() map[string]map[string]string {
 	return map[string]map[string]string{
-		defaultProfile:    {},
-		"dev":             {addrKey: "127.0.0.1:4437", logLevelKey: "debug"},
-		productionProfile: {"storage.data_dir": "/var/lib/mainstem"},
-		"prod-tls":        {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeTLS},
-		"prod-mtls":       {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeMTLS},
+		defaultProfile: {},
+		"dev":          {addrKey: "127.0.0.1:4437", logLevelKey: "debug"},
+		"prod":         {"storage.data_dir": "/var/lib/mainstem"},
+		"prod-tls":     {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeTLS},
+		"prod-mtls":    {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeMTLS},
 	}
 }
 
 func profileNames() []string { return slices.Sorted(maps.Keys(builtInProfiles())) }
 
 func isBuiltIn(profile string) bool { return slices.Contains(profileNames(), profile) }
-
-// isProduction reports whether the settings must not leave access open by accident.
-func isProduction(profile string) bool {
-	return profile == productionProfile || strings.HasPrefix(profile, productionProfile+"-")
-}
 
 // profileLayer returns the layer of a built-in profile. It is empty for other profiles.
 func profileLayer(profile string) layer {

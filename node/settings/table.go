@@ -13,6 +13,7 @@ const (
 
 const (
 	dataDirKey         = "storage.data_dir"
+	originsKey         = "http.cors_origins"
 	signedURLSecretKey = "auth.signed_url.secret"
 )
 

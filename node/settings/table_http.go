@@ -25,13 +25,12 @@ func httpSettings(c *Config) []setting {
 			usage: "Further paths that serve the same streams, separated by commas. `none` or an empty list disables " +
 				"them. Up to 16 aliases of 256 bytes must overlap neither each other nor the endpoints for operators. " +
 				"An alias that overlaps http.stream_base_path is ignored."},
-		{key: "http.cors_origins", flag: "cors-origins", def: "*", example: "https://app.example,https://*.app.example",
+		{key: originsKey, flag: "cors-origins", example: "https://app.example,https://*.app.example",
 			value: origins(&c.HTTP.CORSOrigins),
 			usage: "Origins whose web pages may send requests, separated by commas. `https://*.example.com` stands for " +
-				"all hosts below a domain. Writes from other origins get status 403. `*` permits all origins, but no cookies."},
-		{key: "http.allow_wildcard_cors", flag: "allow-wildcard-cors", def: "false",
-			value: boolean(&c.allowWildcardCORS),
-			usage: "Permits http.cors_origins = \"*\" in the profiles for production."},
+				"all hosts below a domain, `localhost` for all pages on the visitor's own machine, and `*` for all pages. " +
+				"The last two permit no cookies. An empty list permits only the node's own origin. Default: `*` if " +
+				"clients need a token or an authorisation service decides, and otherwise `localhost`."},
 		{key: "http.allowed_hosts", flag: "allowed-hosts", example: "streams.example",
 			value: list(&c.Server.AllowedHosts, "HOST", auth.ParseHost),
 			usage: "Further host names that a node without authentication and TLS accepts: `NAME`, `*.DOMAIN` or " +
@@ -43,7 +42,7 @@ func httpSettings(c *Config) []setting {
 		{key: "http.inline_messages", flag: "inline-messages", def: "false", devDef: "true",
 			value: boolean(&c.HTTP.InlineMessages),
 			usage: "Lets a consumer's fetch return messages also without access control and behind a proxy, which saves a " +
-				"read for each stream. Set it unless a proxy controls access by the path of a stream."},
+				"read for each stream. Every client that may fetch then gets them, whatever a proxy checks."},
 		{key: "http.disable_compression", flag: "disable-compression", def: "false",
 			value: boolean(&c.HTTP.DisableCompression),
 			usage: "Ignores Accept-Encoding, so that reads are never compressed. This saves CPU time if all clients " +
@@ -162,8 +161,8 @@ func authSettings(c *Config) []setting {
 	return []setting{
 		{key: "auth.allow_anonymous", flag: "allow-anonymous", def: "false",
 			value: boolean(&c.Auth.AllowAnonymous),
-			usage: "Lets a node without access control serve clients in the profiles for production, and in a cluster " +
-				"whose other members have access control. Every client can then read, change and delete all streams."},
+			usage: "Lets a node start without a credential although it is not [local](security.md#anonymous-access). " +
+				"Every client that can connect can then read, change and delete all streams."},
 		{key: "auth.api_key", secret: true,
 			value: apiKey(&c.Auth.APIKeys.Key),
 			usage: "One API key with all rights on all streams, but without administrative rights: a random text of at " +
@@ -193,13 +192,14 @@ func authSettings(c *Config) []setting {
 			value: webURL(&c.Auth.JWTs.JWKSURL),
 			usage: "URL of a JWKS with the keys that verify JWTs. The node fetches it every 5 minutes, and for an " +
 				"unknown key ID. If fetches fail, the keys stay valid until one hour after the last successful " +
-				"fetch. Its tokens get no administrative rights without auth.jwt.issuer or auth.jwt.audience."},
+				"fetch. The URL needs https or a loopback host, and auth.jwt.issuer and auth.jwt.audience must be set."},
 		{key: "auth.jwt.issuer", flag: "auth-jwt-issuer", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Issuer),
-			usage: "Required value of the claim iss. By default, the node accepts any value."},
+			usage: "Required value of the claim iss. With key files only, it is optional."},
 		{key: "auth.jwt.audience", flag: "auth-jwt-audience", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Audience),
-			usage: "Value that the claim aud must contain. By default, the node accepts any value."},
+			usage: "Value that the claim aud must contain. `none` accepts only tokens without this claim. With key files " +
+				"only, it is optional."},
 		{key: "auth.jwt.leeway", flag: "auth-jwt-leeway", def: "30s",
 			value: durationOrZero(&c.Auth.JWTs.Leeway),
 			usage: "Time for which a JWT is still valid after its claim exp, and already valid before nbf and iat. It " +

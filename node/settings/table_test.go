@@ -193,7 +193,7 @@ func TestStreamAliasesCanBeDisabled(t *testing.T) {
 		"file":     {args: []string{"--config=" + file}},
 		"variable": {environ: []string{"DS_HTTP__STREAM_ALIASES=none"}},
 	} {
-		loaded, err := load(t, Serve, append(source.args, "--data-dir=d"), source.environ)
+		loaded, err := loadServe(t, source.args, source.environ)
 		if err != nil {
 			t.Fatal(err)
 		}

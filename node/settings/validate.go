@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,23 +35,13 @@ func checkInto(problems *[]error, keys ...string) func(ok bool, format string, a
 
 // validate checks conditions that concern several settings, or that depend on the command. Each
 // error names the key and the flag.
-func (c *Config) validate(command, profile string) (problems []error) {
+func (c *Config) validate(command string) (problems []error) {
 	check := checkInto(&problems, "http.stream_base_path")
 	if err := (httpapi.Config{BasePath: c.HTTP.BasePath}).Validate(); err != nil {
 		check(false, "http.stream_base_path (--stream-base-path): %w", err)
 	}
 	check(!strings.HasPrefix(wire.ChecksumPath, c.HTTP.BasePath+"/"),
 		"http.stream_base_path (--stream-base-path): %s hides %s", c.HTTP.BasePath, wire.ChecksumPath)
-	if isProduction(profile) {
-		check = checkInto(&problems, "http.cors_origins", "http.allow_wildcard_cors")
-		check(c.allowWildcardCORS || !slices.Contains(c.HTTP.CORSOrigins, "*"),
-			"http.cors_origins (--cors-origins): profile %s does not permit *; list the origins, "+
-				"or set http.allow_wildcard_cors (--allow-wildcard-cors)", profile)
-		check = checkInto(&problems, "auth.")
-		check(c.Auth.AllowAnonymous || c.Auth.required(), "auth: profile %s requires authentication; "+
-			"set auth.api_key, auth.api_keys_path, auth.signed_url, auth.jwt or auth.forward, or permit access without "+
-			"credentials with auth.allow_anonymous (--allow-anonymous, or DS_AUTH__ALLOW_ANONYMOUS=true)", profile)
-	}
 	check = checkInto(&problems, "auth.api_key", "cluster.admin_token")
 	check(c.Auth.APIKeys.Key == "" || c.Auth.APIKeys.Key != c.Auth.AdminToken,
 		"auth.api_key: the key equals cluster.admin_token, which has no rights on streams; use two different texts")
@@ -120,6 +109,21 @@ func (c *Config) validateStorage(command string) (problems []error) {
 		"remove this setting or cluster.bootstrap_expect (--bootstrap-expect)")
 	check(!c.Cluster.ReadReplica, "storage.mode (--storage-mode): memory supports only a single node; "+
 		"remove this setting or cluster.read_replica (--read-replica)")
+	return problems
+}
+
+// validateDataDir checks that a node keeps its data if the operator has named a directory for it.
+func (l *Loaded) validateDataDir() (problems []error) {
+	check := checkInto(&problems, "storage.")
+	if !l.Storage.InMemory() {
+		check(!l.isEmpty(dataDirKey), "%s (%s): the value is empty; set a directory, or remove the setting",
+			dataDirKey, l.emptyIn[dataDirKey])
+		return problems
+	}
+	check(l.Storage.DataDir == "" || l.ranks[dataDirKey] <= max(l.ranks[storageModeKey], l.ranks[acidBackendKey]),
+		"%s (%s): storage.mode is memory (%s), so the directory would stay empty and a restart would lose all streams; "+
+			"remove one of the two, or confirm the mode with --storage-mode memory",
+		dataDirKey, l.sources[dataDirKey], l.sources[storageModeKey])
 	return problems
 }
 

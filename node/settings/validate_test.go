@@ -77,7 +77,7 @@ func TestSettingsAreCheckedTogether(t *testing.T) {
 			"[load_config] cluster.bootstrap_expect (--bootstrap-expect)"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := load(t, Serve, c.args, nil)
+			_, err := load(t, Serve, append(c.args, "--allow-anonymous"), nil)
 			if c.want != "" {
 				wantError(t, err, c.want)
 			} else if err != nil {
@@ -180,14 +180,4 @@ func TestClientTLSIsChecked(t *testing.T) {
 			[]string{`[load_config] transport.http.versions (--http-versions): "http3" is not one of`}},
 		"no version": {[]string{"--http-versions="}, []string{"transport.http.versions (--http-versions): the list is empty"}},
 	})
-}
-
-func TestProductionProfilesRequireRestrictedAccess(t *testing.T) {
-	checkRejected(t, map[string]rejected{
-		"authentication": {[]string{"--profile=prod-tls"},
-			[]string{"[validate_config] auth: profile prod-tls requires authentication"}},
-		"origins": {[]string{"--profile=prod"}, []string{"[validate_config] http.cors_origins (--cors-origins)"}},
-	})
-	checkAccepted(t, "--profile=prod", "--cors-origins=https://a.example", "--auth-keys=k")
-	checkAccepted(t, "--profile=prod", "--allow-wildcard-cors=true", "--allow-anonymous=true")
 }

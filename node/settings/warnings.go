@@ -9,25 +9,21 @@ import (
 	"mainstem/internal/cors"
 )
 
-// warnings returns a note for each valid setting that cannot have its intended effect. They are no errors,
-// because a configuration that a release has accepted must still start.
+// warnings returns a note for each valid setting that cannot have its intended effect.
 func (l *Loaded) warnings(environ []string) []string {
 	rows := ownSettings(new(Config))
 	return slices.Concat(l.emptyNotes(rows, environ), l.unusedNotes(rows), l.limitNotes(rows), l.Peers.notes(l.Cluster.Join),
-		l.leaseNotes(), l.ruleNotes(), l.quotaNotes(), l.Auth.grantNotes(), l.accessNotes())
+		l.leaseNotes(), l.ruleNotes(), l.quotaNotes(), l.Auth.grantNotes(), l.originNotes())
 }
 
 // restricts reports whether a node is less protected without a value for this key.
 func restricts(key string) bool {
 	return strings.HasPrefix(key, "limits.") || slices.Contains([]string{
-		"auth.api_key", "auth.api_keys_path", signedURLSecretKey, "auth.signed_url.secret_path", "auth.jwt.key_path",
-		"auth.jwt.jwks_path", "auth.jwt.jwks_url", "auth.jwt.issuer", "auth.jwt.audience", "auth.forward.url",
-		"cluster.admin_token", "cluster.join_token_file", "cluster.tls.mode", transportModeKey, "server.admin_address",
-		"webhooks.key_encryption_key", "webhooks.key_encryption_key_file", "http.cors_origins", rulesKey, quotasKey,
+		"cluster.tls.mode", transportModeKey, "server.admin_address", originsKey, rulesKey, quotasKey,
 	}, key)
 }
 
-// emptyNotes warns of empty restrictions. A template produces them from a missing secret or variable.
+// emptyNotes warns of empty restrictions. A template produces them from a missing variable.
 func (l *Loaded) emptyNotes(rows []setting, environ []string) (notes []string) {
 	if slices.Contains(environ, profileVariable+"=") && l.Profile == defaultProfile {
 		notes = append(notes, profileVariable+" is empty, so the node uses the profile default; set a profile, or remove the variable")
@@ -37,11 +33,8 @@ func (l *Loaded) emptyNotes(rows []setting, environ []string) (notes []string) {
 		if source == "" || !restricts(s.key) || l.isChosen(s) {
 			continue
 		}
-		effect := "which counts as not set"
-		if strings.HasPrefix(s.key, "auth.") && !l.Auth.required() && l.TLS.Mode != ModeMTLS {
-			effect = "so the node has no access control"
-		}
-		notes = append(notes, fmt.Sprintf("%s (%s): the value is empty, %s; set a value, or remove the setting", s.key, source, effect))
+		notes = append(notes, fmt.Sprintf("%s (%s): the value is empty, which counts as not set; set a value, or remove the setting",
+			s.key, source))
 	}
 	return notes
 }
@@ -65,8 +58,6 @@ func (l *Loaded) unusedNotes(rows []setting) (notes []string) {
 			"without keys for JWTs; set auth.jwt.jwks_url, auth.jwt.jwks_path or auth.jwt.key_path"},
 		{a.Forward.URL == "", []string{"auth.forward.", "proxy.identity.mode"},
 			"without an authorisation service; set auth.forward.url"},
-		{a.required(), []string{"auth.allow_anonymous"},
-			"with access control, where each client needs a credential; remove it"},
 		{!a.UsesJWTs() && a.Forward.UserHeader == "", []string{"limits.max_user_requests"},
 			"without signed-in users; accept JWTs, set auth.forward.user_header, or use limits.max_client_requests"},
 		{l.TLS.Mode == ModeHTTP, []string{"transport.tls.min_version", "transport.tls.max_version"},
@@ -144,15 +135,8 @@ func (p Peers) notes(join []string) (notes []string) {
 	return notes
 }
 
-// accessNotes warns of issuers and origins that admit other clients than intended.
-func (c *Config) accessNotes() (notes []string) {
-	if c.Auth.JWTs.AcceptsAllTenants() {
-		notes = append(notes, AllTenantsNote)
-	}
-	if len(c.HTTP.CORSOrigins) == 0 {
-		notes = append(notes, "http.cors_origins is empty: pages of all origins can read streams, and only those "+
-			"of this server can write; to keep other pages from reading, list the origin of this server")
-	}
+// originNotes warns of origins that match no page.
+func (c *Config) originNotes() (notes []string) {
 	for _, origin := range c.HTTP.CORSOrigins {
 		if warning := cors.Warning(origin); warning != "" {
 			notes = append(notes, "http.cors_origins: "+warning)

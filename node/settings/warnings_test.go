@@ -9,7 +9,6 @@ import (
 
 func TestSettingsWithoutTheirEffectGetOneWarning(t *testing.T) {
 	harness.InDirWith(t, map[string]string{
-		"empty.toml":    "auth.api_keys_path = \"\"\n",
 		"defaults.toml": "tier.local_bytes = \"10GiB\"\nauth.jwt.leeway = \"30s\"\n",
 		"quota.toml":    "[[streams.quotas]]\nfolders = \"users/*/\"\nmax_bytes = \"2GiB\"\nmax_streams = 10\n",
 		"path.toml":     "[[streams.quotas]]\nfolders = \"v1/stream/users/*/\"\nmax_streams = 10\n",
@@ -20,22 +19,14 @@ func TestSettingsWithoutTheirEffectGetOneWarning(t *testing.T) {
 		"--config=defaults.toml":              "",
 		"DS_TIER__URL= DS_TIER__LOCAL_BYTES=": "",
 
-		"DS_AUTH__API_KEY=":                     "auth.api_key (DS_AUTH__API_KEY): the value is empty, so the node has no access control",
-		"DS_AUTH__API_KEY= --auth-keys=k":       "the value is empty, which counts as not set",
-		"DS_AUTH__API_KEYS_PATH= --auth-keys=k": "",
-		"--auth-jwks=":                          "auth.jwt.jwks_path (--auth-jwks): the value is empty, so the node has no access control",
-		"--config=empty.toml":                   "auth.api_keys_path (empty.toml): the value is empty",
-		"DS_AUTH__JWT__AUDIENCE= --auth-jwks=k": "auth.jwt.audience",
-		"DS_CLUSTER__ADMIN_TOKEN=":              "cluster.admin_token",
-		"DS_HTTP__CORS_ORIGINS=":                "http.cors_origins",
-		"DS_LIMITS__MAX_TOTAL_BYTES=":           "limits.max_total_bytes",
-		"DS_PROFILE=":                           "DS_PROFILE is empty",
+		"DS_HTTP__CORS_ORIGINS=":      "http.cors_origins",
+		"DS_LIMITS__MAX_TOTAL_BYTES=": "limits.max_total_bytes",
+		"DS_PROFILE=":                 "DS_PROFILE is empty",
 
 		"--auth-jwt-issuer=i":                 "auth.jwt.issuer (--auth-jwt-issuer): the setting has no effect without keys",
 		"--auth-jwt-issuer=i --auth-jwks=k":   "",
 		"--auth-forward-user-header=User":     "set auth.forward.url",
 		"--allow-anonymous":                   "",
-		"--allow-anonymous --auth-keys=k":     "auth.allow_anonymous",
 		"--max-user-requests=5 --auth-keys=k": "without signed-in users",
 		"--max-user-requests=5 --auth-jwks=k": "",
 		"--tls-min-version=1.3":               "without TLS",

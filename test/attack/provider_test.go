@@ -66,7 +66,7 @@ func (p *provider) token(t *testing.T, keyID string) string {
 	return p.sign(t, keyID, map[string]any{"streams": []string{"clients/**"}, "scopes": []string{"read", "append", "create"}})
 }
 
-// sign returns a JWT with claims. It adds exp to them.
+// sign returns a JWT with claims. It adds iss, aud and exp to them.
 func (p *provider) sign(t *testing.T, keyID string, claims map[string]any) string {
 	t.Helper()
 	signer, err := jose.NewSigner(
@@ -74,6 +74,7 @@ func (p *provider) sign(t *testing.T, keyID string, claims map[string]any) strin
 	if err != nil {
 		t.Fatal(err)
 	}
+	claims["iss"], claims["aud"] = "provider", "app"
 	claims["exp"] = time.Now().Add(24 * time.Hour).Unix()
 	token, err := jwt.Signed(signer).Claims(claims).Serialize()
 	if err != nil {

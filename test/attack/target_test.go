@@ -48,6 +48,7 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 	}
 	s.Cluster = newCluster(t, nodes, "--profile", "prod", "--cors-origins", "https://app.example.com",
 		"--auth-keys", keyFile, "--auth-jwks-url", s.provider.url, "--webhooks-allow", s.closedPort,
+		"--auth-jwt-issuer", "provider", "--auth-jwt-audience", "app",
 		"--join-token-file", harness.JoinTokenIn(t, dir))
 	for _, n := range s.Nodes {
 		n.Wrap = wrap

@@ -36,6 +36,7 @@ const (
 // usersSettings are those of an application with many users. The store is too small for a user without a quota.
 const usersSettings = `
 [auth.jwt]
+issuer = "provider"
 audience = "app"
 
 [[auth.jwt.grants]]
@@ -72,7 +73,7 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	cluster.Start()
 	cluster.WaitReady()
 	signIn := func(name string) *user {
-		return newUser(t, node.URL(), name, provider.sign(t, "known", map[string]any{"sub": name, "aud": "app"}))
+		return newUser(t, node.URL(), name, provider.sign(t, "known", map[string]any{"sub": name}))
 	}
 	bob, ann := signIn("bob"), signIn("ann")
 	bob.prepareGreed(t, greedyRequests())

@@ -3,6 +3,7 @@ package harness
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -84,6 +85,9 @@ func (n *Node) ServeArgs() []string {
 	}
 	if n.needsToken() {
 		args = append(args, "--join-token-file", JoinTokenIn(n.t, filepath.Dir(n.LogPath)))
+	}
+	if n.needsAnonymous(slices.Concat(args, n.Args)) {
+		args = append(args, "--allow-anonymous")
 	}
 	return append(args, n.Args...)
 }

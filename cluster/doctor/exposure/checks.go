@@ -14,8 +14,6 @@ type Check struct {
 	Risk string // what can happen if the access is open
 	Fix  string // how to restrict the access
 	run  func(settings) (message string, level Level)
-	// refusing replaces run for a node that refuses clients. nil: the finding is the same.
-	refusing func(settings) (message string, level Level)
 }
 
 // Level is the severity of a finding.
@@ -30,26 +28,14 @@ const (
 // Run applies the check to the settings of a node, by key. The message says what is open.
 func (c Check) Run(settings map[string]string) (message string, level Level) { return c.run(settings) }
 
-// RunRefusing is Run for a node that refuses clients, because only other members have access control.
-func (c Check) RunRefusing(settings map[string]string) (message string, level Level) {
-	if c.refusing == nil {
-		return c.run(settings)
-	}
-	return c.refusing(settings)
-}
-
 // Checks returns all checks, the most important first.
 func Checks() []Check {
 	return []Check{
-		{Name: "access control", run: checkAccess, refusing: refusesClients,
+		{Name: "access control", run: checkAccess,
 			OK:   "clients need credentials",
 			Risk: "every client that can connect can read, change and delete all streams",
 			Fix:  "create a key with `mainstem auth new-key` and set auth.api_keys_path: docs/guides/authentication.md"},
-		{Name: "token issuer", run: checkIssuer,
-			OK:   "tokens of other tenants of an issuer are not accepted",
-			Risk: "every tenant of a shared issuer can sign tokens that read, change and delete all streams",
-			Fix:  "set auth.jwt.issuer or auth.jwt.audience; until then, these tokens get no administrative rights"},
-		{Name: "web pages", run: checkOrigins, refusing: refusesClients,
+		{Name: "web pages", run: checkOrigins,
 			OK:   "web pages of other origins need credentials, or an entry in http.cors_origins",
 			Risk: "a page of any website can use the streams through the browser of a visitor who can connect to the node",
 			Fix:  "set http.cors_origins to the origins of your pages"},
@@ -62,7 +48,7 @@ func Checks() []Check {
 			OK:   "the admin port is off, or only this machine can reach it",
 			Risk: "the network can read metrics and the status of the cluster, and the admin token in requests",
 			Fix:  "restrict server.admin_address to loopback or to a private network"},
-		{Name: "open endpoints", run: checkOpenEndpoints, refusing: checkOpenMetrics,
+		{Name: "open endpoints", run: checkOpenEndpoints,
 			OK:   "only this machine, or clients with a certificate, can read the metrics without credentials",
 			Risk: "others can read the load, versions and addresses of the nodes",
 			Fix:  "set server.admin_address to an address on loopback or in a private network"},
@@ -90,15 +76,6 @@ func checkAccess(s settings) (string, Level) {
 		return "", None
 	}
 	return s.openAt("server.bind_address", "clients need no credentials")
-}
-
-func refusesClients(settings) (string, Level) { return "the node refuses all clients", Notice }
-
-func checkIssuer(s settings) (string, Level) {
-	if s["auth.jwt.jwks_url"] == "" || s["auth.jwt.issuer"] != "" || s["auth.jwt.audience"] != "" {
-		return "", None
-	}
-	return "auth.jwt.jwks_url is set without auth.jwt.issuer and auth.jwt.audience", Warning
 }
 
 func checkOrigins(s settings) (string, Level) {
@@ -134,12 +111,10 @@ func checkAdminPort(s settings) (string, Level) {
 // there is one.
 func checkOpenEndpoints(s settings) (string, Level) {
 	if s.hasCredentials() {
-		return checkOpenMetrics(s)
+		return s.openEndpoints("/metrics needs")
 	}
 	return s.openEndpoints("/metrics, /v1/cluster/status and /v1/cluster/members need")
 }
-
-func checkOpenMetrics(s settings) (string, Level) { return s.openEndpoints("/metrics needs") }
 
 // openEndpoints returns the finding for endpoints without credentials. endpoints ends with the verb.
 func (s settings) openEndpoints(endpoints string) (string, Level) {

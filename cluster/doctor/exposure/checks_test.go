@@ -38,8 +38,6 @@ func TestChecksFindWhatIsOpen(t *testing.T) {
 			[]string{"client encryption"}, nil},
 		"a cookie": {map[string]string{"auth.jwt.jwks_url": "https://a.example",
 			"auth.jwt.cookie": "session", "auth.jwt.audience": "streams"}, nil, nil},
-		"all tenants of an issuer": {map[string]string{"auth.jwt.jwks_url": "https://a.example"},
-			[]string{"token issuer"}, nil},
 		"a service": {map[string]string{"auth.forward.url": "https://a.example"}, nil, []string{"web pages"}},
 		"admin port": {map[string]string{"server.admin_address": "0.0.0.0:4440"}, nil,
 			[]string{"admin port", "open endpoints"}},

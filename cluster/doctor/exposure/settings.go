@@ -13,12 +13,6 @@ type settings map[string]string
 // certificate.
 func HasAccessControl(values map[string]string) bool { return settings(values).hasAccessControl() }
 
-// CanRefuseClients reports whether a node with these settings, by key, refuses clients if another member
-// has access control at its start.
-func CanRefuseClients(values map[string]string) bool {
-	return values["auth.allow_anonymous"] != "true" && !HasAccessControl(values)
-}
-
 // hasAccessControl reports whether clients need a credential or a certificate.
 func (s settings) hasAccessControl() bool {
 	return s["transport.mode"] == "mtls" || s.hasCredentials()

@@ -35,7 +35,7 @@ func TestConfigCommandsDoNotStartANode(t *testing.T) {
 		!strings.Contains(errOut, "[validate_config] storage.data_dir (--data-dir)") {
 		t.Errorf("check without a data directory: exit %d, %q, %q", code, out, errOut)
 	}
-	if out, errOut, code := runCommand(t, nil, "config", "check", "--data-dir=d"); code != 0 ||
+	if out, errOut, code := runCommand(t, nil, "config", "check", "--data-dir=d", "--allow-anonymous"); code != 0 ||
 		out != "ok (profile default)\n" {
 		t.Errorf("check: exit %d, %q, %q", code, out, errOut)
 	}
@@ -47,7 +47,7 @@ func TestConfigCommandsDoNotStartANode(t *testing.T) {
 func TestConfigShowPrintsAValidConfigFile(t *testing.T) {
 	harness.InDirWith(t, nil)
 	args := []string{"--data-dir=d", "--node-id=n", "--join=localhost:1,localhost:2", "--long-poll-timeout=3s",
-		"--max-body-bytes=2MiB"}
+		"--max-body-bytes=2MiB", "--allow-anonymous"}
 	out, errOut, code := runCommand(t, nil, append([]string{"config", "show"}, args...)...)
 	if code != 0 {
 		t.Fatal(errOut)
@@ -61,7 +61,7 @@ func TestConfigShowPrintsAValidConfigFile(t *testing.T) {
 
 func TestConfigCheckNotesOldNames(t *testing.T) {
 	harness.InDirWith(t, nil)
-	_, errOut, code := runCommand(t, []string{"DS_SERVER__PORT=9"}, "config", "check", "--data-dir=d", "--node-id=n")
+	_, errOut, code := runCommand(t, []string{"DS_SERVER__PORT=9"}, "config", "check", "--data-dir=d", "--allow-anonymous")
 	if code != 0 || !strings.Contains(errOut, "note: DS_SERVER__PORT") {
 		t.Errorf("config check: exit %d, %q", code, errOut)
 	}
@@ -151,7 +151,7 @@ func TestConfigCheckExaminesThePathOfTheData(t *testing.T) {
 		"new/data": {0, ""}, ".": {0, ""}, "file": {1, "not a directory"}, "file/data": {1, "not a directory"},
 		"$HOME/data": {0, "literally"}, `"/data"`: {0, "literally"}, "~bob/data": {0, "literally"}, "/data ": {0, "literally"},
 	} {
-		_, errOut, code := runCommand(t, nil, "config", "check", "--node-id=n", "--data-dir", path)
+		_, errOut, code := runCommand(t, nil, "config", "check", "--node-id=n", "--allow-anonymous", "--data-dir", path)
 		if code != want.code || !strings.Contains(errOut, want.says) || want.says == "" && errOut != "" {
 			t.Errorf("%s: got code %d, %q, want %v", path, code, errOut, want)
 		}

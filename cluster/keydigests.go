@@ -9,34 +9,25 @@ import (
 	"mainstem/internal/conditions"
 )
 
-// watch reports that the access control of this node differs from that of other members.
-func (w *accessWatch) watch(list *conditions.List, reports *reportTable) {
-	if w == nil {
-		return
-	}
-	list.Watch(conditions.StreamsExposed, func() []conditions.Fault {
-		if w.decision.Load().exposes {
-			return []conditions.Fault{{}}
-		}
-		return nil
-	})
-	list.Watch(conditions.KeysDiffer, func() []conditions.Fault { return w.differingKeys(reports.allRecent()) })
+// accessReport is the part of a report about access control.
+type accessReport struct {
+	KeyDigests map[string]string `json:"key_digests,omitempty"` // Config.KeyDigests
 }
 
-func (w *accessWatch) keyDigests() map[string]string {
-	if w.cfg.KeyDigests == nil {
+func (c *Config) keyDigests() map[string]string {
+	if c.KeyDigests == nil {
 		return nil
 	}
-	return w.cfg.KeyDigests()
+	return c.KeyDigests()
 }
 
 // differingKeys compares only the kinds of keys that both nodes report. It names the members with equal keys together.
-func (w *accessWatch) differingKeys(reports []memberReport) (faults []conditions.Fault) {
-	own := w.keyDigests()
+func (n *Node) differingKeys() (faults []conditions.Fault) {
+	own, reports := n.cfg.keyDigests(), n.reports.allRecent()
 	for _, kind := range slices.Sorted(maps.Keys(own)) {
-		members := map[string][]string{own[kind]: {w.nodeID}} // by checksum
+		members := map[string][]string{own[kind]: {n.cfg.NodeID}} // by checksum
 		for _, r := range reports {
-			if r.Access != nil && r.Access.KeyDigests[kind] != "" {
+			if r.Access.KeyDigests[kind] != "" {
 				digest := r.Access.KeyDigests[kind]
 				members[digest] = append(members[digest], r.NodeID)
 			}
