@@ -10,7 +10,13 @@ if [ -e /etc/mainstem/mainstem.toml ]; then chgrp mainstem /etc/mainstem/mainste
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if systemctl --quiet is-active mainstem; then
-    echo "The previous version still runs. On one node after the other, run: systemctl restart mainstem"
+    # The service also starts in /. A failed check must not fail the installation.
+    if (cd / && /usr/bin/mainstem config check --config /etc/mainstem/mainstem.toml); then
+      echo "The previous version still runs. On one node after the other, run: systemctl restart mainstem"
+    else
+      echo "The previous version still runs, and this version does not start with /etc/mainstem/mainstem.toml alone."
+      echo "Correct the settings above, unless the unit adds them. Then run on one node after the other: systemctl restart mainstem"
+    fi
     exit 0
   fi
 fi

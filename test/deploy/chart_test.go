@@ -248,7 +248,7 @@ func TestNodesAuthenticateByDefault(t *testing.T) {
 	if first[0].at("immutable") != true {
 		t.Fatal("the Secret is not immutable: `helm template` could replace the join token of a running cluster")
 	}
-	if own := tokens("cluster: {joinToken: {existingSecret: own}}"); len(own) != 0 {
+	if own := tokens(ownTokens); len(own) != 0 {
 		t.Fatalf("the chart created %v although a Secret exists", own)
 	}
 }

@@ -43,7 +43,7 @@ func TestValuesChangeObjects(t *testing.T) {
 		"finalized upgrade":     {"config: {cluster: {max_feature_level: null}}", set, "replicas:3", "MAX_FEATURE_LEVEL"},
 		"parent's values":       {"{enabled: true, global: {a: b}}", set, "replicas:3", ""},
 		"generated admin token": {"", "Secret mainstem-admin", "immutable:true", ""},
-		"test keeps its logs":   {"", test, "bench append", "hook-succeeded"},
+		"test keeps its logs":   {"auth: {existingSecret: s, apiKey: k}", test, "Bearer $(API_KEY)", "hook-succeeded"},
 		"test without a key":    {keys, test, "health --ready", "bench"},
 		"test with a key":       {keys + "tests: {authSecret: a}", test, "bench append", "health"},
 		"idle pods":             {maintenance, set, "args:[cluster status", "Probe"},

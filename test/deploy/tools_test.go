@@ -45,7 +45,8 @@ func run(input, path string, args ...string) (string, error) {
 // renderings has the results of render by values. Several tests check the same values.
 var renderings = map[string]string{}
 
-// render renders the chart with values as for an upgrade, which includes the hooks.
+// render renders the chart with values as for an upgrade, which includes the hooks. Without an API server, an upgrade has no
+// generated key.
 func render(t *testing.T, values string) string {
 	t.Helper()
 	if _, ok := renderings[values]; !ok {
@@ -61,5 +62,5 @@ func render(t *testing.T, values string) string {
 func tryRender(t *testing.T, values string) (string, error) {
 	t.Helper()
 	return run(values, tool(t, "helm"), "template", release, chart, "--namespace", "streams",
-		"--kube-version", kubeVersion, "--is-upgrade", "--values", "-")
+		"--kube-version", kubeVersion, "--is-upgrade", "--set", "auth.generateKey=false", "--values", "-")
 }

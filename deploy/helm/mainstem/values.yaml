@@ -105,8 +105,12 @@ tls:
     caKey: ca.crt
 
 auth:
-  # -- Secret with the files below. Nodes read changed files without a restart, except the secrets for signed URLs. Without this Secret, every client that can connect to a node can read, write and delete all streams.
+  # -- Generate an API key for all streams when a release is installed without another credential. The notes of `helm install` show how to read it. Set it to false to revoke this key, or if the nodes get a credential from extraEnvFrom.
+  generateKey: true
+  # -- Secret with the key and the files below. Nodes read changed files without a restart, except the secrets for signed URLs.
   existingSecret: ""
+  # -- Key of a single API key in that Secret (auth.api_key). It replaces the generated one.
+  apiKey: ""
   # -- Key of the TOML file with API keys in that Secret (auth.api_keys_path).
   apiKeys: ""
   # -- Key of the PEM file that verifies JWTs in that Secret (auth.jwt.key_path).
@@ -360,7 +364,7 @@ decommission:
 tests:
   # -- Create the pod for `helm test`. It appends data and reads it back. If it lacks the credentials for that, it checks that the cluster is ready.
   enabled: true
-  # -- Secret with the value of the Authorization header for this test, in the key `authorization`. With access control, the test needs it to create, append to, read and delete its streams.
+  # -- Secret with the value of the Authorization header for this test, in the key `authorization`. It must permit the test to create, append to, read and delete its streams. The default is the generated key, or auth.apiKey.
   authSecret: ""
 
 # -- More environment variables of the nodes and jobs.

@@ -14,7 +14,7 @@ const helmTest = "helm test mainstem --namespace streams --logs"
 var loadImage = flag.String("load-image", "", "command that loads an image archive into the cluster")
 
 // TestGuide takes a release through its life. Each step leaves three voters, and needs only the step install before
-// it, except that restore and mistakes need backup, and gitops leaves no Helm release.
+// it, except that restore and mistakes need backup, tokens needs keys, and gitops leaves no Helm release.
 func TestGuide(t *testing.T) {
 	if *kubeconfig == "" || *dir == "" {
 		t.Skip("run make test-chart")
@@ -54,20 +54,24 @@ func install(o operator) {
 	o.issueCertificate()
 	o.write("key", "")
 	o.want(o.follow("Install"), "POD LOGS")
+	o.want(o.run(o.section("Control access")[0]+"\necho ${#DS_TOKEN}"), "40")
 	o.startLedger()
 	o.want(o.follow("If something is wrong"), "1 of 3 nodes may fail")
 	o.await(kubectl+"get pdb mainstem -o jsonpath='{.status.disruptionsAllowed} of {.status.currentHealthy}'", "1 of 3")
 }
 
 func addKeys(o operator) {
-	commands := o.section("Control access")
-	o.write("key", o.run(commands[0]))
+	commands := o.section("Control access")[1:]
+	key := o.run(commands[0])
 	testKey := o.run(kubectl + "exec mainstem-0 -- /mainstem auth new-key --name test --scopes read,append,create,delete >> keys.toml")
 	o.underLoad(func() { o.run(commands[1]) })
-	anonymous := o.connect()
-	anonymous.key = ""
-	_, err := anonymous.send(http.MethodPut, "anonymous", "")
-	o.want(fmt.Sprint(err), "401 Unauthorized")
+	refused := o.connect()
+	o.write("key", key)
+	o.underLoad(func() { o.run(commands[2]) })
+	for _, refused.key = range []string{refused.key, ""} {
+		_, err := refused.send(http.MethodPut, "refused", "")
+		o.want(fmt.Sprint(err), "401 Unauthorized")
+	}
 	o.run(helmTest)
 	o.run(kubectl + "create secret generic test-key --from-literal 'authorization=Bearer " + testKey + "'")
 	o.run(upgrade + "--set tests.authSecret=test-key")
@@ -118,7 +122,8 @@ rule_files: [mainstem.rules.yml]`)
 
 // upgradeAndRollBack starts over with the previous release, and with the values of the steps so far.
 func upgradeAndRollBack(o operator) {
-	o.run("helm get values mainstem -n streams -o json | jq 'del(.maintenance)' > previous.json")
+	o.run(`helm get values mainstem -n streams -o json | jq 'del(.maintenance, .auth.generateKey) |
+		if .auth.existingSecret then . else .config.auth.allow_anonymous = true end' > previous.json`)
 	o.recreateNamespace()
 	o.run("helm install mainstem previous.tgz -n streams --values previous.json --wait")
 	o.startLedger()
@@ -194,6 +199,7 @@ func renderAndApply(o operator) {
 	o.deleteNamespace()
 	commands := o.section("Argo CD, Flux and `helm template`")
 	o.run(commands[0] + commands[1])
+	o.write("key", o.run(kubectl+"get secret mainstem-tokens -o jsonpath={.data.api-key} | base64 -d"))
 	o.startLedger()
 	before := o.podIDs()
 	o.underLoad(func() { o.run(commands[1]) })

@@ -47,7 +47,11 @@ func (o operator) connect() service {
 		TLSClientConfig: &tls.Config{RootCAs: o.roots()}, MaxIdleConnsPerHost: writers,
 		IdleConnTimeout: 5 * time.Second, ResponseHeaderTimeout: time.Minute,
 	}
-	return service{&http.Client{Transport: transport}, scheme + "://mainstem" + domain + ":4437/v1/stream/", o.read("key")}
+	key := o.read("key")
+	if key == "" {
+		key = o.run(kubectl + "get secret mainstem-join --ignore-not-found -o jsonpath={.data.api-key} | base64 -d")
+	}
+	return service{&http.Client{Transport: transport}, scheme + "://mainstem" + domain + ":4437/v1/stream/", key}
 }
 
 func (s service) open(ctx context.Context, method, target, body string) (*http.Response, error) {

@@ -232,6 +232,7 @@ wildcard hosts:
     - host: "*"
 
 jobs:
+  config: {auth: {allow_anonymous: true}}
   backup:
     location: s3://bucket/main
     existingSecret: bucket

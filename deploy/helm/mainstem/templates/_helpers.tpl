@@ -214,11 +214,17 @@ volumes:
 {{- if and .Values.maintenance (gt (int .Values.replicaCount) (int (include "mainstem.bootstrapExpect" .))) }}
 {{- fail (printf "after maintenance, nodes with empty volumes could create a second cluster: set cluster.bootstrapExpect to %d, and keep it until all nodes have rejoined" (int .Values.replicaCount)) }}
 {{- end }}
-{{- if and (not .Values.auth.existingSecret) (or .Values.auth.apiKeys .Values.auth.jwtKey .Values.auth.jwks .Values.auth.signedUrlSecrets) }}
-{{- fail "auth.apiKeys, auth.jwtKey, auth.jwks and auth.signedUrlSecrets are keys of a Secret, but auth.existingSecret is empty: set it to the name of the Secret" }}
+{{- if and (not .Values.auth.existingSecret) (or .Values.auth.apiKey .Values.auth.apiKeys .Values.auth.jwtKey .Values.auth.jwks .Values.auth.signedUrlSecrets) }}
+{{- fail "auth.apiKey, auth.apiKeys, auth.jwtKey, auth.jwks and auth.signedUrlSecrets are keys of a Secret, but auth.existingSecret is empty: set it to the name of the Secret" }}
 {{- end }}
-{{- if and .Values.auth.existingSecret (not (or .Values.auth.apiKeys .Values.auth.jwtKey .Values.auth.jwks .Values.auth.signedUrlSecrets)) }}
-{{- fail "auth.existingSecret is set, but auth.apiKeys, auth.jwtKey, auth.jwks and auth.signedUrlSecrets are empty, so every client would have access: set at least one of them to a key of the Secret" }}
+{{- if and .Values.auth.existingSecret (not (or .Values.auth.apiKey .Values.auth.apiKeys .Values.auth.jwtKey .Values.auth.jwks .Values.auth.signedUrlSecrets)) }}
+{{- fail "auth.existingSecret is set, but auth.apiKey, auth.apiKeys, auth.jwtKey, auth.jwks and auth.signedUrlSecrets are empty: set at least one of them to a key of the Secret" }}
+{{- end }}
+{{- if and .Values.auth.existingSecret (dig "auth" "allow_anonymous" false .Values.config) }}
+{{- fail "auth.existingSecret and config.auth.allow_anonymous are both set, and a node does not start with both: remove one of them" }}
+{{- end }}
+{{- if and (ne (empty .Values.cluster.adminToken.existingSecret) (empty .Values.cluster.joinToken.existingSecret)) (not (include "mainstem.canLookUp" .)) }}
+{{- fail "this rendering cannot look up a generated token, and would replace it each time: set both cluster.adminToken.existingSecret and cluster.joinToken.existingSecret, or neither; for a dry run, use --dry-run=server" }}
 {{- end }}
 {{- if and (.Values.trustedCA).configMap (.Values.trustedCA).secret }}
 {{- fail "trustedCA.configMap and trustedCA.secret are both set: put all certificates into one of them" }}

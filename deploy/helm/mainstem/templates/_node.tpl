@@ -63,6 +63,11 @@
 - name: DS_CLUSTER__TLS__CA_PATH
   value: /etc/mainstem/peer-tls/{{ .Values.tls.peer.caKey }}
 {{- end }}
+{{- with include "mainstem.apiKey" . }}
+- name: DS_AUTH__API_KEY
+  valueFrom:
+    {{ . }}
+{{- end }}
 {{- with .Values.auth.apiKeys }}
 - name: DS_AUTH__API_KEYS_PATH
   value: /etc/mainstem/auth/{{ . }}

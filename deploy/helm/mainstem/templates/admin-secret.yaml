@@ -11,7 +11,7 @@ metadata:
     {{- include "mainstem.labels" . | nindent 4 }}
 type: Opaque
 {{- /* If the next rendering is rejected for its new join token, it must not replace this token either. */}}
-{{- if not (or $found .Values.cluster.joinToken.existingSecret (include "mainstem.canLookUp" .)) }}
+{{- if not (or $found (include "mainstem.canLookUp" .)) }}
 immutable: true
 {{- end }}
 data:

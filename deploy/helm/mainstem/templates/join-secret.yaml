@@ -1,5 +1,5 @@
 {{- /*
-The join token of the nodes. An upgrade keeps the token that it finds. A tool that only renders templates
+The join token of the nodes, and the generated API key. An upgrade keeps what it finds. A tool that only renders templates
 cannot look it up and makes another each time. The Secret is immutable, so that the API server then refuses
 the change: otherwise such a tool would replace the token of a running cluster.
 */}}
@@ -21,5 +21,8 @@ data:
   {{- toYaml $found.data | nindent 2 }}
   {{- else }}
   {{ $key }}: {{ randAlphaNum 48 | b64enc }}
+  {{- if include "mainstem.generatesKey" . }}
+  api-key: {{ randAlphaNum 40 | b64enc }}
+  {{- end }}
   {{- end }}
 {{- end }}

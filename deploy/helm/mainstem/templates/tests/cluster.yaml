@@ -2,8 +2,13 @@
 {{- $env := list }}
 {{- $mounts := list }}
 {{- $volumes := list }}
-{{- with .Values.tests.authSecret }}
-{{- $env = append $env (dict "name" "AUTHORIZATION" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "authorization"))) }}
+{{- $authorization := "" }}
+{{- if .Values.tests.authSecret }}
+{{- $authorization = "$(AUTHORIZATION)" }}
+{{- $env = append $env (dict "name" "AUTHORIZATION" "valueFrom" (dict "secretKeyRef" (dict "name" .Values.tests.authSecret "key" "authorization"))) }}
+{{- else if include "mainstem.apiKey" . }}
+{{- $authorization = "Bearer $(API_KEY)" }}
+{{- $env = append $env (dict "name" "API_KEY" "valueFrom" (include "mainstem.apiKey" . | fromYaml)) }}
 {{- end }}
 {{- with .Values.tls.client }}
 {{- if eq .mode "tls" }}{{/* The test verifies the nodes with these CA certificates. */}}
@@ -13,7 +18,7 @@
 {{- $volumes = list (dict "name" "mainstem-nodes-ca" "secret" $secret) }}
 {{- end }}
 {{- end }}
-{{- $needsKey := or .Values.auth.existingSecret (omit (dig "auth" dict .Values.config) "allow_anonymous") }}
+{{- $isOpen := dig "auth" "allow_anonymous" false .Values.config }}
 {{- /* `helm test --logs` needs a pod that outlives the test and has only one container. */}}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 {{- $labels := include "mainstem.metaLabels" . | fromYaml }}
@@ -26,14 +31,14 @@ metadata:
 spec:
   {{- include "mainstem.toolPod" (dict "root" . "volumes" $volumes) | nindent 2 }}
   containers:
-    {{- if or (eq .Values.tls.client.mode "mtls") (and $needsKey (not .Values.tests.authSecret)) }}
+    {{- if or (eq .Values.tls.client.mode "mtls") (not (or $isOpen $authorization)) }}
     - name: ready
       args: [health, --ready, --url, {{ include "mainstem.adminURL" . | quote }}]
       {{- include "mainstem.toolContainer" (dict "root" .) | nindent 6 }}
     {{- else }}
     # Appends messages and reads them back. Fails if a message is lost, duplicated, out of order or rejected.
     - name: streams
-      args: [bench, append, --target, "{{ include "mainstem.url" . }}{{ dig "http" "stream_base_path" "/v1/stream" .Values.config }}", --connections, "2", --streams, "2", --duration, 3s{{ if .Values.tests.authSecret }}, --header, "Authorization: $(AUTHORIZATION)"{{ end }}]
+      args: [bench, append, --target, "{{ include "mainstem.url" . }}{{ dig "http" "stream_base_path" "/v1/stream" .Values.config }}", --connections, "2", --streams, "2", --duration, 3s{{ with $authorization }}, --header, "Authorization: {{ . }}"{{ end }}]
       {{- include "mainstem.toolContainer" (dict "root" . "env" $env "mounts" $mounts) | nindent 6 }}
     {{- end }}
 {{- end }}
