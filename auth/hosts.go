@@ -45,7 +45,7 @@ func (h Hosts) Check(r *http.Request) *Rejection {
 	}
 	return &Rejection{Status: http.StatusForbidden, Reason: "UNKNOWN_HOST", Detail: fmt.Sprintf(
 		"the host name %.253q is unknown; a server without authentication rejects unknown names to prevent DNS "+
-			"rebinding; add the name to http.allowed_hosts (--allowed-hosts)", name)}
+			"rebinding; add the name to http.allowed_hosts (--allowed-hosts), or to embed.Config.AllowedHosts", name)}
 }
 
 func (h Hosts) contains(name string) bool {

@@ -7,15 +7,22 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/auth"
 	"mainstem/cluster"
 	"mainstem/httpapi"
 )
 
-// Config configures a Node. The zero value keeps streams in memory and serves them below /v1/stream.
+// Config configures a Node. It needs either Dir or InMemory, and serves streams below /v1/stream by default.
 type Config struct {
 	// Dir is the data directory, which is created if it does not exist. No other node can use it at the same
-	// time. "" keeps all data in memory until Close.
+	// time.
 	Dir string
+	// InMemory keeps all data in memory until Close, in place of Dir.
+	InMemory bool
+	// AllowedHosts are the public host names with which a proxy on this machine passes requests on: NAME, *.DOMAIN or *.
+	// Without HTTP.Authenticator, the node refuses other public names at a loopback address, because a website can point
+	// its own name there. The host of HTTP.PublicURL needs no entry.
+	AllowedHosts []string
 	// HTTP configures the handler: the path below which it serves streams, limits, timeouts and access control.
 	HTTP httpapi.Config
 	// MaxFeatureLevel keeps the data at the feature level of the previous release, so that you can go back to it.
@@ -26,12 +33,21 @@ type Config struct {
 	Fatal func(error)
 	// Log receives the messages of the node. The node waits for its handler, so a handler that blocks also blocks requests.
 	// nil: discarded.
-	Log     *slog.Logger
-	Metrics *prometheus.Registry // the node registers its metrics in it; nil: a new registry
+	Log *slog.Logger
+	// Metrics gets the metrics of the node. Serve it with promhttp. nil: they are not available.
+	Metrics *prometheus.Registry
 }
 
 // Validate returns an error that names an invalid field.
 func (c Config) Validate() error {
+	if c.InMemory == (c.Dir != "") {
+		return errors.New("embed: set either Dir to keep the streams, or InMemory to lose them at Close")
+	}
+	for _, name := range c.AllowedHosts {
+		if _, err := auth.ParseHost(name); err != nil {
+			return fmt.Errorf("embed: AllowedHosts: %w", err)
+		}
+	}
 	if c.HTTP.Subscriptions != nil || c.HTTP.Webhooks != nil || c.HTTP.Damaged != nil {
 		return errors.New("embed: HTTP.Subscriptions, Webhooks and Damaged must be empty; " +
 			"only the command mainstem supports them")

@@ -10,8 +10,12 @@
 //	/v1/appends   batched appends of the packages for JavaScript and Python
 //	/v1/reads     multiplexed reads of the package for JavaScript
 //
-// The node also serves the probes, such as /readyz. Without HTTP.Authenticator, it serves /metrics and
-// /v1/cluster/status too. Mount it only on the paths above to hide these endpoints.
+// The node also serves the probes, such as /readyz, but neither metrics nor a status.
+//
+// # Web pages
+//
+// Without HTTP.Authenticator, only pages of the node's own origin and of localhost can use it. List other pages in
+// HTTP.CORSOrigins, and the names of a proxy on the same machine in AllowedHosts.
 //
 // # Differences from the command mainstem
 //

@@ -12,7 +12,7 @@ import (
 
 // The program uses an embedded node through package client.
 func Example_client() {
-	node, err := embed.Open(embed.Config{}) // a server in the same process, which keeps streams in memory
+	node, err := embed.Open(embed.Config{InMemory: true}) // a server in the same process
 	if err != nil {
 		log.Fatal(err)
 	}

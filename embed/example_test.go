@@ -14,8 +14,9 @@ import (
 
 // The program serves streams below /streams, and another route itself.
 func Example() {
-	streams, err := embed.Open(embed.Config{ // without Dir, the streams are in memory
-		HTTP: httpapi.Config{BasePath: "/streams"},
+	streams, err := embed.Open(embed.Config{
+		InMemory: true, // Dir keeps the streams on disk.
+		HTTP:     httpapi.Config{BasePath: "/streams"},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -14,7 +14,6 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/cluster/consensus"
-	"mainstem/httpapi/body"
 	"mainstem/internal/closers"
 	"mainstem/internal/cors"
 	"mainstem/node"
@@ -92,7 +91,7 @@ func (n *Node) open(cfg Config) error {
 		return err
 	}
 	n.data.PushWhole("node", n.node)
-	n.handler, err = withOperatorPages(n.node, cfg, body.LimitTime(n.node.Streams, 0))
+	n.handler, err = newHandler(n.node, cfg)
 	return err
 }
 

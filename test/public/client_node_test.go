@@ -26,7 +26,7 @@ type proxy func(w http.ResponseWriter, r *http.Request, node http.Handler)
 // connect starts a node. It returns a client behind a proxy, and one that reaches the node directly.
 func connect(t *testing.T, cfg httpapi.Config, via proxy) (proxied, direct *client.Client) {
 	t.Helper()
-	node, err := embed.Open(embed.Config{HTTP: cfg})
+	node, err := embed.Open(embed.Config{InMemory: true, HTTP: cfg})
 	must(t, err)
 	t.Cleanup(func() { node.Close() })
 	open := func(h http.Handler) *client.Client {
@@ -159,7 +159,7 @@ func (c *cutTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestSSEReturnsAllDataOnceWhereverAResponseEnds(t *testing.T) {
-	node, err := embed.Open(embed.Config{})
+	node, err := embed.Open(embed.Config{InMemory: true})
 	must(t, err)
 	defer node.Close()
 	server := httptest.NewServer(node)

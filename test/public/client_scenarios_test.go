@@ -93,7 +93,7 @@ func TestScenariosOfThePlainClients(t *testing.T) {
 		Steps   []json.RawMessage
 	}
 	must(t, json.Unmarshal(data, &scenarios))
-	node := open(t, embed.Config{})
+	node := open(t, embed.Config{InMemory: true})
 	server := httptest.NewServer(node)
 	defer server.Close()
 	for title, scenario := range scenarios {

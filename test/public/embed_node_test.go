@@ -82,7 +82,7 @@ func TestDataDirectoryIsPrivate(t *testing.T) {
 func TestNodeInMemoryWritesNoFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for range 2 {
-		n := open(t, embed.Config{})
+		n := open(t, embed.Config{InMemory: true})
 		ask(t, n, http.MethodPut, "/v1/stream/s", "x", http.StatusCreated)
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
@@ -94,7 +94,7 @@ func TestNodeInMemoryWritesNoFiles(t *testing.T) {
 }
 
 func TestStreamsExpire(t *testing.T) {
-	n := open(t, embed.Config{})
+	n := open(t, embed.Config{InMemory: true})
 	r := httptest.NewRequest(http.MethodPut, "/v1/stream/s", nil)
 	r.Header.Set("Content-Type", "text/plain")
 	r.Header.Set("Stream-TTL", "1")
@@ -117,7 +117,7 @@ func TestStreamsExpire(t *testing.T) {
 
 // TestCloseEndsLiveReaders checks that the response of a live reader ends without an error.
 func TestCloseEndsLiveReaders(t *testing.T) {
-	n := open(t, embed.Config{})
+	n := open(t, embed.Config{InMemory: true})
 	ask(t, n, http.MethodPut, "/v1/stream/s", "x", http.StatusCreated)
 	server := httptest.NewServer(n)
 	defer server.Close()
@@ -145,11 +145,11 @@ func TestCloseEndsLiveReaders(t *testing.T) {
 }
 
 func TestInvalidConfigIsRejected(t *testing.T) {
-	if _, err := embed.Open(embed.Config{HTTP: httpapi.Config{Damaged: make(chan struct{})}}); err == nil ||
+	if _, err := embed.Open(embed.Config{InMemory: true, HTTP: httpapi.Config{Damaged: make(chan struct{})}}); err == nil ||
 		!strings.Contains(err.Error(), "HTTP.Subscriptions, Webhooks and Damaged") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := embed.Open(embed.Config{HTTP: httpapi.Config{BasePath: "x"}}); err == nil ||
+	if _, err := embed.Open(embed.Config{InMemory: true, HTTP: httpapi.Config{BasePath: "x"}}); err == nil ||
 		!strings.Contains(err.Error(), "BasePath") {
 		t.Errorf("got %v", err)
 	}
@@ -157,7 +157,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 
 func TestAnOriginThatMatchesNothingGetsAWarning(t *testing.T) {
 	var log strings.Builder
-	n := open(t, embed.Config{HTTP: httpapi.Config{CORSOrigins: []string{"https://*.com"}},
+	n := open(t, embed.Config{InMemory: true, HTTP: httpapi.Config{CORSOrigins: []string{"https://*.com"}},
 		Log: slog.New(slog.NewTextHandler(&log, nil))})
 	if err := n.Close(); err != nil || !strings.Contains(log.String(), "matches no page") {
 		t.Fatalf("got %v and the log %s", err, &log)
@@ -166,7 +166,7 @@ func TestAnOriginThatMatchesNothingGetsAWarning(t *testing.T) {
 
 func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 	const timeout = 200 * time.Millisecond
-	n := open(t, embed.Config{HTTP: httpapi.Config{LongPollTimeout: 3 * timeout, SSEReconnectInterval: 3 * timeout}})
+	n := open(t, embed.Config{InMemory: true, HTTP: httpapi.Config{LongPollTimeout: 3 * timeout, SSEReconnectInterval: 3 * timeout}})
 	ask(t, n, http.MethodPut, "/v1/stream/s", "", http.StatusCreated)
 	for name, isHTTP2 := range map[string]bool{"HTTP/1": false, "HTTP/2": true} {
 		for live, want := range map[string]int{"long-poll": http.StatusNoContent, "sse": http.StatusOK} {
@@ -190,7 +190,7 @@ func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
 }
 
 func TestAnInvalidMaxFeatureLevelIsRefused(t *testing.T) {
-	if _, err := embed.Open(embed.Config{MaxFeatureLevel: 3}); err == nil || !strings.Contains(err.Error(), "MaxFeatureLevel") {
+	if _, err := embed.Open(embed.Config{InMemory: true, MaxFeatureLevel: 3}); err == nil || !strings.Contains(err.Error(), "MaxFeatureLevel") {
 		t.Fatalf("got %v, want an error that names the field", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestClientFollowsAStreamThatAnAppendCreates(t *testing.T) {
-	n := open(t, embed.Config{HTTP: httpapi.Config{LongPollTimeout: time.Millisecond,
+	n := open(t, embed.Config{InMemory: true, HTTP: httpapi.Config{LongPollTimeout: time.Millisecond,
 		Rules: []httpapi.StreamRule{{Pattern: "runs/*", CreateOnAppend: true, WaitForCreation: true}}}})
 	server := httptest.NewServer(n)
 	defer server.Close()
