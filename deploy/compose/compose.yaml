@@ -39,7 +39,6 @@ x-environment: &environment
   DS_CLUSTER__JOIN: node1:4439,node2:4439,node3:4439
   DS_CLUSTER__BOOTSTRAP_EXPECT: "3"
   DS_CLUSTER__JOIN_TOKEN_FILE: /join/join-token
-  # Remove this line if a proxy controls access by stream path.
   DS_HTTP__INLINE_MESSAGES: "true"
   DS_TIER__URL: ${MAINSTEM_TIER_URL:-}
   DS_TIER__LOCAL_BYTES: ${MAINSTEM_TIER_LOCAL_BYTES:-}
