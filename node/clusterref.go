@@ -98,10 +98,13 @@ func (r *clusterRef) IsLastReplica() bool {
 // Membership implements tier.Cluster.
 func (r *clusterRef) Membership() tier.Membership {
 	st := r.status()
-	view := tier.Membership{ClusterID: st.ClusterID, NodeID: st.NodeID, Applied: map[string]uint64{}}
-	for _, m := range st.Members {
-		if !m.ReadReplica { // It must delay neither uploads nor the deletion of objects.
-			view.Applied[m.NodeID] = m.Applied
+	view := tier.Membership{ClusterID: st.ClusterID, NodeID: st.NodeID}
+	for i, m := range st.Members {
+		if i == 0 || m.Applied < view.Applied {
+			view.Applied = m.Applied
+		}
+		if !m.ReadReplica {
+			view.Voters = append(view.Voters, m.NodeID)
 		}
 	}
 	return view

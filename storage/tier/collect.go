@@ -137,13 +137,13 @@ func (c *collector) forget(ctx context.Context, s stream.TierState, objects []st
 
 // expired returns the released objects that no member and no backup can need.
 func (r *replica) expired(ctx context.Context) (objects []stream.Object, err error) {
-	applied := slices.Sorted(maps.Values(r.cluster.Membership().Applied))
+	applied := r.cluster.Membership().Applied
 	holds, err := r.tables.Holds()
-	if err != nil || len(applied) == 0 {
+	if err != nil {
 		return nil, err
 	}
 	err = r.eachObject(ctx, func(o stream.Object) error {
-		if o.IsReleased() && o.ReleasedIndex <= applied[0] && r.hasPassed(r.cfg.DeleteAfter, o.ReleasedAt) &&
+		if o.IsReleased() && o.ReleasedIndex <= applied && r.hasPassed(r.cfg.DeleteAfter, o.ReleasedAt) &&
 			!slices.ContainsFunc(holds, o.IsHeldBy) {
 			objects = append(objects, o)
 		}

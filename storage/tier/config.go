@@ -70,7 +70,9 @@ type Cluster interface {
 // Membership describes the cluster as this node sees it.
 type Membership struct {
 	ClusterID, NodeID string
-	Applied           map[string]uint64 // index of each member except read replicas, by node ID; 0 if it is unknown
+	Voters            []string // the IDs of all members except the read replicas, which must not delay uploads
+	// Applied is an index that all members have reached, or 0. A read replica counts, because a failover can promote it.
+	Applied uint64
 }
 
 const (

@@ -127,7 +127,7 @@ func (r *replica) confirm(ctx context.Context, s stream.TierState, node string) 
 
 // unconfirmed returns the members that have never found the marker.
 func (r *replica) unconfirmed(s stream.TierState) (nodes []string, err error) {
-	for _, node := range slices.Sorted(maps.Keys(r.cluster.Membership().Applied)) {
+	for _, node := range slices.Sorted(slices.Values(r.cluster.Membership().Voters)) {
 		token, err := r.tables.ConfirmedToken(node)
 		if err != nil {
 			return nil, err

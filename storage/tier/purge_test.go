@@ -13,7 +13,7 @@ import (
 type oneMember struct{ Cluster }
 
 func (oneMember) Membership() Membership {
-	return Membership{ClusterID: "c", NodeID: "n1", Applied: map[string]uint64{"n1": 2}}
+	return Membership{ClusterID: "c", NodeID: "n1", Voters: []string{"n1"}, Applied: 2}
 }
 
 func TestUploadsContinueWhileAPurgeCannotBegin(t *testing.T) {

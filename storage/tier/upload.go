@@ -67,7 +67,7 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 // confirmed the marker. A majority is sufficient to rewrite an object that can contain erased data.
 func (u *uploader) write(ctx context.Context, s stream.TierState) (pause time.Duration, err error) {
 	nodes, err := u.unconfirmed(s)
-	if err == nil && 2*len(nodes) < len(u.cluster.Membership().Applied) {
+	if err == nil && 2*len(nodes) < len(u.cluster.Membership().Voters) {
 		err = u.rewriteNext(ctx, s, len(nodes) > 0)
 	}
 	switch {

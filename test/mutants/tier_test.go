@@ -22,7 +22,7 @@ var tierMutants = []mutant{
 	{
 		name:   "archived data deleted too early",
 		breaks: "a lagging node refers to a deleted object",
-		edits:  []edit{{"storage/tier/collect.go", "o.ReleasedIndex <= applied[0] && ", ""}},
+		edits:  []edit{{"storage/tier/collect.go", "o.ReleasedIndex <= applied && ", ""}},
 		caught: []catcher{inUnit("test/sim", "TestDeletionWaitsForMembersAndBackups")},
 	},
 	{

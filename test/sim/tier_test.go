@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"mainstem/cluster"
 	"mainstem/storage/tier"
 	"mainstem/stream"
 )
@@ -116,13 +117,21 @@ func TestEraseRemovesDataFromSharedObjectsAndCaches(t *testing.T) {
 }
 
 func TestDeletionWaitsForMembersAndBackups(t *testing.T) {
-	for _, obstacle := range []string{"member", "backup"} {
+	for _, obstacle := range []string{"member", "read replica", "backup"} {
 		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 			n := c.Node("n1")
-			if obstacle == "member" {
+			switch obstacle {
+			case "member":
 				c.Stop("n3")
-			} else if err := n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"}); err != nil {
-				t.Fatal(err)
+			case "read replica":
+				c.opts.Cluster = func(cfg *cluster.Config) { cfg.ReadReplica = true }
+				c.Add("standby")
+				c.WaitReady()
+				c.Stop("standby")
+			default:
+				if err := n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"}); err != nil {
+					t.Fatal(err)
+				}
 			}
 			request(t, n, "DELETE", "kept", nil, "", 204)
 			time.Sleep(10 * tierDeleteAfter)
