@@ -33,9 +33,10 @@ type Node struct {
 	Vitals   *vitals.Monitor
 
 	rounds   roundProgress
-	scrubber *scrub.Scrubber             // nil if data is not verified in the background
-	untaken  atomic.Pointer[fsm.Untaken] // nil unless this node leads
-	stopping atomic.Bool                 // set by Drain
+	scrubber *scrub.Scrubber               // nil if data is not verified in the background
+	untaken  atomic.Pointer[fsm.Untaken]   // nil unless this node leads
+	backup   atomic.Pointer[runningBackup] // nil without one
+	stopping atomic.Bool                   // set by Drain
 	opened   closers.Stack
 	closing  sync.Once
 	closeErr error

@@ -245,9 +245,7 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 	}, purge, errors.Join(purgesErr, err)
 }
 
-func (r *reclaimer) countRemoved() uint64 {
-	return r.inherited + r.Machine.RemovedBytes() + r.tables.Backlog().ReplacedBytes
-}
+func (r *reclaimer) countRemoved() uint64 { return r.inherited + r.removedBytes() }
 
 // saveOwed keeps the backlog through a restart. The tables do not show how much data is in the log, in kept segments or
 // below replaced records. Small changes cause no write.

@@ -20,6 +20,8 @@ import (
 //     it: passTransfers for a snapshot, logClaim for the log. Only an erase ends this wait, after Config.EraseGrace.
 //
 // The member that returns protects its own disk; see consensus.receiver.
+//
+// Rounds also wait for a backup. It ends if appendsNeed the bytes that were removed since its start.
 
 const (
 	// defaultEraseGrace outlasts the reboot of a server. See Config.EraseGrace.
@@ -37,7 +39,32 @@ const (
 // errMemberReturns ends a round, which begins again after the transfer.
 var errMemberReturns = errors.New("a member receives a snapshot")
 
-// appendsNeed reports whether bytes that a return keeps on the disk could soon cause refused appends.
+var errBackupGivesWay = errors.New("the node has ended the backup, because appends need the disk space of the data that was " +
+	"removed meanwhile; add disk space, or let the backup run faster")
+
+// runningBackup is the backup that the node sends.
+type runningBackup struct {
+	removed uint64 // Node.removedBytes at its start
+	end     context.CancelCauseFunc
+}
+
+// WatchBackup returns a context for the only running backup, which ends if appends need its disk space. The caller calls
+// stop after the backup.
+func (n *Node) WatchBackup(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	n.backup.Store(&runningBackup{n.removedBytes(), end})
+	return ctx, func() {
+		n.backup.Store(nil)
+		end(nil)
+	}
+}
+
+// removedBytes returns the bytes that this process has removed or replaced.
+func (n *Node) removedBytes() uint64 {
+	return n.Machine.RemovedBytes() + n.Engine.Reclaimer().Backlog().ReplacedBytes
+}
+
+// appendsNeed reports whether bytes that a return or a backup keeps on the disk could soon cause refused appends.
 func (n *Node) appendsNeed(bytes int64) bool {
 	level := n.diskLevel()
 	return bytes >= removedBytesMin && (level == diskspace.Full || level == diskspace.Low && bytes > n.room(false))
@@ -49,8 +76,11 @@ func (n *Node) appendsNeedLog() bool {
 }
 
 // protectAppends ends the transfers if appends need what has piled up since their start: the log, and the tables that
-// only their snapshots still have. The next transfer begins with neither.
+// only their snapshots still have. The next transfer begins with neither. It ends a backup likewise.
 func (n *Node) protectAppends() {
+	if b := n.backup.Load(); b != nil && n.appendsNeed(int64(n.removedBytes()-b.removed)) {
+		b.end(errBackupGivesWay)
+	}
 	group := n.Cluster.Group()
 	for _, t := range group.Transfers() {
 		kept := int64(t.LogBytes)

@@ -253,7 +253,7 @@ func (i *Importer) removeAgain(gaps []unreadable, applied uint64) error {
 	if err := errors.Join(failure, e.Flush()); err != nil {
 		return err
 	}
-	_, err := in.segments.sweep(context.Background(), applied)
+	_, err := in.segments.sweep(context.Background(), applied, &pins{})
 	return errors.Join(err, e.Flush())
 }
 

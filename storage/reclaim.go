@@ -125,7 +125,10 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 }
 
 // IsPinned reports whether a view or a read can still see the removed data. No compaction drops it until then.
-func (r *Round) IsPinned() bool { return r.engine.pins.oldest(r.Index) < r.Index }
+func (r *Round) IsPinned() bool {
+	_, oldest := r.engine.pins.oldest(r.Index)
+	return oldest < r.Index
+}
 
 // Step compacts slices whose tables have at most room bytes together. The newest snapshot keeps the replaced tables,
 // so the caller takes another one before the next Step. If none fits, mustTry begins one that can be too large:

@@ -85,8 +85,9 @@ type keptSegments struct {
 
 	exist atomic.Bool // false until the instance has its first segment
 
-	sweeping   sync.Mutex // held by a sweep; guards dequeuedTo
+	sweeping   sync.Mutex // held by a sweep; guards the next two fields
 	dequeuedTo uint64     // the queue has no span up to this index
+	checkedTo  uint64     // the spans up to this index have only bodies that a view has had
 
 	sparesNothing atomic.Bool // Round.MarkSpared has searched all bodies.
 

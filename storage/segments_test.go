@@ -312,6 +312,39 @@ func TestSentSnapshotHasOnlyLiveBodies(t *testing.T) {
 	}
 }
 
+func TestAViewKeepsOnlyTheBodiesThatItHas(t *testing.T) {
+	sums := scriptSums(t)
+	for first := range uint64(scriptEnd) {
+		for _, second := range []uint64{first, min(first+3, scriptEnd)} {
+			k := openKeeper(t, vfs.NewMem())
+			views := map[*View]uint64{}
+			for _, index := range []uint64{first, second} {
+				k.apply(index)
+				views[must1[*View](t)(k.View())] = index
+			}
+			k.settle(max(second, 9))
+			k.settle(scriptEnd)
+			for n := uint64(1); n <= scriptEnd; n++ {
+				isIn := func(index uint64) bool { return n <= index && !scriptRemoves(n, index) }
+				want := isIn(first) || isIn(second) || isIn(scriptEnd)
+				if got := bytes.Contains(k.segments(), scriptData(n, large)); got != want && (want || n > second) {
+					t.Fatalf("with views at %d and %d, the body of entry %d is kept: %t, want %t", first, second, n, got, want)
+				}
+			}
+			for v, index := range views {
+				if got := must1[Sum](t)(v.Sum(t.Context(), "", 1<<20, unpaced)); got.Hash != sums[index].Hash {
+					t.Fatalf("the view at %d has changed", index)
+				}
+				k.check(v.Close())
+			}
+			k.sweep()
+			k.wantScript(sums)
+			wantNoGarbage(t, k.segments(), scriptEnd)
+			k.check(k.Close())
+		}
+	}
+}
+
 func TestRemovedBodyStaysWhileSomethingNeedsIt(t *testing.T) {
 	for name, hold := range map[string]func(k *keeper, meanwhile func()){
 		"view": func(k *keeper, meanwhile func()) {

@@ -34,8 +34,8 @@ func (r Reclaimer) Sweep(ctx context.Context, snapshot uint64) (sweptTo uint64, 
 	if !in.segments.exist.Load() {
 		return in.globals.Load().Applied, nil
 	}
-	// No state before this index can be read, sent, or found after a power cut.
-	return in.segments.sweep(ctx, r.engine.pins.oldest(min(snapshot, in.persisted.Load().Applied)))
+	// No state before this index can be sent, or found after a power cut.
+	return in.segments.sweep(ctx, min(snapshot, in.persisted.Load().Applied), &r.engine.pins)
 }
 
 // MarkSpared makes the next Sweep clear the bytes that version 0.2.0 has left between the bodies. The first call after
@@ -81,14 +81,15 @@ func (s *keptSegments) markSpared(id raftlog.SegmentID) (err error) {
 	return s.commitLocal(batch)
 }
 
-func (s *keptSegments) sweep(ctx context.Context, sweptTo uint64) (_ uint64, err error) {
+func (s *keptSegments) sweep(ctx context.Context, limit uint64, readers *pins) (_ uint64, err error) {
 	s.sweeping.Lock()
 	defer s.sweeping.Unlock()
-	if sweptTo != s.dequeuedTo {
-		if err := s.dequeue(ctx, sweptTo); err != nil {
+	limit, sweptTo := readers.oldest(limit)
+	if sweptTo != s.dequeuedTo || limit != s.checkedTo {
+		if err := s.dequeue(ctx, limit, sweptTo, readers); err != nil {
 			return 0, wrapError("release the bodies of removed records", s.dir, err)
 		}
-		s.dequeuedTo = sweptTo
+		s.dequeuedTo, s.checkedTo = sweptTo, limit
 	}
 	for _, id := range s.withGarbage() {
 		if s.isInLog(id) {
@@ -108,19 +109,34 @@ func (s *keptSegments) sweep(ctx context.Context, sweptTo uint64) (_ uint64, err
 
 // dequeue turns the bodies into garbage whose records the commits up to an index have removed. Its writes
 // need not be durable: an earlier state has the same spans in its queue.
-func (s *keptSegments) dequeue(ctx context.Context, upTo uint64) error {
+//
+// The commits after oldestView have removed bodies that a view can have. Those stay, and so does their span. The others go,
+// so that a long backup keeps only the data that it sends.
+func (s *keptSegments) dequeue(ctx context.Context, upTo, oldestView uint64, readers *pins) error {
 	return eachQueued(s.db, func(applied uint64, span stream.Span) (more bool, err error) {
-		if applied > upTo {
+		switch {
+		case applied > upTo:
 			return false, nil
+		case applied > oldestView && applied <= s.checkedTo:
+			return true, nil
+		}
+		hasKept := false
+		keeps := func(key []byte) bool {
+			isNeeded := applied > oldestView && readers.isInAView(key)
+			hasKept = hasKept || isNeeded
+			return isNeeded
 		}
 		from, to := numbersKey(tableRecords, span.Incarnation, span.From), numbersKey(tableRecords, span.Incarnation, span.To)
 		for from != nil {
 			if err := ctx.Err(); err != nil {
 				return false, err
 			}
-			if from, err = s.forgetBodies(from, to); err != nil {
+			if from, err = s.forgetBodies(from, to, keeps); err != nil {
 				return false, err
 			}
+		}
+		if hasKept {
+			return true, nil
 		}
 		s.committing.Lock()
 		defer s.committing.Unlock()
@@ -128,9 +144,9 @@ func (s *keptSegments) dequeue(ctx context.Context, upTo uint64) error {
 	})
 }
 
-// forgetBodies turns the first bodies in a range of tableRecords into garbage. It returns the key of the next
-// one, or nil.
-func (s *keptSegments) forgetBodies(from, to []byte) (next []byte, err error) {
+// forgetBodies turns the first bodies in a range of tableRecords into garbage, except those whose key keeps
+// selects. It returns the key of the next one, or nil.
+func (s *keptSegments) forgetBodies(from, to []byte, keeps func(key []byte) bool) (next []byte, err error) {
 	batch := s.db.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
 	err = iterate(s.db, from, to, func(it *pebble.Iterator) error {
@@ -142,6 +158,9 @@ func (s *keptSegments) forgetBodies(from, to []byte) (next []byte, err error) {
 			}
 			if len(key) != 2+3*8 || len(value) != segmentIDLen {
 				return false, errSegmentKey(key)
+			}
+			if keeps(key) {
+				return true, nil
 			}
 			id, offset := raftlog.SegmentID(value), binary.BigEndian.Uint32(key[len(key)-4:])
 			must(batch.Delete(key, nil))

@@ -42,10 +42,14 @@ type View struct {
 	close    func() error
 }
 
-// pins counts the open views and the reads that can follow references, by an index that their state has reached.
+// pins knows the readers that can follow references. A read can see all states from an index on. A view sees only one, so it
+// does not protect the data that was written later.
 type pins struct {
-	mu     sync.Mutex // guards counts
-	counts map[uint64]int
+	mu     sync.Mutex     // guards counts
+	counts map[uint64]int // of the reads, by an index that their state has reached
+
+	viewing sync.RWMutex                // guards views
+	views   map[*pebble.Snapshot]uint64 // with an index that each one has reached
 }
 
 // pin protects the data of the present state of an instance, and that of all later ones, until unpin.
@@ -68,14 +72,36 @@ func (p *pins) unpin(applied uint64) {
 	}
 }
 
-// oldest returns the lowest pinned index, at most limit.
-func (p *pins) oldest(limit uint64) uint64 {
+// oldest returns the lowest index of the reads, and that of both reads and views. Each is at most limit.
+func (p *pins) oldest(limit uint64) (ofReads, ofAll uint64) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	for applied := range p.counts {
 		limit = min(limit, applied)
 	}
-	return limit
+	p.mu.Unlock()
+	p.viewing.RLock()
+	defer p.viewing.RUnlock()
+	ofAll = limit
+	for _, applied := range p.views {
+		ofAll = min(ofAll, applied)
+	}
+	return limit, ofAll
+}
+
+// isInAView reports whether an open view can have a key.
+func (p *pins) isInAView(key []byte) bool {
+	p.viewing.RLock()
+	defer p.viewing.RUnlock()
+	for snap := range p.views {
+		_, value, err := snap.Get(key)
+		if err == nil {
+			_ = value.Close() // The key stays in either case.
+		}
+		if !errors.Is(err, pebble.ErrNotFound) {
+			return true
+		}
+	}
+	return false
 }
 
 // View returns the state after the last commit. The caller must close it before the Engine.
@@ -84,12 +110,22 @@ func (e *Engine) View() (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	pinned := e.pins.pin(in)
+	p := &e.pins
+	pinned := p.pin(in)
+	defer p.unpin(pinned)
 	reached := in.globals.Load()
 	snap := in.db.NewSnapshot()
+	p.viewing.Lock()
+	defer p.viewing.Unlock()
+	if p.views == nil {
+		p.views = map[*pebble.Snapshot]uint64{}
+	}
+	p.views[snap] = pinned
 	return &View{in, reached, snap, sync.OnceValue(func() error {
 		defer in.release()
-		defer e.pins.unpin(pinned)
+		p.viewing.Lock()
+		delete(p.views, snap)
+		p.viewing.Unlock()
 		return snap.Close()
 	})}, nil
 }

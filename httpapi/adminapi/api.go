@@ -211,6 +211,20 @@ func newWatchedWriter(w http.ResponseWriter, r *http.Request, timeout time.Durat
 	return watchedWriter{stall.NewWriter(w, http.NewResponseController(w), stall.NewMeter(r, timeout), nil)}
 }
 
+// abortAfter makes the running write and all later ones fail when ctx ends. The handler calls stop before it returns.
+func (w watchedWriter) abortAfter(ctx context.Context) (stop func()) {
+	aborted := make(chan struct{})
+	cancel := context.AfterFunc(ctx, func() {
+		w.out.Abort()
+		close(aborted)
+	})
+	return func() {
+		if !cancel() {
+			<-aborted
+		}
+	}
+}
+
 func (w watchedWriter) Write(b []byte) (int, error) {
 	w.out.Begin()
 	defer w.out.End()

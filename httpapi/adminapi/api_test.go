@@ -51,6 +51,7 @@ func (f *fakeNode) ClusterChecks() []cluster.Check {
 }
 func (f *fakeNode) Checksum(context.Context) (storage.Sum, error)              { return storage.Sum{}, nil }
 func (f *fakeNode) View() (*storage.View, error)                               { return nil, storage.ErrClosed }
+func (f *fakeNode) WatchBackup(ctx context.Context) (context.Context, func())  { return ctx, func() {} }
 func (f *fakeNode) Damage() string                                             { return "" }
 func (f *fakeNode) LastBackup() (last datadir.LastBackup, _ error)             { return last, nil }
 func (f *fakeNode) SaveLastBackup(datadir.LastBackup) error                    { return f.record("backup") }

@@ -45,6 +45,8 @@ type Replica interface {
 	Checksum(ctx context.Context) (storage.Sum, error)
 	// View returns the state of the database at this moment. The caller closes it.
 	View() (*storage.View, error)
+	// WatchBackup returns a context that ends if appends need the disk space that the running backup keeps.
+	WatchBackup(context.Context) (_ context.Context, stop func())
 	// Damage describes the damage of the replica, or returns "".
 	Damage() string
 	// LastBackup returns the last complete backup. Its ID is "" if there was none.
@@ -135,8 +137,13 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	err = b.send(ctx, w, r, base, local)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	watched, stop := b.replica.WatchBackup(ctx)
+	defer stop()
+	err = b.send(watched, w, r, base, local)
+	switch {
+	case err != nil && watched.Err() != nil && ctx.Err() == nil:
+		err = context.Cause(watched)
+	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = fmt.Errorf("the client has read nothing for %v; check the destination of the backup: %w", backupWriteTimeout, err)
 	}
 	if err != nil {
@@ -208,7 +215,9 @@ func (b *backups) send(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		Index: g.Applied, Term: g.Term, TakenAt: started.UTC(), ArchivedBytes: archive.ArchivedBytes, Hold: hold}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	out := bufio.NewWriterSize(newWatchedWriter(w, r, backupWriteTimeout), backupChunkBytes)
+	client := newWatchedWriter(w, r, backupWriteTimeout)
+	defer client.abortAfter(ctx)() // A slow client would keep the view open until it has read the reason.
+	out := bufio.NewWriterSize(client, backupChunkBytes)
 	if err := errors.Join(backup.Send(ctx, out, h, view, base), out.Flush()); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 	"mainstem/storage/backup"
 	"mainstem/storage/datadir"
@@ -93,6 +95,52 @@ func TestBackupContainsTheDatabase(t *testing.T) {
 	if w := post(b.create, wire.BackupPath, ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "state") {
 		t.Fatalf("got %d %q", w.Code, w.Body)
 	}
+}
+
+// pressedNode ends its backup when a test calls end.
+type pressedNode struct {
+	*backupNode
+	end     context.CancelCauseFunc
+	stopped chan struct{}
+}
+
+func (n *pressedNode) WatchBackup(ctx context.Context) (context.Context, func()) {
+	ctx, n.end = context.WithCancelCause(ctx)
+	return ctx, func() { close(n.stopped) }
+}
+
+// deafClient reads nothing. Its writes fail when they get a deadline.
+type deafClient struct {
+	*httptest.ResponseRecorder
+	writing func()
+	aborted chan struct{}
+}
+
+func (c deafClient) Write([]byte) (int, error) {
+	c.writing()
+	<-c.aborted
+	return 0, os.ErrDeadlineExceeded
+}
+
+func (c deafClient) SetWriteDeadline(at time.Time) error {
+	if !at.IsZero() {
+		close(c.aborted)
+	}
+	return nil
+}
+
+func TestABackupGivesWayWithoutWaitingForItsClient(t *testing.T) {
+	node, b := newBackupNode(t)
+	synctest.Test(t, func(t *testing.T) {
+		n, log := &pressedNode{backupNode: node, stopped: make(chan struct{})}, &strings.Builder{}
+		b.replica, b.log = n, slog.New(slog.NewTextHandler(log, nil))
+		client := deafClient{httptest.NewRecorder(), func() { n.end(errors.New("appends need the space")) }, make(chan struct{})}
+		go b.create(client, httptest.NewRequest(http.MethodPost, wire.BackupPath, nil))
+		synctest.Wait()
+		if !tasks.IsClosed(n.stopped) || !strings.Contains(log.String(), "appends need the space") {
+			t.Fatalf("the backup has not ended with its reason: %s", log)
+		}
+	})
 }
 
 func TestBackupIsRejectedWithAReason(t *testing.T) {

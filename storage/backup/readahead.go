@@ -74,8 +74,11 @@ func (r *aheadReader) allowance() int64 {
 
 // explain adds the probable cause to the error of a backup.
 func (r *aheadReader) explain(err error) error {
-	if !errors.Is(err, errIncomplete) || r.longestHang < time.Minute/2 {
+	switch {
+	case !errors.Is(err, errIncomplete):
 		return err
+	case r.longestHang < time.Minute/2:
+		return fmt.Errorf("%w; see its log: a node also ends a backup if appends need the disk space", err)
 	}
 	return fmt.Errorf("%w; the program behind the pipe has accepted nothing for %v, and a node waits only for a minute; "+
 		"check this program, or write the backup to a file", err, r.longestHang)

@@ -130,6 +130,38 @@ func TestAnEraseEndsALongTransferButNotTheNextOne(t *testing.T) {
 	})
 }
 
+func TestAppendsComeBeforeABackup(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		var free atomic.Uint64
+		free.Store(diskBytes)
+		n := New(t, Options{Dir: dir, Nodes: 1, Space: func(*Node) *datadir.SpaceConfig {
+			return &datadir.SpaceConfig{BallastBytes: -1, Usage: func(string) (vfs.DiskUsage, error) {
+				return vfs.DiskUsage{TotalBytes: diskBytes, AvailBytes: free.Load()}, nil
+			}}
+		}}).WaitLeader()
+		putChats(t, n, "chats", 40)
+		remove := func(from int) {
+			for i := range 20 {
+				request(t, n, "DELETE", fmt.Sprint("chats/", from+i), nil, "", 204)
+			}
+		}
+		remove(0) // These bytes are not in the backup.
+		backup, stop := n.WatchBackup(t.Context())
+		defer stop()
+		want := func(available uint64, ends bool, when string) {
+			free.Store(available)
+			if time.Sleep(10 * time.Second); (backup.Err() != nil) != ends {
+				t.Fatalf("%s: got %v, want the end of the backup: %t", when, backup.Err(), ends)
+			}
+		}
+		want(tightBytes, false, "without room, but with nothing to free")
+		want(tightBytes+50<<20, false, "with room")
+		remove(20)
+		want(tightBytes+50<<20, false, "with room for the removed data")
+		want(tightBytes, true, "without room for the removed data")
+	})
+}
+
 func TestAppendsComeBeforeATransfer(t *testing.T) {
 	for name, keepBytes := range map[string]func(*slowReturn){
 		"deleted data": func(s *slowReturn) {
