@@ -33,5 +33,6 @@ func removedError(cluster string) error {
 func supersededError(own, newer string) error {
 	return fmt.Errorf("cluster %s was recovered as %s after the loss of a quorum, without the data of this node, "+
 		"so this node does not start; to make it a member again, run mainstem recover resync on its data directory, "+
-		"which keeps the old data aside, and start it with --join", own, newer)
+		"which keeps the old data aside, and start it with --join; if that recovery was a rehearsal or a mistake, "+
+		"see \"Undo a failover\" in docs/guides/recovery.md", own, newer)
 }

@@ -52,8 +52,9 @@ func (e *exclusion) leaveRemoved() {
 }
 
 // observeCluster is called with the cluster of another node. If a recovery created it from the
-// cluster of this node, this node leaves for good, so that it neither votes nor serves old data. It
-// stays if it has a leader: then the old cluster still has a quorum, and an operator has to decide.
+// cluster of this node, this node stops, so that it neither votes nor serves old data. Only another
+// recovery uses its data again. The node stays if it has a leader: then the old cluster still has a quorum,
+// and an operator has to decide.
 func (e *exclusion) observeCluster(clusterID, from string) {
 	own := e.identity.clusterID()
 	if !Supersedes(clusterID, own) || e.group.Closing() {

@@ -28,20 +28,11 @@ func TestLostRegion(t *testing.T) {
 	dir := filepath.Dir(standby.Dir)
 	token := []string{"--join-token-file", harness.JoinTokenIn(t, dir)}
 	voters := harness.StartCluster(t, 3, token...)
-	setUp, promote, serve := regionCommands(t, voters, standby)
-	start := func(command string) {
-		p, err := harness.StartProcess(standby.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s %s",
-			dir, command, standby.Addr, strings.Join(standby.Args, " ")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		standby.RunIn(p)
-		standby.WaitReady()
-	}
+	guide := readRegionGuide(t, voters, standby, "")
 
 	l := startLineWriters(t, voters.URLs())
 	t.Log("append latency without the replica:", appendLatency(t, voters.Leader()))
-	start(setUp)
+	guide.start(guide.setUp)
 	t.Log("append latency with the replica:", appendLatency(t, voters.Leader()))
 	createOrders(t, voters.Leader(), "")
 	appendOrder(t, voters.Leader(), "false")
@@ -61,8 +52,8 @@ func TestLostRegion(t *testing.T) {
 	began = time.Now()
 	standby.Stop()
 	stopped := time.Since(began)
-	harness.Output(t, dir, "sh", "-ec", promote)
-	start(serve)
+	harness.Output(t, dir, "sh", "-ec", guide.promote)
+	guide.start(guide.serve)
 	took := time.Since(began)
 
 	held, lost := l.read(t, standby), int64(0) // read fails unless each stream is a prefix of its writer's lines.
@@ -105,8 +96,14 @@ func appendOrder(t *testing.T, n *harness.Node, wantDuplicate string) {
 	}
 }
 
-// regionCommands returns the guide's three blocks of commands, with the paths and addresses of the test.
-func regionCommands(t *testing.T, voters *harness.Cluster, standby *harness.Node) (setUp, promote, serve string) {
+// regionGuide has the blocks of commands in "A region is lost", with the paths and addresses of a test.
+type regionGuide struct {
+	t                                     *testing.T
+	standby                               *harness.Node
+	setUp, promote, serve, copy, rehearse string
+}
+
+func readRegionGuide(t *testing.T, voters *harness.Cluster, standby *harness.Node, bucket string) regionGuide {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(harness.Root(t), "docs/guides/recovery.md"))
 	if err != nil {
@@ -114,17 +111,30 @@ func regionCommands(t *testing.T, voters *harness.Cluster, standby *harness.Node
 	}
 	_, section, _ := strings.Cut(string(page), "\n## A region is lost\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	local := strings.NewReplacer("$ mainstem", "'"+harness.Binary(t)+"'", "/var/lib/mainstem", "'"+standby.Dir+"'",
-		"10.1.0.1:4438", standby.PeerAddr, "10.1.0.1:4439", standby.GossipAddr,
+	local := strings.NewReplacer("$ mainstem", "'"+harness.Binary(t)+"'", "$ ", "", "/var/lib/mainstem", "'"+standby.Dir+"'",
+		"10.1.0.1:4438", standby.PeerAddr, "10.1.0.1:4439", standby.GossipAddr, "s3://BUCKET/PREFIX", bucket,
 		"10.0.0.1:4439,10.0.0.2:4439,10.0.0.3:4439", strings.Join(voters.Nodes[0].Join, ","))
 	var blocks []string
 	for _, m := range regexp.MustCompile("(?s)```console check\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.TrimSpace(local.Replace(m[1])))
 	}
-	if len(blocks) != 3 || regexp.MustCompile(`\b10(\.\d+){3}`).MatchString(strings.Join(blocks, " ")) {
-		t.Fatalf("got %q, want three blocks with only loopback addresses", blocks)
+	if len(blocks) != 5 || regexp.MustCompile(`\b10(\.\d+){3}|s3:`).MatchString(strings.Join(blocks, " ")) {
+		t.Fatalf("got %q, want five blocks with only local addresses", blocks)
 	}
-	return blocks[0], blocks[1], blocks[2]
+	return regionGuide{t, standby, blocks[0], blocks[1], blocks[2], blocks[3], blocks[4]}
+}
+
+// start runs a serve command of the guide as the standby, and waits until it is ready.
+func (g regionGuide) start(command string) {
+	g.t.Helper()
+	n := g.standby
+	p, err := harness.StartProcess(n.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s %s",
+		filepath.Dir(n.Dir), command, n.Addr, strings.Join(n.Args, " ")))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	n.RunIn(p)
+	n.WaitReady()
 }
 
 // appendLatency describes the latency of sequential appends.

@@ -118,7 +118,10 @@ type deafClient struct {
 
 func (c deafClient) Write([]byte) (int, error) {
 	c.writing()
-	<-c.aborted
+	select {
+	case <-c.aborted:
+	case <-time.After(backupWriteTimeout / 2):
+	}
 	return 0, os.ErrDeadlineExceeded
 }
 
@@ -131,16 +134,13 @@ func (c deafClient) SetWriteDeadline(at time.Time) error {
 
 func TestABackupGivesWayWithoutWaitingForItsClient(t *testing.T) {
 	node, b := newBackupNode(t)
-	synctest.Test(t, func(t *testing.T) {
-		n, log := &pressedNode{backupNode: node, stopped: make(chan struct{})}, &strings.Builder{}
-		b.replica, b.log = n, slog.New(slog.NewTextHandler(log, nil))
-		client := deafClient{httptest.NewRecorder(), func() { n.end(errors.New("appends need the space")) }, make(chan struct{})}
-		go b.create(client, httptest.NewRequest(http.MethodPost, wire.BackupPath, nil))
-		synctest.Wait()
-		if !tasks.IsClosed(n.stopped) || !strings.Contains(log.String(), "appends need the space") {
-			t.Fatalf("the backup has not ended with its reason: %s", log)
-		}
-	})
+	n, log := &pressedNode{backupNode: node, stopped: make(chan struct{})}, &strings.Builder{}
+	b.replica, b.log = n, slog.New(slog.NewTextHandler(log, nil))
+	client := deafClient{httptest.NewRecorder(), func() { n.end(errors.New("appends need the space")) }, make(chan struct{})}
+	b.create(client, httptest.NewRequest(http.MethodPost, wire.BackupPath, nil))
+	if !tasks.IsClosed(client.aborted) || !tasks.IsClosed(n.stopped) || !strings.Contains(log.String(), "appends need the space") {
+		t.Fatalf("the backup has not been aborted with its reason: %s", log)
+	}
 }
 
 func TestBackupIsRejectedWithAReason(t *testing.T) {

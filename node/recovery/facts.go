@@ -76,7 +76,7 @@ func (f Facts) isUsable() bool { return len(f.Damage) == 0 && f.canBeBase() }
 func (f Facts) canBeBase() bool {
 	isIntact := !slices.ContainsFunc(f.Damage, func(d Finding) bool { return !d.IsLoss }) && f.FirstIndex <= f.committed()+1
 	return f.NodeID != "" && f.ClusterID != "" && isIntact && f.UnfinishedRecovery == "" &&
-		f.RemovedFrom == "" && f.SupersededBy == "" && f.end().Index > 0
+		f.RemovedFrom == "" && f.end().Index > 0
 }
 
 // name returns the node ID, or the directory if the node ID cannot be read.

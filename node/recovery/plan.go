@@ -53,12 +53,29 @@ func MakePlan(nodes []Facts, suffix string) Plan {
 		return p
 	}
 	p.Base, p.ClusterID = base.NodeID, base.ClusterID
-	p.NewCluster = cluster.Recovered(base.ClusterID, suffix)
+	newest := p.newestCluster()
+	p.NewCluster = cluster.Recovered(newest, suffix)
 	p.assessLoss(*base)
+	if newest != p.ClusterID {
+		p.Unnecessary = fmt.Sprintf("cluster %s has replaced the cluster of these nodes, and this plan would replace it in turn, "+
+			"without its data. If it was only a rehearsal or a mistake, stop it for good", newest)
+	}
 	if base.isReadReplica() {
 		p.addFinding("%s is a read replica and becomes a voter; start it without --read-replica", base.NodeID)
 	}
 	return p
+}
+
+// newestCluster returns the last cluster that has replaced that of the nodes, or else their own. The new cluster must
+// supersede it, or its nodes could stop the new cluster too.
+func (p *Plan) newestCluster() string {
+	newest := p.ClusterID
+	for _, f := range p.Nodes {
+		if cluster.Supersedes(f.SupersededBy, newest) {
+			newest = f.SupersededBy
+		}
+	}
+	return newest
 }
 
 // checkNodes returns a problem if the directories do not belong to different nodes of one cluster.
@@ -109,7 +126,7 @@ func (p *Plan) describe(f Facts) {
 	case f.RemovedFrom != "":
 		p.addFinding("%s: it was removed from its cluster and is not used", f.name())
 	case f.SupersededBy != "":
-		p.addFinding("%s: cluster %s has replaced its cluster; it is not used", f.name(), f.SupersededBy)
+		p.addFinding("%s: it has stopped because cluster %s has replaced its cluster", f.name(), f.SupersededBy)
 	case f.NodeID != "" && len(f.Damage) == 0 && f.end().Index == 0:
 		p.addFinding("%s: it has no data", f.name())
 	}

@@ -113,6 +113,18 @@ func TestPlanDoesNotDependOnTheOrderOfTheNodes(t *testing.T) {
 	}
 }
 
+func TestAPlanForReplacedNodesNeedsForceAndReplacesTheirSuccessor(t *testing.T) {
+	latest, other := node("n1", 5, 4, 95, 80), node("n2", 5, 4, 90, 80)
+	latest.SupersededBy, other.SupersededBy = oldCluster+".1-aaaa", oldCluster+".2-bbbb"
+	p := recovery.MakePlan([]recovery.Facts{latest, other}, "abcd")
+	if p.Base != "n1" || p.NewCluster != oldCluster+".3-abcd" || p.Applicable(true) != nil {
+		t.Fatalf("got %+v", p)
+	}
+	if err := p.Applicable(false); err == nil || !strings.Contains(err.Error(), other.SupersededBy) {
+		t.Fatalf("got %v, want an error that names the successor", err)
+	}
+}
+
 func TestAReadReplicaIsTheBaseOnlyWithTheLatestLog(t *testing.T) {
 	for last, want := range map[uint64]string{90: "n1", 91: "a"} {
 		replica, voter := node("a", 3, 4, last, 80), node("n1", 3, 4, 90, 80)

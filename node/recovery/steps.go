@@ -60,6 +60,11 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 			return err
 		}
 	}
+	if by, _ := stable.Get([]byte(cluster.SupersededKey)); len(by) > 0 {
+		if err := stable.Set([]byte(cluster.SupersededKey), []byte{}); err != nil {
+			return err
+		}
+	}
 	if err := o.stepDone("term"); err != nil {
 		return err
 	}
