@@ -106,8 +106,17 @@ func resumeMessageIDs(d *dataset) {
 	if time.Since(time.Unix(stored, 0)) < surelyRemembered {
 		d.send(204, "POST", "identified", asJSON+"Stream-Message-Ids a=1,b=2", "[1,2,3]")
 	}
+	// The trimmed ID lasts for a day from feature level 14 on, and the dataset can have any age and level.
+	first := d.request(204, "POST", d.path("identified"), asJSON+"Stream-Message-Id trimmed", "4")
+	id := "trimmed"
+	if first.Header.Get("Stream-Duplicate") == "true" {
+		if age := time.Since(time.Unix(stored, 0)); age > 25*time.Hour {
+			d.t.Errorf("a trimmed ID is remembered after %v", age)
+		}
+		id = "new"
+	}
 	for range 2 {
-		d.send(204, "POST", "identified", asJSON+"Stream-Message-Id trimmed", "4")
+		d.send(204, "POST", "identified", asJSON+"Stream-Message-Id "+id, "4")
 	}
 	d.await("identified", "-1", "[1,2,3,4]")
 }
