@@ -67,16 +67,21 @@ func TestTheRegionGuideKeepsEveryStream(t *testing.T) {
 	r.eraseUser(0)
 	r.archiveRound("lost")
 	time.Sleep(3 * time.Second) // The leader looks for expired objects in each second.
+	oldCluster := status(t, r.voters.Leader()).ClusterID
 	r.voters.Kill()
 	harness.Output(t, r.dir, "sh", "-ec", r.promote)
 	r.start(r.serve)
 	r.compare(r.standby, replicated)
 	harness.Eventually(t, time.Minute, "the copy of the old cluster's objects", func() error {
-		if status := runCommand(t, "tier", "status", "--url", r.standby.URL()); strings.Contains(status, "foreign") {
+		if status := r.tierStatus(r.standby); strings.Contains(status, "foreign") || !strings.Contains(status, "state     on") {
 			return errors.New(status)
 		}
 		return nil
 	})
+	if err := os.RemoveAll(filepath.Join(r.bucket, oldCluster)); err != nil {
+		t.Fatal(err)
+	}
+	runCommand(t, "tier", "verify", "--url", r.standby.URL())
 	r.compare(r.standby, replicated)
 }
 
@@ -135,8 +140,12 @@ func (r *region) archiveRound(round string) {
 	harness.Eventually(r.t, time.Minute, "the upload", func() error { return r.tierShows("local     0 B") })
 }
 
+func (r *region) tierStatus(n *harness.Node) string {
+	return harness.Output(r.t, r.dir, harness.Binary(r.t), "tier", "status", "--url", n.URL())
+}
+
 func (r *region) tierShows(want string) error {
-	if status := runCommand(r.t, "tier", "status", "--url", r.voters.Leader().URL()); !strings.Contains(status, want) {
+	if status := r.tierStatus(r.voters.Leader()); !strings.Contains(status, want) {
 		return errors.New(status)
 	}
 	return nil
@@ -191,7 +200,7 @@ func (r *region) runRehearsal() map[string]string {
 	names := slices.Sorted(maps.Keys(r.streams))
 	script := fmt.Sprintf(`%s
 		trap 'kill $! && wait' EXIT
-		for attempt in $(seq 300); do '%[2]s' tier verify > verified 2>&1 && break; sleep 0.2; done
+		for attempt in $(seq 300); do '%[2]s' tier verify > verified 2>&1 && break; kill -0 $!; sleep 0.2; done
 		'%[2]s' tier verify > verified
 		for name in %[3]s; do '%[2]s' stream read --quiet $name; echo; done > rehearsed`,
 		commands, harness.Binary(r.t), strings.Join(names, " "))

@@ -124,11 +124,11 @@ func readRegionGuide(t *testing.T, voters *harness.Cluster, standby *harness.Nod
 	return regionGuide{t, standby, blocks[0], blocks[1], blocks[2], blocks[3], blocks[4]}
 }
 
-// start runs a serve command of the guide as the standby, and waits until it is ready.
+// start runs a serve command of the guide as the standby, with the voters' access setting, and waits until it is ready.
 func (g regionGuide) start(command string) {
 	g.t.Helper()
 	n := g.standby
-	p, err := harness.StartProcess(n.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s %s",
+	p, err := harness.StartProcess(n.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s --allow-anonymous %s",
 		filepath.Dir(n.Dir), command, n.Addr, strings.Join(n.Args, " ")))
 	if err != nil {
 		g.t.Fatal(err)
