@@ -62,12 +62,13 @@ func serveCommand(in cli.Invocation) *cobra.Command {
 		GroupID: cli.GroupNode,
 		Short:   "Start a standalone or clustered node",
 		Long: "Start a node. Without --join, it works alone. For a new cluster, start all nodes with the same --join and " +
-			"--bootstrap-expect; the nodes discover each other.",
-		Example: "  mainstem serve --data-dir /var/lib/mainstem\n" +
+			"--bootstrap-expect; the nodes discover each other. A node that others can reach needs a credential, such as " +
+			"DS_AUTH__API_KEY or --auth-keys, or else --allow-anonymous.",
+		Example: "  mainstem serve --data-dir /var/lib/mainstem --auth-keys keys.toml\n" +
 			"  mainstem serve --node-id a --data-dir /var/lib/mainstem \\\n" +
 			"    --peer-addr 10.0.0.1:4438 --gossip-addr 10.0.0.1:4439 \\\n" +
 			"    --join 10.0.0.1:4439,10.0.0.2:4439,10.0.0.3:4439 --bootstrap-expect 3 \\\n" +
-			"    --join-token-file join-token",
+			"    --join-token-file join-token --auth-keys keys.toml",
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := settings.Load(settings.Serve, cmd.Flags(), in.Environ)
