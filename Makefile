@@ -170,7 +170,7 @@ test-conformance: build npm-packages ##   the conformance suite at a single node
 	@$(call suite,test/clients,-e2e=rest $(RELEASE_FLAG) -run ^TestConformance $(SHARED_TIMEOUT))
 
 test-manual: build npm-packages ##   the commands and names in the manual
-	@$(call suite,test/manual,-e2e=rest $(RELEASE_FLAG) $(SHARED_TIMEOUT))
+	@$(call suite,test/manual,-e2e=rest $(RELEASE_FLAG) -skip ^TestPreviousManual $(SHARED_TIMEOUT))
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
@@ -211,6 +211,7 @@ test-python-versions: build ##   a few of these tests with the oldest and the ne
 
 test-promises: build npm-packages ##   the stored data of all releases; the upgrade, the rollback and the programs of the previous one
 	@$(call suites,test/promises test/applications,-e2e $(RELEASE_FLAG) $(OMIT_CI) $(SHARED_TIMEOUT))
+	@$(call shared,test/manual,-run '^TestPreviousManual$(if $(filter release,$(TIER)),WithItsLibraries)')
 
 test-s3: build ##   tiered storage and backups with four S3 servers, which it installs; SERVERS=all also runs the faults with each
 	@test/s3/setup.sh

@@ -4,12 +4,13 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
-	"maps"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -17,71 +18,83 @@ import (
 	"mainstem/test/harness"
 )
 
-// releases has the commit of each release that has a folder of applications.
-var releases = map[string]string{"0.3.0": "82e47314", "0.4.0": "224a57c2", "0.5.0": "f8ea14a8", "0.6.0": "f94f4d4c"}
+// steps change the applications as the changelog tells their authors to. Each release begins with none.
+var steps = harness.UpgradeSteps{}
 
-// A language has applications, which match the pattern in the folder of a release.
-type language struct {
-	name, pattern string
-	// install prepares the package of a source tree for the applications.
-	install func(t *testing.T, source string) launcher
+// An installer prepares the application in a copy of this folder for the package in source, and returns its command line.
+type installer func(t *testing.T, source, folder string) []string
+
+var languages = map[string]installer{"javascript": installJavaScript, "python": installPython, "go": installGo}
+
+func TestEachStepIsInTheChangelog(t *testing.T) { steps.CheckChangelog(t) }
+
+// TestNewServer is the state of an application after the upgrade of its nodes.
+func TestNewServer(t *testing.T) {
+	forEachLanguage(t, func(t *testing.T, install installer) {
+		source, _ := harness.BuildPreviousRelease(t)
+		run(t, harness.Binary(t), install(t, source, copyFolder(t, steps.WithoutLibraries())))
+	})
 }
 
-// A launcher returns the command line of an application, such as 0.3.0/bank.py.
-type launcher func(t *testing.T, application string) []string
-
-var languages = []language{
-	{"javascript", "*.mjs", installJavaScript},
-	{"python", "*.py", installPython},
-	{"go", "*/main.go", installGo},
+func TestNewServerAndLibraries(t *testing.T) {
+	forEachLanguage(t, func(t *testing.T, install installer) {
+		run(t, harness.Binary(t), install(t, harness.Root(t), copyFolder(t, steps)))
+	})
 }
 
-func TestToday(t *testing.T) {
-	harness.Require(t)
-	for _, l := range languages {
-		t.Run(l.name, func(t *testing.T) {
-			harness.Parallel(t, harness.Busy)
-			l.run(t, harness.Root(t), harness.Binary(t), expectedFailures, slices.Sorted(maps.Keys(releases))...)
-		})
-	}
-}
-
+// TestOwnRelease is the control, which shows that the applications are those of the previous release.
 func TestOwnRelease(t *testing.T) {
 	harness.ReleaseTier(t)
+	forEachLanguage(t, func(t *testing.T, install installer) {
+		source, program := harness.BuildPreviousRelease(t)
+		run(t, program, install(t, source, copyFolder(t, nil)))
+	})
+}
+
+func forEachLanguage(t *testing.T, test func(*testing.T, installer)) {
 	harness.Require(t)
-	for _, l := range languages {
-		t.Run(l.name, func(t *testing.T) {
+	harness.NeedHistory(t)
+	t.Parallel()
+	for name, install := range languages {
+		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t, harness.Busy)
-			for _, release := range slices.Sorted(maps.Keys(releases)) {
-				source, program := harness.BuildRelease(t, releases[release])
-				l.run(t, source, program, nil, release)
-			}
+			test(t, install)
 		})
 	}
 }
 
-// run runs the applications of some releases with the package in source, and with a program.
-func (l language) run(t *testing.T, source, program string, expected []failure, releases ...string) {
-	launch := l.install(t, source)
-	for _, release := range releases {
-		applications, _ := filepath.Glob(filepath.Join(release, l.pattern))
-		if len(applications) == 0 {
-			t.Errorf("the folder %s has no application that matches %s", release, l.pattern)
+// copyFolder returns a copy of this folder in which the steps have been followed.
+func copyFolder(t *testing.T, steps harness.UpgradeSteps) string {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(".")))
+	for _, step := range steps {
+		path := filepath.Join(dir, step.File)
+		must(t, os.WriteFile(path, []byte(step.Follow(t, readFile(t, path))), 0o644))
+	}
+	return dir
+}
+
+// run runs an application, whose output has a line of JSON for each check.
+func run(t *testing.T, program string, line []string) {
+	output := runApplication(t, program, line)
+	if output == "" {
+		t.Error("the application has checked nothing")
+	}
+	for line := range strings.Lines(output) {
+		var result struct {
+			Check     string
+			Got, Want any
 		}
-		for _, application := range applications {
-			application = strings.TrimSuffix(application, "/main.go")
-			t.Run(application, func(t *testing.T) {
-				output := runApplication(t, program, release, launch(t, application))
-				for _, problem := range judge(application, output, expected) {
-					t.Error(problem)
-				}
-			})
+		if err := json.Unmarshal([]byte(line), &result); err != nil || result.Want == nil {
+			t.Errorf("this line is not a check with a wanted result: %s", line)
+		} else if !reflect.DeepEqual(result.Got, result.Want) {
+			t.Errorf("%s: got %v, want %v", result.Check, result.Got, result.Want)
 		}
 	}
 }
 
 // runApplication starts a node, runs a command line against it, and returns its standard output.
-func runApplication(t *testing.T, program, release string, line []string) string {
+func runApplication(t *testing.T, program string, line []string) string {
 	dir := harness.Dir(t)
 	writeKeyPair(t, dir)
 	harness.Output(t, dir, "sh", "-c", `"$0" auth new-key --name backend --scopes read,append,create,delete,subscribe \
@@ -89,12 +102,12 @@ func runApplication(t *testing.T, program, release string, line []string) string
 	must(t, os.Symlink(program, filepath.Join(dir, "mainstem")))
 	node := harness.NewNode(t, dir, "node")
 	node.Program = program
-	node.Args = []string{"--config", here(t, release, "node.toml"),
+	node.Args = []string{"--config", filepath.Join(harness.Root(t), "test/applications/node.toml"),
 		"--auth-keys", filepath.Join(dir, "keys.toml"), "--auth-jwt-key", filepath.Join(dir, "public.pem")}
 	node.Start()
 	node.WaitReady()
 
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Limit(time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Limit(3*time.Minute))
 	defer cancel()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
@@ -121,51 +134,32 @@ func writeKeyPair(t *testing.T, dir string) {
 	write("private.pem", "PRIVATE KEY", x509.MarshalPKCS8PrivateKey, private)
 }
 
-// installJavaScript builds the package, and copies the applications into it. There, Node.js resolves the name of the
-// package through its exports.
-func installJavaScript(t *testing.T, source string) launcher {
-	dir, modules := t.TempDir(), harness.Need(t, "sdk/js/node_modules")
-	node := strings.TrimSpace(harness.Output(t, harness.Root(t), "sdk/js/setup.sh", "node"))
-	harness.Output(t, filepath.Join(source, "sdk/js"), "cp", "-R",
-		"src", "package.json", "tsconfig.json", "tsconfig.build.json", here(t), dir)
-	must(t, os.Symlink(modules, filepath.Join(dir, "node_modules")))
-	// Without declarations, tsc need not read the types of the frameworks.
-	harness.Output(t, dir, node, "node_modules/typescript/bin/tsc", "--project", "tsconfig.build.json",
-		"--declaration", "false", "--noResolve")
-	return func(_ *testing.T, application string) []string {
-		return []string{node, filepath.Join(dir, "applications", application)}
-	}
+// installJavaScript turns the folder into the package. There, Node.js resolves the name of the package through its exports.
+func installJavaScript(t *testing.T, source, folder string) []string {
+	return []string{harness.BuildJavaScript(t, source, folder), filepath.Join(folder, "javascript/main.mjs")}
 }
 
-func installPython(t *testing.T, source string) launcher {
-	python := harness.Need(t, "sdk/python/.venv/bin/python")
-	path := filepath.Join(source, "sdk/python/src") + ":" + here(t, "scenario")
-	return func(t *testing.T, application string) []string {
-		// Without bytecode, each application would compile the frameworks again.
-		return []string{"env", "PYTHONPATH=" + path, "PYTHONDONTWRITEBYTECODE=", python, here(t, application)}
-	}
+func installPython(t *testing.T, source, folder string) []string {
+	path := filepath.Join(source, "sdk/python/src") + ":" + filepath.Join(folder, "scenario")
+	// Without bytecode, each run would compile the frameworks again.
+	return []string{"env", "PYTHONPATH=" + path, "PYTHONDONTWRITEBYTECODE=", harness.Need(t, "sdk/python/.venv/bin/python"),
+		filepath.Join(folder, "python/main.py")}
 }
 
-// installGo builds each application in the module of source, to which an overlay adds it.
-func installGo(_ *testing.T, source string) launcher {
-	return func(t *testing.T, application string) []string {
-		const folder = "test/applications/"
-		dir, texts := t.TempDir(), map[string]string{}
-		for _, file := range []string{application + "/main.go", "scenario/scenario.go"} {
-			texts[folder+file] = readFile(t, file)
-		}
-		overlay, err := harness.Overlay(source, dir, texts)
-		must(t, err)
-		program := filepath.Join(dir, "application")
-		harness.Output(t, source, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
-			"-overlay", overlay, "-o", program, "./"+folder+application)
-		return []string{program}
+// installGo builds the application in the module of source, to which an overlay adds it.
+func installGo(t *testing.T, source, folder string) []string {
+	const place = "test/applications/"
+	files, _ := fs.Glob(os.DirFS(folder), "*/*.go") // The pattern is valid.
+	texts := map[string]string{}
+	for _, file := range files {
+		texts[place+file] = readFile(t, filepath.Join(folder, file))
 	}
-}
-
-// here returns the absolute path of a file in this folder.
-func here(t *testing.T, names ...string) string {
-	return filepath.Join(harness.Root(t), "test/applications", filepath.Join(names...))
+	overlay, err := harness.Overlay(source, folder, texts)
+	must(t, err)
+	program := filepath.Join(folder, "application")
+	harness.Output(t, source, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
+		"-overlay", overlay, "-o", program, "./"+place+"go")
+	return []string{program}
 }
 
 func readFile(t *testing.T, path string) string {

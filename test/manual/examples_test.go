@@ -2,6 +2,7 @@ package manual
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -58,12 +59,8 @@ func TestExamplesInTheDocumentation(t *testing.T) {
 	harness.Require(t)
 	t.Parallel()
 	for _, page := range docPages(t) {
-		examples := readExamples(t, page)
-		runnable := false
-		for _, e := range examples {
-			runnable = runnable || e.language == "console" && e.mode != "check"
-		}
-		if !runnable {
+		text := readDoc(t, page)
+		if !isRunnable(parseExamples(t, page, text)) {
 			isGuide := strings.HasPrefix(page, "docs/guides/")
 			if isGuide && !slices.Contains(guidesThatCannotRun, filepath.Base(page)) {
 				t.Errorf("%s has no command that this test can run", page)
@@ -72,11 +69,25 @@ func TestExamplesInTheDocumentation(t *testing.T) {
 		}
 		t.Run(page, func(t *testing.T) {
 			harness.Parallel(t, harness.Waiting)
-			r := newDocRun(t, page)
-			for _, e := range examples {
-				r.run(e)
-			}
+			runPage(t, page, text, libraries{source: harness.Root(t)})
 		})
+	}
+}
+
+func isRunnable(examples []example) bool {
+	return slices.ContainsFunc(examples, func(e example) bool { return e.language == "console" && e.mode != "check" })
+}
+
+// libraries are the client libraries that the programs of a page use.
+type libraries struct {
+	source  string // the tree with the Go and Python packages
+	modules string // a node_modules with the npm package; "" for that of the examples
+}
+
+func runPage(t *testing.T, page, text string, libs libraries) {
+	r := newDocRun(t, page, text, libs)
+	for _, e := range parseExamples(t, page, text) {
+		r.run(e)
 	}
 }
 
@@ -96,32 +107,31 @@ type docRun struct {
 
 var portForm = regexp.MustCompile(`(?:127\.0\.0\.1:|listen )(\d{4,5})\b`)
 
-func newDocRun(t *testing.T, page string) *docRun {
+func newDocRun(t *testing.T, page, text string, libs libraries) *docRun {
 	r := &docRun{t: t, page: page, dir: harness.Dir(t), output: make(chan string, 1000)}
 	ports := map[string]string{}
-	text := readDoc(t, page) + " 127.0.0.1:4437 127.0.0.1:4438 127.0.0.1:4439"
-	for _, m := range portForm.FindAllStringSubmatch(text, -1) {
+	for _, m := range portForm.FindAllStringSubmatch(text+" 127.0.0.1:4437 127.0.0.1:4438 127.0.0.1:4439", -1) {
 		if ports[m[1]] == "" {
 			ports[m[1]] = harness.FreeAddr(t)[len("127.0.0.1:"):]
 		}
 	}
-	there, back := []string{"../mainstem", harness.Root(t)}, []string(nil)
+	there, back := []string{"../mainstem", libs.source}, []string(nil)
 	for onPage, free := range ports {
 		there, back = append(there, onPage, free), append(back, free, onPage)
 	}
 	r.toTest, r.toPage = strings.NewReplacer(there...), strings.NewReplacer(back...)
-	r.prepare(ports)
+	r.prepare(text, libs, ports)
 	r.openTerminal()
 	return r
 }
 
 // prepare creates the directory and the environment of the commands. The program is in the PATH and in
 // bin, and its default ports are free ones.
-func (r *docRun) prepare(ports map[string]string) {
+func (r *docRun) prepare(text string, libs libraries, ports map[string]string) {
 	bin := filepath.Join(r.dir, "bin")
 	modules := clientPackages
-	if strings.Contains(readDoc(r.t, r.page), `from "@mainstem/sdk`) {
-		modules = "examples/node_modules"
+	if strings.Contains(text, `from "@mainstem/sdk`) {
+		modules = cmp.Or(libs.modules, "examples/node_modules")
 	}
 	temporary := filepath.Join(r.dir, "tmp")
 	err := errors.Join(
@@ -148,8 +158,9 @@ func (r *docRun) prepare(ports map[string]string) {
 	r.env = append(r.env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -ldflags=-s '-gcflags=mainstem/...=-N -l -dwarf=false'")
 	r.env = append(r.env, "XDG_CONFIG_HOME="+filepath.Join(r.dir, ".config"))
 	path := bin
-	if strings.Contains(readDoc(r.t, r.page), "\n$ python ") {
+	if strings.Contains(text, "\n$ python ") {
 		path += ":" + filepath.Dir(harness.Need(r.t, "sdk/python/.venv/bin/python"))
+		r.env = append(r.env, "PYTHONPATH="+filepath.Join(libs.source, "sdk/python/src"))
 	}
 	clients := "127.0.0.1:" + ports["4437"]
 	r.env = append(r.env, "PATH="+path+":"+os.Getenv("PATH"), "TMPDIR="+temporary, "CURL_HOME="+r.dir, "LC_ALL=C.UTF-8",

@@ -38,12 +38,17 @@ type docCommand struct {
 var fenceForm = regexp.MustCompile("^( *)```(.*)$")
 
 // readExamples returns the code blocks of a page.
-func readExamples(t *testing.T, path string) (examples []example) {
+func readExamples(t *testing.T, path string) []example {
+	t.Helper()
+	return parseExamples(t, path, readDoc(t, path))
+}
+
+func parseExamples(t *testing.T, path, text string) (examples []example) {
 	t.Helper()
 	var current *example
 	var body []string
 	indent := ""
-	for i, line := range strings.Split(readDoc(t, path), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		fence := fenceForm.FindStringSubmatch(line)
 		switch {
 		case current == nil && fence != nil:
@@ -126,15 +131,17 @@ func matchesOutput(want []string, got string) bool {
 func squeeze(line string) string { return strings.Join(strings.Fields(line), " ") }
 
 // docPages returns the paths of all pages, relative to the top of the checkout.
-func docPages(t *testing.T) (pages []string) {
+func docPages(t *testing.T) []string { return pagesIn(t, harness.Root(t)) }
+
+func pagesIn(t *testing.T, source string) (pages []string) {
 	t.Helper()
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/guides/*.md", "docs/runbooks/*.md"} {
-		found, err := filepath.Glob(filepath.Join(harness.Root(t), pattern))
+		found, err := filepath.Glob(filepath.Join(source, pattern))
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no page matches %s: %v", pattern, err)
 		}
 		for _, path := range found {
-			page, err := filepath.Rel(harness.Root(t), path)
+			page, err := filepath.Rel(source, path)
 			if err != nil {
 				t.Fatal(err)
 			}

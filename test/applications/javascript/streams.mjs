@@ -1,4 +1,4 @@
-// A shop, written for 0.3.0. Each customer has a stream of orders, and a webhook sends a mail for each order. A writer
+// A shop. Each customer has a stream of orders, and a webhook sends a mail for each order. A writer
 // exports the orders. Browsers read from the node with tokens that the shop signs.
 import { execFileSync } from "node:child_process"
 import { once } from "node:events"

@@ -1,5 +1,3 @@
-// Notes is an application for 0.3.0 that serves the notes of a team from its own process with the package embed. Many
-// tabs follow each note.
 package main
 
 import (
@@ -37,7 +35,8 @@ func follow(ctx context.Context, c *client.Client, name string) (text string) {
 	return text
 }
 
-func main() {
+// checkNotes serves the notes of a team from this process with the package embed. Many tabs follow each note.
+func checkNotes() {
 	ctx := context.Background()
 	c, stop := serve()
 	var tabs sync.WaitGroup

@@ -1,4 +1,4 @@
-"""A billing service, written for 0.5.0. Consumers book each charge, and an operator repairs their mistakes."""
+"""A billing service. Consumers book each charge, and an operator repairs their mistakes."""
 
 import asyncio
 import os
@@ -11,7 +11,7 @@ from typing import Any
 
 from scenario import check, until
 
-from mainstem import Mainstem, MainstemError, MessageInfo, blocking
+from mainstem import Mainstem, MainstemError, MessageInfo, RetryAfterError, blocking
 
 URLS, TOKEN = os.environ["DS_URL"].split(","), os.environ["DS_TOKEN"]
 CUSTOMERS = range(40)
@@ -104,7 +104,7 @@ async def failures(client: Mainstem) -> None:
     worker = Worker("retry", book, on_error=lambda *_: has_failed.set())
     await has_failed.wait()
     operate("subscription", "skip", "retry", "teams/retry/ada")
-    check("an operator skips an append of a running consumer", await worker.stop_after(1), ["valid"])
+    check("an operator skips one message", await worker.stop_after(2), ["same append", "valid"])
 
 
 async def deploy(client: Mainstem) -> None:
@@ -147,6 +147,60 @@ async def options(client: Mainstem) -> None:
     check("only a closed month is billed", await worker.stop_after(2), ["a", "b"])
 
 
+async def sharing(client: Mainstem) -> None:
+    streams = [f"teams/sellers/{seller}" for seller in range(6)]
+    indexes = [await client.append(stream, n, id=f"payout-{n}", create=True) for stream in streams for n in "aab"]
+    check("a repeated request stores nothing", indexes, [0, None, 1] * 6)
+    busy: set[int] = set()
+
+    def start(number: int) -> Worker:
+        async def book(_: str) -> None:
+            busy.add(number)
+            await until(lambda: len(busy) == 2)
+
+        return Worker("sellers", book, shared=True, concurrency=2)
+
+    first, second = start(1), start(2)
+    await until(lambda: len(first.booked + second.booked) >= 12)
+    booked = await first.stop_after(0) + await second.stop_after(0)
+    check("two shared workers book each charge once", sorted(booked), ["a"] * 6 + ["b"] * 6)
+
+
+async def attempts(client: Mainstem) -> None:
+    calls: list[str] = []
+
+    async def book(charge: str) -> None:
+        calls.append(charge)
+        if len(calls) == 1:
+            raise RetryAfterError(1)
+        if len(calls) == 2:
+            try:
+                await asyncio.Event().wait()
+            finally:
+                calls.append("cancelled")
+
+    await client.append_all("teams/bank/ada", ["a", "b"], create=True)
+    worker = Worker("bank", book, shared=True, timeout_seconds=2, on_error=lambda *_: None)
+    await worker.stop_after(2)
+    check("a timeout cancels the call", calls, ["a", "a", "cancelled", "a", "b"])
+    counts = [[info.attempt, info.crashes] for _, info in worker.booked]
+    check("a chosen delay and a timeout are attempts, not crashes", counts, [[3, 0], [1, 0]])
+
+
+async def archive(client: Mainstem) -> None:
+    stop = asyncio.Event()
+    batches: list[list[int]] = []
+
+    async def insert_all(charges: list[int], infos: list[MessageInfo]) -> None:
+        batches.append(list(charges))
+        if infos[-1].up_to_date:
+            stop.set()
+
+    await client.append_all("teams/archive/ada", [1, 2, 3, 4], create=True)
+    await client.consume_batches("archive", "teams/archive/*", insert_all, batch_size=2, shared=True, stop=stop)
+    check("batches have all charges", batches, [[1, 2], [3, 4]])
+
+
 def audit() -> None:
     stop, both = threading.Event(), threading.Barrier(2)
     seen: dict[str, list[str]] = {}
@@ -165,7 +219,7 @@ def audit() -> None:
 
 async def main() -> None:
     async with Mainstem(URLS, token=TOKEN) as client:
-        for scenario in backlog, failures, deploy, options:
+        for scenario in backlog, failures, deploy, options, sharing, attempts, archive:
             await scenario(client)
 
 

@@ -1,12 +1,11 @@
-// A travel agent, written for 0.4.0. Its answers survive a deploy. One tool returns a map as an image, and another one
-// pays after an approval. Users upload photos, and keep their tickets in the application's bucket.
+// A travel agent, whose answers survive a deploy. One tool returns a map as an image, and another one pays after an
+// approval. Users upload photos, and keep their tickets in the application's bucket.
 import { setTimeout as sleep } from "node:timers/promises"
-import { path } from "@mainstem/sdk"
-import { createChats, createRuns, Mainstem, SharedChat } from "@mainstem/sdk/ai-sdk"
+import { createChatHandler, createChats, createRuns, Mainstem, SharedChat } from "@mainstem/sdk/ai-sdk"
 import { stepCountIs, streamText, tool } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { z } from "zod"
-import { check, until } from "../scenario/scenario.mjs"
+import { check, nodeComesToRest, until } from "../scenario/scenario.mjs"
 
 const mainstem = new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
 const png = (bytes) => Buffer.concat([Buffer.from("89504e470d0a1a0a", "hex"), Buffer.alloc(bytes - 8, bytes)])
@@ -45,29 +44,27 @@ const model = new MockLanguageModelV3({
   },
 })
 
-async function agent(_signal, _messages, run) {
-  return streamText({ model, ...(await run.prepare({ tools: toolsOf(run.data.user), stopWhen: stepCountIs(20) })) })
-}
-
 async function startServer() {
-  const chats = createChats(mainstem, {
-    prefix: "users/",
-    history: true,
-    context: "store",
-    fileUrls: ["s3://tickets/"],
+  const handler = createChatHandler(mainstem, {
+    user: (request) => request.headers.get("X-User"),
+    agent: ({ user }) => ({ model, tools: toolsOf(user), stopWhen: stepCountIs(20) }),
+    chats: { fileUrls: ["s3://tickets/"] },
   })
-  const runs = createRuns(chats, agent, { folder: "runs/chat/" })
-  await runs.start()
-  return runs
+  await handler.start()
+  return handler
 }
 
 let server = await startServer()
-const handle = (request, user) => server.handle(request, { prefix: path`users/${user}/chats/`, data: { user } })
 
 // The scenario
 
-const fetch = (url, init) => handle(new Request(new URL(url, "http://localhost"), init), "ada")
-const tab = new SharedChat({ id: "trip", fetch })
+const fetchAs = (user) => (url, init) => {
+  const request = new Request(new URL(url, "http://localhost"), init)
+  request.headers.set("X-User", user)
+  return server(request)
+}
+const fetch = fetchAs("eve")
+const tab = new SharedChat({ id: "trip", user: "eve", fetch })
 const close = tab.subscribe(() => {})
 const lastPart = () => tab.state.messages.at(-1)?.parts.at(-1)
 const settled = (condition) =>
@@ -75,20 +72,16 @@ const settled = (condition) =>
 const photo = (bytes) => new File([png(bytes)], "photo.png", { type: "image/png" })
 const pdf = (url) => ({ type: "file", mediaType: "application/pdf", url })
 
-const [oldServer, newServer] = [server, await startServer()]
-duringMap = () => {
-  server = newServer
-  void oldServer.handOver()
-}
-const files = [photo(1_000_000), pdf("s3://tickets/ada/oslo.pdf")]
+duringMap = () => void server.handOver().then(async () => (server = await startServer()))
+const files = [photo(1_000_000), pdf("s3://tickets/eve/oslo.pdf")]
 check("a message with files is stored", await tab.send({ text: "Book this.", files }), true)
 await settled(() => lastPart()?.approval)
 check("the new server continues the answer", Object.values(tab.state.attempts), [2])
-check("a payment waits for its approval", effects, ["ada gets a map"])
+check("a payment waits for its approval", effects, ["eve gets a map"])
 
 await tab.approve(lastPart().approval.id, true)
 await settled(() => lastPart().type === "text")
-check("each tool runs once", effects, ["ada gets a map", "ada pays"])
+check("each tool runs once", effects, ["eve gets a map", "eve pays"])
 check("the model gets the photo, the ticket and the map", lastPart().text, "image/png,application/pdf,image/png")
 
 check("another bucket is closed", await tab.send({ text: "And this?", files: [pdf("s3://salaries/all.pdf")] }), false)
@@ -96,6 +89,20 @@ const upload = async (bytes) =>
   (await fetch("/api/chat/trip/stream?mainstem-file", { method: "PUT", body: photo(bytes) })).status
 check("the quota admits 2 MB, but not 3 MB more", [await upload(2_000_000), await upload(3_000_000)], [200, 413])
 close()
+
+const stranger = new SharedChat({ id: "trip", user: "max", fetch: fetchAs("max") })
+const leave = stranger.subscribe(() => {})
+await until(() => stranger.state.status === "ready")
+check("another user's chat with this ID is empty", stranger.state.messages, [])
+leave()
+const ids = Array.from({ length: 24 }, (_, number) => `idle-${number}`)
+const greeting = { id: "hello", role: "user", parts: [{ type: "text", text: "Hello" }] }
+for (const id of ids) await server.chatsOf("max").addMessages(id, [greeting])
+const idle = ids.map((id) => new SharedChat({ id, user: "max", fetch: fetchAs("max") }))
+const closers = idle.map((chat) => chat.subscribe(() => {}))
+await until(() => idle.every(({ state }) => state.status === "ready"))
+check("idle tabs do not poll", await nodeComesToRest(), true)
+for (const close of closers) close()
 await server.handOver()
 
 // A second agent writes travel guides. Its runs outlast an outage of the model, and a timeout caps the cost of a guide.
@@ -115,7 +122,13 @@ async function writeGuide(_signal, _messages, run) {
   guideCalls++
   return streamText({ model: author, timeout: 300, ...(await run.prepare()) })
 }
-const guides = createChats(mainstem, { prefix: "users/bob/chats/", history: true, context: "store", onError() {} })
+const guides = createChats(mainstem, {
+  prefix: "users/bob/chats/",
+  history: true,
+  context: "store",
+  fileUrls: [],
+  onError() {},
+})
 const guideRuns = createRuns(guides, writeGuide, { folder: "runs/guides/", modelRetrySeconds: 300 })
 await guideRuns.start()
 const question = { id: "q", role: "user", parts: [{ type: "text", text: "Describe Norway." }] }

@@ -1,4 +1,3 @@
-// Stock is an application for 0.5.0 whose consumers book the movements in a warehouse, with one stream for each shelf.
 package main
 
 import (
@@ -6,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"sync"
@@ -17,15 +15,7 @@ import (
 	"mainstem/test/applications/scenario"
 )
 
-const (
-	shelves  = 40
-	jsonType = "application/json"
-)
-
-func connect() *client.Client {
-	return scenario.Value(client.New(client.Config{
-		URL: os.Getenv("DS_URL") + "/v1/stream", Authorization: "Bearer " + os.Getenv("DS_TOKEN")}))
-}
+const shelves = 40
 
 // move stores some items in one append.
 func move(c *client.Client, stream string, items ...string) {
@@ -191,9 +181,8 @@ func checkOptions(c *client.Client) {
 	scenario.Check("only a closed count is booked", w.stopAfter(2), []string{"a", "b"})
 }
 
-func main() {
-	c := connect()
-	defer c.Close()
+// checkStock books the movements in a warehouse with consumers, and has one stream for each shelf.
+func checkStock(c *client.Client) {
 	checkBacklog(c)
 	checkFailures(c)
 	checkDeploy(c)

@@ -1,4 +1,4 @@
-"""A library with Django and the blocking classes, written for 0.4.0. Its async model looks up books in the database.
+"""A library with Django and the blocking classes. Its async model looks up books in the database.
 
 Many readers ask at once, and the database accepts only ten connections.
 """

@@ -1,5 +1,3 @@
-// Ledger is an application for 0.3.0 that books payments exactly once with the package client. Customers read their
-// accounts with their login tokens.
 package main
 
 import (
@@ -46,10 +44,9 @@ func reasonOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-func main() {
+// checkLedger books payments exactly once. Customers read their accounts with their login tokens.
+func checkLedger(backend *client.Client) {
 	ctx, url := context.Background(), os.Getenv("DS_URL")+"/v1/stream"
-	backend := scenario.Value(client.New(client.Config{URL: url, Authorization: "Bearer " + os.Getenv("DS_TOKEN")}))
-	defer backend.Close()
 	customer := scenario.Value(client.New(client.Config{URL: url, Token: loginToken}))
 	defer customer.Close()
 

@@ -1,20 +1,17 @@
-// Parcels is an application for 0.6.0. Scanners send each scan with an ID, and shared workers notify the recipients.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"mainstem/client"
 	"mainstem/test/applications/scenario"
 )
-
-const jsonType = "application/json"
 
 // scan stores a parcel's status, and reports whether it was a duplicate.
 func scan(c *client.Client, stream, status string) bool {
@@ -62,7 +59,7 @@ func checkSharing(c *client.Client) {
 }
 
 func checkAttempts(c *client.Client) {
-	scan(c, "retry/1", "sent")
+	scan(c, "attempts/1", "sent")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	attempts := make(chan int, 100)
@@ -70,7 +67,7 @@ func checkAttempts(c *client.Client) {
 		attempts <- client.Attempt(ctx)
 		switch client.Attempt(ctx) {
 		case 1:
-			return errors.New("the gateway is down")
+			return &client.RetryAfterError{Delay: time.Second, Err: errors.New("the gateway is busy")}
 		case 2:
 			<-ctx.Done()
 			return ctx.Err()
@@ -78,14 +75,29 @@ func checkAttempts(c *client.Client) {
 		stop()
 		return nil
 	}
-	scenario.Must(client.Consume(ctx, c, "retry", "teams/retry/*", notify, client.ConsumeOptions{Shared: true, Timeout: time.Second}))
-	scenario.Check("an error and a timeout count as attempts", []int{<-attempts, <-attempts, <-attempts}, []int{1, 2, 3})
+	scenario.Must(client.Consume(ctx, c, "attempts", "teams/attempts/*", notify, client.ConsumeOptions{Shared: true, Timeout: time.Second}))
+	scenario.Check("a chosen delay and a timeout count as attempts", []int{<-attempts, <-attempts, <-attempts}, []int{1, 2, 3})
 }
 
-func main() {
-	c := scenario.Value(client.New(client.Config{
-		URL: os.Getenv("DS_URL") + "/v1/stream", Authorization: "Bearer " + os.Getenv("DS_TOKEN")}))
-	defer c.Close()
+func checkBatches(c *client.Client) {
+	move(c, "archive/1", "a", "b", "c", "d")
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	var batches []string
+	insertAll := func(_ context.Context, items []string, infos []client.MessageInfo) error {
+		batches = append(batches, strings.Join(items, ""))
+		if infos[len(infos)-1].UpToDate {
+			stop()
+		}
+		return nil
+	}
+	scenario.Must(client.ConsumeBatches(ctx, c, "archive", "teams/archive/*", 2, insertAll, client.ConsumeOptions{Shared: true}))
+	scenario.Check("batches have all items", batches, []string{"ab", "cd"})
+}
+
+// checkParcels sends each scan with an ID, and shared workers notify the recipients.
+func checkParcels(c *client.Client) {
 	checkSharing(c)
 	checkAttempts(c)
+	checkBatches(c)
 }

@@ -1,12 +1,9 @@
-// Builds is an application for 0.4.0 that stores the logs of builds with the package client. A user can cancel a build,
-// and a team can delete its account. The build machines pipe their own output into one shared log.
 package main
 
 import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -81,11 +78,10 @@ func checkMachineLog() {
 	scenario.Check("a restart leaves no half line", readMachineLog(), before+"b restarts\n")
 }
 
-func main() {
+// checkBuilds stores the logs of builds. A user can cancel a build, and a team can delete its account. The build
+// machines pipe their own output into one shared log.
+func checkBuilds(c *client.Client) {
 	ctx := context.Background()
-	c := scenario.Value(client.New(client.Config{
-		URL: os.Getenv("DS_URL") + "/v1/stream", Authorization: "Bearer " + os.Getenv("DS_TOKEN")}))
-	defer c.Close()
 
 	pass := func(context.Context) error { return nil }
 	scenario.Must(build(ctx, c, "good", pass))

@@ -1,4 +1,4 @@
-"""An assistant with LangGraph that pays after an approval, written for 0.3.0.
+"""An assistant with LangGraph that pays after an approval.
 
 The server passes the key of its bank in the state of the graph. Users read their own folders with their login tokens.
 """
@@ -9,7 +9,7 @@ import subprocess
 from typing import Any
 
 import httpx
-from fastapi import FastAPI, Header
+from fastapi import FastAPI, Header, Request
 from langchain_core.messages import AIMessage
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
@@ -20,7 +20,7 @@ from mainstem import Chats, Mainstem, ModelRun, parts, path
 from mainstem.frameworks import langgraph
 
 mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"])
-chats = Chats(mainstem)
+chats = Chats(mainstem, file_urls=[])
 app = FastAPI()
 BANK_KEY = "key-of-the-bank"
 payments: list[str] = []
@@ -45,23 +45,23 @@ def model(run: ModelRun) -> Any:
 
 
 @app.post("/api/chat")
-async def ask(body: dict, user: str = Header()) -> Any:
-    return await chats.answer(path("users/{}/chats/{}", user, body["id"]), body, model, format="parts")
+async def ask(request: Request, user: str = Header()) -> Any:
+    return await chats.answer(path("users/{}/chats/", user), request, model, format="parts")
 
 
 # The scenario
 
-browser = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost", headers={"User": "ada"})
-ADA, BOB = (
+browser = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost", headers={"User": "eve"})
+EVE, BOB = (
     subprocess.check_output(["mainstem", "auth", "token", "--key", "private.pem", "--sub", user], text=True).strip()
-    for user in ("ada", "bob")
+    for user in ("eve", "bob")
 )
 
 
 async def send(id: str, message: Any) -> Any:
     """Posts a message, and returns the last one of the chat."""
     (await browser.post("/api/chat", json={"id": id, "messages": [message]})).raise_for_status()
-    return (await chats.history(f"users/ada/chats/{id}")).messages[-1]
+    return (await chats.history(f"users/eve/chats/{id}")).messages[-1]
 
 
 async def decide(id: str, answer: Any, is_approved: bool) -> str:
@@ -82,15 +82,15 @@ async def scenario() -> None:
     question = {"id": "q", "role": "user", "parts": [{"type": "text", "text": "Pay my bill."}]}
     rent, boat, _ = [await send(id, question) for id in ("rent", "boat", "undecided")]
     check("a payment waits for its approval", [rent["parts"][-1]["state"], payments], ["approval-requested", []])
-    check("only the owner reads a chat", [await can_read(token, "Pay my bill.") for token in (ADA, BOB)], [True, False])
-    check("a user cannot read the state of the graph", not await can_read(ADA, BANK_KEY), True)
+    check("only the owner reads a chat", [await can_read(token, "Pay my bill.") for token in (EVE, BOB)], [True, False])
+    check("a user cannot read the state of the graph", not await can_read(EVE, BANK_KEY), True)
 
     check("an approval pays", await decide("rent", rent, True), "Paid.")
     check("a denial does not", await decide("boat", boat, False), "Not paid.")
     repeated = await browser.post("/api/chat", json={"id": "rent", "messages": [rent]})
     check("the bank gets its key once", [repeated.status_code, payments], [409, [BANK_KEY]])
 
-    await mainstem.delete_prefix("users/ada/", erase=True, block_seconds=3600)
+    await mainstem.delete_prefix("users/eve/", erase=True, block_seconds=3600)
     check("an erase leaves no state", await can_read(os.environ["DS_TOKEN"], BANK_KEY), False)
     await mainstem.aclose()
 

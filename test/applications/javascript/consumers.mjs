@@ -1,23 +1,26 @@
-// A shop's mailer, written for 0.5.0. Consumers send a mail for each order, through deploys and crashes.
+// A shop's mailer. Consumers send a mail for each order, through deploys and crashes.
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
+import { readFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { buffer } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
-import { Mainstem } from "@mainstem/sdk"
+import { Mainstem, RetryAfterError } from "@mainstem/sdk"
 import { check, until } from "../scenario/scenario.mjs"
 
 const connect = () => new Mainstem({ url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN })
 const shop = connect()
 const order = (stream, ...orders) => shop.appendAll(`teams/${stream}`, orders, { create: true })
-const command = (...args) => execFileSync("mainstem", args)
+const command = (...args) => execFileSync("mainstem", args, { encoding: "utf8" })
+const asOperator = { ...process.env, DS_TOKEN: readFileSync("node/admin-token", "utf8").trim() }
+const operate = (...args) => execFileSync("mainstem", ["subscription", ...args], { env: asOperator })
 
 /** Starts a worker with its own client, for the streams in teams/NAME. */
 function startWorker(name, send = () => {}, options = {}) {
   const [stopping, sent] = [new AbortController(), []]
   const handler = async (order, info) => {
     await send(order, info)
-    sent.push({ order, ...info })
+    sent.push({ order, ...info, attempt: info.attempt, crashes: info.crashes })
   }
   const ended = connect().consume(name, `teams/${name}/*`, handler, { ...options, signal: stopping.signal })
   const stop = () => (stopping.abort(), ended)
@@ -108,6 +111,7 @@ const outcomeOf = (call) =>
   const worker = startWorker("crash")
   await worker.stopAfter(1)
   check("a kill repeats the message with its key", worker.sent[0].key, String(output).split("\n")[0])
+  check("a kill counts as a crash", worker.sent[0].crashes > 0, true)
 }
 
 {
@@ -143,4 +147,67 @@ const outcomeOf = (call) =>
   await until(() => sent.length >= 3)
   check("a webhook gets the backlog and new orders", sent, ["a", "b", "c"])
 }
-process.exit(0)
+
+{
+  const busy = new Set()
+  for (const id of customers) await order(`shared/${id}`, "a", "b")
+  const send = (number) => () => (busy.add(number), until(() => busy.size === 2))
+  const workers = [1, 2].map((number) => startWorker("shared", send(number), { shared: true, concurrency: 2 }))
+  await until(() => workers[0].sent.length + workers[1].sent.length >= 80)
+  await Promise.all(workers.map((worker) => worker.stop()))
+  const keys = workers.flatMap((worker) => worker.sent.map((mail) => mail.key))
+  check("two shared workers send each mail once", [keys.length, new Set(keys).size], [80, 80])
+}
+
+{
+  await order("attempts/ada", "a")
+  const send = async (_, { attempt, signal }) => {
+    if (attempt === 1) throw new RetryAfterError("1")
+    if (attempt === 2) await once(signal, "abort").then(() => signal.throwIfAborted())
+  }
+  const worker = startWorker("attempts", send, { shared: true, timeoutSeconds: 1, onError() {} })
+  await worker.stopAfter(1)
+  check(
+    "a chosen delay and a timeout are attempts, not crashes",
+    [worker.sent[0].attempt, worker.sent[0].crashes],
+    [3, 0],
+  )
+}
+
+{
+  await order("stuck/ada", "invalid", "fine")
+  const errors = []
+  const send = (order) => {
+    if (order === "invalid") throw new Error("The order has no address.")
+  }
+  const worker = startWorker("stuck", send, { shared: true, onError: (_, info) => info && errors.push(info) })
+  await until(() => errors.length >= 2)
+  const { failing_streams, stuck } = JSON.parse(command("subscription", "show", "stuck", "--json"))
+  const want = [1, "teams/stuck/ada", "The order has no address."]
+  check("the status names the failing stream", [failing_streams, stuck[0].stream, stuck[0].error], want)
+  operate("skip", "stuck", "teams/stuck/ada")
+  await until(() => worker.sent.length)
+  check("a skip drops one message", worker.orders(), ["fine"])
+
+  operate("pause", "stuck")
+  await order("stuck/bob", "late")
+  await sleep(500) // A worker that ignores the pause gets time to show it.
+  check("a pause holds new orders back", worker.orders(), ["fine"])
+  operate("resume", "stuck")
+  await worker.stopAfter(2)
+  check("they arrive after the pause", worker.orders(), ["fine", "late"])
+}
+
+{
+  await order("archive/ada", ...customers)
+  const [stopping, batches] = [new AbortController(), []]
+  const insertAll = (orders) => void (batches.push(orders) === 2 && stopping.abort())
+  const options = { shared: true, batchSize: 20, signal: stopping.signal }
+  await shop.consumeBatches("archive", "teams/archive/*", insertAll, options)
+  check("batches have all orders", batches, [customers.slice(0, 20), customers.slice(20)])
+}
+
+{
+  const send = () => connect().append("teams/dead", "letter", { id: "key-1", create: true })
+  check("another client's retry is a duplicate", [await send(), (await send()) ?? "duplicate"], [0, "duplicate"])
+}

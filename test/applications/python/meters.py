@@ -1,4 +1,4 @@
-"""A utility with Flask, written for 0.4.0. Meters append their readings, and a webhook adds them up.
+"""A utility with Flask. Meters append their readings, and a webhook adds them up.
 
 Customers read their own meter with a token. A graph of LangGraph pays refunds, on whichever worker gets the approval.
 """
@@ -24,7 +24,7 @@ from mainstem.frameworks import langgraph
 
 URLS = os.environ["DS_URL"].split(",")
 mainstem = Mainstem(URLS, token=os.environ["DS_TOKEN"])
-chats = Chats(mainstem)
+chats = Chats(mainstem, file_urls=[])
 app = Flask(__name__)
 billed: dict[tuple[str, int], int] = {}  # A wake can arrive twice.
 bill_has_changed = threading.Condition()
