@@ -1,7 +1,6 @@
 package httpapi_test
 
 import (
-	"context"
 	"net/http"
 	"strconv"
 	"strings"
@@ -13,17 +12,7 @@ import (
 	"mainstem/stream"
 )
 
-// upgradingNode refuses the commands that need the feature level of conditions.
-type upgradingNode struct{ *testNode }
-
-func (n upgradingNode) Submit(ctx context.Context, c stream.Command) (stream.Result, error) {
-	if stream.RequiredFeatureLevel(c) >= stream.ConditionsFeatureLevel {
-		return stream.Result{}, stream.ErrUpgradeUnfinished
-	}
-	return n.testNode.Submit(ctx, c)
-}
-
-// duringAndAfterAnUpgrade runs a test with and without the feature level of conditions.
+// duringAndAfterAnUpgrade runs a test at the feature level of this version and of the previous release.
 func duringAndAfterAnUpgrade(t *testing.T, test func(*testing.T, http.Handler, *testNode)) {
 	t.Run("after", func(t *testing.T) {
 		n := newNode(t)
@@ -31,16 +20,11 @@ func duringAndAfterAnUpgrade(t *testing.T, test func(*testing.T, http.Handler, *
 	})
 	t.Run("during", func(t *testing.T) {
 		n := newNode(t)
-		n.log.level = stream.ConditionsFeatureLevel - 1
-		s, err := httpapi.New(withRules(), upgradingNode{n}, n, n)
-		if err != nil {
-			t.Fatal(err)
-		}
-		test(t, s, n)
+		test(t, serveBelow(t, n, stream.OldestPeerFeatureLevel+1), n)
 	})
 }
 
-// incarnation returns the value for Stream-Incarnation, which responses have only after the upgrade.
+// incarnation returns the value for Stream-Incarnation.
 func (n *testNode) incarnation(path string) string {
 	n.tb.Helper()
 	info, ok, err := n.Info(stream.Name(strings.TrimPrefix(path, base)))
@@ -50,12 +34,10 @@ func (n *testNode) incarnation(path string) string {
 	return strconv.FormatUint(info.Incarnation, 10)
 }
 
-func TestResponsesHaveTheIncarnationOnlyAfterTheUpgrade(t *testing.T) {
+func TestResponsesHaveTheIncarnation(t *testing.T) {
 	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
-		created, want := do(s, "PUT", base+"a", ""), ""
-		if n.Supports(stream.ConditionsFeatureLevel) {
-			want = n.incarnation(base + "a")
-		}
+		created := do(s, "PUT", base+"a", "")
+		want := n.incarnation(base + "a")
 		created.want(t, 201, "Stream-Incarnation", want)
 		do(s, "HEAD", base+"a", "").want(t, 200, "Stream-Incarnation", want)
 	})

@@ -171,23 +171,6 @@ func TestOnlyABackendLiftsABlockAndNeverThroughItsOwnClaims(t *testing.T) {
 	}
 }
 
-func TestAMixedClusterRefusesABlockBeforeItDeletes(t *testing.T) {
-	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
-		do(s, "PUT", base+"u/a", "").want(t, 201)
-		isUpgraded := n.Supports(stream.BlocksFeatureLevel)
-		if names := do(s, "OPTIONS", base+"u/a", "").header.Get("Stream-Extensions"); strings.Contains(names, "blocks") != isUpgraded {
-			t.Errorf("got the extensions %s", names)
-		}
-		r := do(s, "DELETE", "/v1/streams?prefix=u/&block=60", "")
-		if isUpgraded {
-			wantStatusWith(t, r, 200, `"deleted":1,`)
-			return
-		}
-		wantStatusWith(t, r, 503, "UPGRADE_UNFINISHED")
-		do(s, "HEAD", base+"u/a", "").want(t, 200)
-	})
-}
-
 // listBlocks returns the ends of all blocks by their folders, or else by their digests.
 func listBlocks(t *testing.T, s http.Handler) map[string]time.Time {
 	t.Helper()
@@ -249,10 +232,14 @@ func TestABlockWithoutAReadableNameIsListedByItsDigest(t *testing.T) {
 			t.Fatalf("got %v, want %s", got, key)
 		}
 	}
-	mixed := serveBelow(t, n, stream.SealedFolderFeatureLevel)
-	do(mixed, "DELETE", "/v1/streams?block=600&prefix=u/", "").want(t, 200)
-	do(mixed, "PUT", base+"u/a", "").want(t, 409)
-	wantOnly(mixed, digest)
+	n.log.level = stream.SealedFolderFeatureLevel - 1
+	stored := stream.BlockFolder{Folder: stream.DigestOf("u/"), Seconds: 600, Client: stream.DigestOf(""), BlocksMax: 1}
+	if result, err := n.Submit(t.Context(), stored); err != nil || result.Rejection != nil {
+		t.Fatal(err, result.Rejection)
+	}
+	old := n.serve(httpapi.Config{})
+	do(old, "PUT", base+"u/a", "").want(t, 409)
+	wantOnly(old, digest)
 
 	n.log.level = stream.FeatureLevel
 	upgraded := n.serve(httpapi.Config{})

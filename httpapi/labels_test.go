@@ -250,30 +250,9 @@ func TestLargeLabelsMakeMorePages(t *testing.T) {
 	}
 }
 
-func TestAMixedClusterRefusesLabels(t *testing.T) {
+func TestACloseCanStateItsReason(t *testing.T) {
 	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
-		write, isUpgraded := textWriter(s.(*httpapi.Server)), n.Supports(stream.LabelsFeatureLevel)
-		write("PUT", "l", 0).want(t, 201)
-		if names := write("OPTIONS", "l", 0).header.Get("Stream-Extensions"); strings.Contains(names, "labels") != isUpgraded {
-			t.Errorf("got the extensions %s", names)
-		}
-		if isUpgraded {
-			return
-		}
-		write("PUT", "new", 1, labelsHeader, "a=1").wantReason(t, 503, "UPGRADE_UNFINISHED")
-		write("POST", "l", 1, labelsHeader, "a=1").wantReason(t, 503, "UPGRADE_UNFINISHED")
-		write("PATCH", "l", 0, labelsHeader, "a=1", "If-Match", "*").wantReason(t, 503, "UPGRADE_UNFINISHED")
-		write("POST", "l", 0, "Stream-Closed", "true").want(t, 204)
-		write("HEAD", "l", 0).want(t, 200, "Stream-Next-Index", "0", labelsHeader, "", "Stream-Close-Reason", "")
-	})
-}
-
-func TestACloseWithAReasonAlsoWorksInAMixedCluster(t *testing.T) {
-	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
-		write, want := textWriter(s.(*httpapi.Server)), ""
-		if n.Supports(stream.StatedReasonFeatureLevel) {
-			want = "lease_expired"
-		}
+		write, want := textWriter(s.(*httpapi.Server)), "lease_expired"
 		failure := []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}
 		write("PUT", "created", 1, failure...).want(t, 201)
 		write("PUT", "appended", 0).want(t, 201)
@@ -310,24 +289,22 @@ func serveBelow(t *testing.T, n *testNode, level byte) *httpapi.Server {
 func TestTheCauseTellsAFailureFromAnExpiry(t *testing.T) {
 	failure := []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}
 	for name, c := range map[string]struct {
-		header              []string
-		want, wantInUpgrade string
+		header []string
+		want   string
 	}{
-		"failure":  {nil, "failure", "unknown"},
-		"producer": {[]string{"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"}, "failure", "failure"},
-		"expiry":   {[]string{"Stream-Close-Cause", "expiry"}, "expiry", "unknown"},
-		"unknown":  {[]string{"Stream-Close-Cause", "unknown"}, "unknown", "unknown"},
+		"failure":  {nil, "failure"},
+		"producer": {[]string{"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"}, "failure"},
+		"expiry":   {[]string{"Stream-Close-Cause", "expiry"}, "expiry"},
+		"unknown":  {[]string{"Stream-Close-Cause", "unknown"}, "unknown"},
 	} {
-		upgraded, mixed := newNode(t).serve(httpapi.Config{}), serveBelow(t, newNode(t), stream.CloseCauseFeatureLevel)
-		for s, want := range map[*httpapi.Server]string{upgraded: c.want, mixed: c.wantInUpgrade} {
-			write := textWriter(s)
-			write("PUT", name, 0, "Stream-Lease", "3600").want(t, 201)
-			write("POST", name, 1, append(c.header, failure...)...)
-			for _, method := range []string{"HEAD", "GET"} {
-				write(method, name, 0).want(t, 200, "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", want)
-			}
-			wantStatusWith(t, do(s, "GET", "/v1/streams", ""), 200, `"close_reason":"lease_expired","close_cause":"`+want+`"`)
+		s := newNode(t).serve(httpapi.Config{})
+		write := textWriter(s)
+		write("PUT", name, 0, "Stream-Lease", "3600").want(t, 201)
+		write("POST", name, 1, append(c.header, failure...)...)
+		for _, method := range []string{"HEAD", "GET"} {
+			write(method, name, 0).want(t, 200, "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", c.want)
 		}
+		wantStatusWith(t, do(s, "GET", "/v1/streams", ""), 200, `"close_reason":"lease_expired","close_cause":"`+c.want+`"`)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"mainstem/httpapi"
-	"mainstem/stream"
 )
 
 const oneID, manyIDs, duplicate = "Stream-Message-Id", "Stream-Message-Ids", "Stream-Duplicate"
@@ -43,22 +42,6 @@ func TestADuplicateSucceedsInAFullFolder(t *testing.T) {
 	write("POST", "users/bob/a", 4000, oneID, "a,=").want(t, 204, duplicate, "false")
 	write("POST", "users/bob/a", 4000, manyIDs, "a%2C%3D=4000").want(t, 204, duplicate, "true")
 	wantQuotaExceeded(t, write("POST", "users/bob/a", 4000, oneID, "b"), "users/bob/")
-}
-
-func TestAClusterBelowTheirLevelRefusesMessageIDs(t *testing.T) {
-	n := newNode(t)
-	n.log.level = stream.MessageIDsFeatureLevel - 1
-	s, err := httpapi.New(withRules(), nodeBelow{n, stream.MessageIDsFeatureLevel}, n, n)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := textWriter(s)
-	write("PUT", "a", 0).want(t, 201)
-	if names := write("OPTIONS", "a", 0).header.Get("Stream-Extensions"); strings.Contains(names, "message-ids") {
-		t.Errorf("got the extensions %s", names)
-	}
-	write("POST", "a", 1, oneID, "a").wantReason(t, 503, "UPGRADE_UNFINISHED")
-	write("POST", "a", 1, oneID, "a", "If-Match", `"never"`).wantReason(t, 503, "UPGRADE_UNFINISHED")
 }
 
 func TestBatchedAppendsAreDeduplicated(t *testing.T) {

@@ -31,7 +31,7 @@ func (n *Node) recordPurged(ctx context.Context) error {
 		return nil
 	}
 	recorded, err := n.Engine.Tier().PurgedOnMembers()
-	if err != nil || purged <= recorded || !n.Cluster.Supports(stream.PurgeProgressFeatureLevel) {
+	if err != nil || purged <= recorded {
 		return err
 	}
 	for _, m := range n.Cluster.Status(ctx).Members {
@@ -70,7 +70,7 @@ func (n eraseProgress) EraseStatus(ctx context.Context, id uint64) (status httpa
 	status = httpapi.EraseStatus{ID: id, RequestedAt: time.UnixMilli(int64(p.At)).UTC(), Holds: []string{},
 		TierComplete: p.TierIndex != 0 || tier.Owner == ""}
 	for _, m := range n.Cluster.Status(ctx).Members {
-		isComplete := max(m.Purged, recorded) >= id && max(n.cleanIndexOf(m, purges), recorded) >= late
+		isComplete := max(m.Purged, recorded) >= id && max(cleanIndexOf(m, purges), recorded) >= late
 		status.Members = append(status.Members, httpapi.EraseMember{NodeID: m.NodeID, Reachable: m.Reachable, Complete: isComplete})
 		if m.HasQuarantine { // Also a later one can have the data, because the member may have missed the erase.
 			status.Quarantines = append(status.Quarantines, m.NodeID)

@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"mainstem/cluster"
@@ -25,29 +23,9 @@ const (
 	blockToPurge stream.Time = 60 * 1000
 )
 
-// scheduleLateRound sets isLateDue if late writes need a round, and begins one on the members that overlook them.
-func (r *reclaimer) scheduleLateRound(ctx context.Context) error {
-	writes := r.tables.LateWrites()
-	if len(writes) == 0 || r.isLateDue {
-		return nil
-	}
-	purges, err := r.Engine.Tier().Purges()
-	if err != nil {
-		return err
-	}
-	last := slices.Max(slices.Collect(maps.Values(writes)))
-	needsPurge := (len(purges) == 0 || purges[len(purges)-1].ID < last) &&
-		slices.ContainsFunc(r.members(ctx), func(m cluster.Member) bool { return m.Reachable && r.overlooksLateWrites(m) })
-	r.isLateDue = (needsPurge || r.tables.Backlog().LateIndex != 0) && r.lateRounds.Allow()
-	if r.isLateDue && needsPurge {
-		return r.apply(ctx, stream.Purge{})
-	}
-	return nil
-}
-
-// overlooksLateWrites reports whether a member needs a stream.Purge for another round.
-func (n *Node) overlooksLateWrites(m cluster.Member) bool {
-	return m.NodeID != n.cfg.ID && m.Level < lateRoundsFeatureLevel && !m.HoldsLevel && !n.Cluster.Supports(lateRoundsFeatureLevel)
+// scheduleLateRound sets isLateDue if late writes need a round.
+func (r *reclaimer) scheduleLateRound() {
+	r.isLateDue = r.isLateDue || len(r.tables.LateWrites()) > 0 && r.tables.Backlog().LateIndex != 0 && r.lateRounds.Allow()
 }
 
 // assumeLateWrites makes the node repeat the last purge if a version that notes no late writes can have used its data.
@@ -68,9 +46,9 @@ func (n local) CleanIndex() uint64 {
 }
 
 // cleanIndexOf returns the index up to which a member has no late write on its disk.
-func (n *Node) cleanIndexOf(m cluster.Member, purges []stream.PurgeState) uint64 {
-	// A member lacks notes after a snapshot of 0.3.0, and after its upgrade. It then repeats the last purge.
-	if n.overlooksLateWrites(m) || m.Purged == 0 && len(purges) > 0 {
+func cleanIndexOf(m cluster.Member, purges []stream.PurgeState) uint64 {
+	// A member lacks notes for data below lateRoundsFeatureLevel. It then repeats the last purge.
+	if m.Purged == 0 && len(purges) > 0 {
 		return m.Purged
 	}
 	return max(m.Purged, m.CleanIndex)
@@ -88,7 +66,7 @@ func (n *Node) forgetLateWrites(ctx context.Context) error {
 	}
 	clean := uint64(math.MaxUint64)
 	for _, m := range members {
-		clean = min(clean, n.cleanIndexOf(m, purges))
+		clean = min(clean, cleanIndexOf(m, purges))
 	}
 	return n.Engine.Reclaimer().ForgetLateWrites(clean)
 }

@@ -13,7 +13,6 @@ import (
 	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
 	"mainstem/storage"
-	"mainstem/stream"
 )
 
 // Removed data leaves the disk of a node in rounds. Deletes, expiries, trims, uploads to the tier and erases differ
@@ -176,9 +175,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	if r.Engine.IsDiscarded() {
 		return 0, nil
 	}
-	if err := r.scheduleLateRound(ctx); err != nil {
-		return 0, err
-	}
+	r.scheduleLateRound()
 	b, purge, err := r.measure(ctx)
 	if err != nil {
 		return 0, err
@@ -266,7 +263,7 @@ func (r *reclaimer) saveOwed() {
 // round removes data from each place of the node that keeps data of streams. A new place needs a step here.
 func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (compacted time.Duration, _ error) {
 	if kind == eraseRound {
-		if _, err := r.clearLeftovers(ctx); err != nil {
+		if err := r.clearLeftovers(ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -320,12 +317,9 @@ func (r *reclaimer) waitForViews(ctx context.Context, round *storage.Round) erro
 	})
 }
 
-// clearLeftovers removes the data that is unreadable but still stored. ok is false during an upgrade to the level that can.
-func (n *Node) clearLeftovers(ctx context.Context) (ok bool, _ error) {
-	if !n.Cluster.Supports(stream.ClearingFeatureLevel) {
-		return false, nil
-	}
-	return true, n.Machine.ClearLeftovers(ctx, n.apply)
+// clearLeftovers removes the data that is unreadable but still stored.
+func (n *Node) clearLeftovers(ctx context.Context) error {
+	return n.Machine.ClearLeftovers(ctx, n.apply)
 }
 
 // compact rewrites the tables in steps that fit into the free space. After each step, a snapshot releases the replaced

@@ -52,7 +52,7 @@ func clusterChecks() []check {
 		{name: "lag", needs: everyReport, ok: "all members are up to date", run: ofVoters(checkLag),
 			risk: "reads on this node wait or return old data, and the node cannot replace the leader quickly",
 			fix:  "check the disk and the load of the machine, and the bandwidth, latency and MTU of its network: docs/runbooks/ApplyLag.md"},
-		{name: "backup", needs: everyConditions, run: checkBackup,
+		{name: "backup", needs: everyStatus, run: checkBackup,
 			risk: "only a backup can restore a stream that was deleted by mistake",
 			fix:  "create a backup every day with `mainstem backup create --url URL LOCATION`: docs/guides/backup.md"},
 	}
@@ -166,9 +166,7 @@ func checkLag(x Examination) (results []result) {
 // checkBackup also reports a cluster without any backup, which is no condition: a new cluster is healthy.
 func checkBackup(x Examination) []result {
 	var newest time.Time
-	isComplete := true
 	for _, m := range x.responding() {
-		isComplete = isComplete && m.hasConditions()
 		for _, other := range m.Status.Members {
 			if other.LastBackup.After(newest) {
 				newest = other.LastBackup
@@ -176,8 +174,6 @@ func checkBackup(x Examination) []result {
 		}
 	}
 	switch age := x.At.Sub(newest).Round(time.Minute); {
-	case !isComplete: // A node of 0.2.0 can have a newer one.
-		return nil
 	case newest.IsZero():
 		return []result{warning("", "there is no backup of the nodes that respond")}
 	case age > cluster.BackupAgeMax:

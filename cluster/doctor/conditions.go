@@ -14,18 +14,18 @@ const otherConditions = "conditions"
 // conditionChecks only show the conditions of the nodes. The tier and the subscriptions have checks if they are in use.
 func conditionChecks(x Examination) []check {
 	checks := []check{
-		{name: "clocks", needs: everyConditions, run: clocksAgree},
-		{name: "log time", needs: everyConditions, ok: "the time of the log is not ahead of the clocks"},
-		{name: "fsync", needs: everyConditions, ok: "no node has measured slow writes"},
-		{name: "certificates", needs: everyConditions, ok: "no certificate expires soon"},
+		{name: "clocks", needs: everyStatus, run: clocksAgree},
+		{name: "log time", needs: everyStatus, ok: "the time of the log is not ahead of the clocks"},
+		{name: "fsync", needs: everyStatus, ok: "no node has measured slow writes"},
+		{name: "certificates", needs: everyStatus, ok: "no certificate expires soon"},
 		{name: "limit usage", needs: anyStatus, ok: "no limit that can refuse all clients is nearly reached"},
 		{name: "tasks", needs: anyStatus, ok: "no background task is stuck"},
 	}
 	if slices.ContainsFunc(x.Members, func(m Member) bool { return m.Settings["tier.url"] != "" }) {
 		checks = append(checks,
-			check{name: "tier store", needs: everyConditions, ok: "all nodes can read the object store"},
-			check{name: "tier uploads", needs: everyConditions, ok: "old data does not accumulate"},
-			check{name: "tier objects", needs: everyConditions, ok: "no node has read a damaged object"})
+			check{name: "tier store", needs: everyStatus, ok: "all nodes can read the object store"},
+			check{name: "tier uploads", needs: everyStatus, ok: "old data does not accumulate"},
+			check{name: "tier objects", needs: everyStatus, ok: "no node has read a damaged object"})
 	}
 	return checks
 }
@@ -50,13 +50,7 @@ func (x Examination) conditions() []conditions.Condition {
 	var all []conditions.Condition
 	responding := x.responding()
 	for _, m := range responding {
-		list := m.Status.Conditions
-		if !m.hasConditions() {
-			for _, c := range m.Status.Concerns {
-				list = append(list, c.Condition())
-			}
-		}
-		for _, c := range list {
+		for _, c := range m.Status.Conditions {
 			isCopy := c.Node != m.ID && slices.ContainsFunc(responding, func(o Member) bool { return o.ID == c.Node })
 			k := conditions.KindOf(c)
 			hasBetterCheck := k == conditions.SubscriptionsFail && x.Failing != nil ||
@@ -93,22 +87,4 @@ func clocksAgree(x Examination) []result {
 		return []result{okay("there is only one node")}
 	}
 	return []result{okay("the clocks differ by at most %s", cluster.ClockOffsetMax)}
-}
-
-// earlierChecks are the checks that a node of 0.2.0 calculates from the metrics of all members.
-var earlierChecks = []string{"clocks", "log time", "backup", "damage", "fsync", "certificates", "tier store", "tier uploads",
-	"tier objects", "subscriptions", "subscription workers"}
-
-// withEarlier completes findings with those of a node of 0.2.0. In its checks, only the problems that it has missed remain.
-func withEarlier(findings, earlier []Finding) []Finding {
-	earlier = slices.DeleteFunc(slices.Clone(earlier), func(f Finding) bool { return !slices.Contains(earlierChecks, f.Check) })
-	findings = slices.DeleteFunc(findings, func(f Finding) bool {
-		return slices.ContainsFunc(earlier, func(e Finding) bool {
-			return e.Check == f.Check && (!f.Level.AtLeast(Warning) || e.Node == f.Node && e.Level.AtLeast(f.Level))
-		})
-	})
-	earlier = slices.DeleteFunc(earlier, func(e Finding) bool {
-		return e.Level == OK && slices.ContainsFunc(findings, func(f Finding) bool { return f.Check == e.Check })
-	})
-	return append(findings, earlier...)
 }

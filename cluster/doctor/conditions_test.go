@@ -85,24 +85,6 @@ func TestTheKnownCauseOfASilentNodeReplacesTheFirewall(t *testing.T) {
 	}
 }
 
-func TestANodeOfAnEarlierVersionAddsItsFindings(t *testing.T) {
-	f := newFixture()
-	f.report("b", conditions.CertificateExpiry, conditions.Fault{Cause: "of b"})
-	f.report("b", conditions.TierDamaged, conditions.Fault{Cause: "missed"})
-	f.member("a").Status.Conditions = nil
-	x := f.examination()
-	if got := findingsOf(x, "backup"); len(got) != 1 || got[0].Level != Unknown || got[0].Node != "a" {
-		t.Fatalf("got %+v, want that the backups of a are unknown", got)
-	}
-	x.Earlier = []Finding{{Level: OK, Check: "backup", Message: "recent"}, {Level: OK, Check: "tier objects", Message: "none"},
-		{Level: Warning, Check: "certificates", Node: "b", Message: "of b"}, {Level: Critical, Check: "leader", Message: "its view"}}
-	for check, want := range map[string]string{"backup": "recent", "tier objects": "missed", "certificates": "of b", "leader": "have a leader"} {
-		if got := findingsOf(x, check); len(got) != 1 || !strings.HasSuffix(got[0].Message, want) {
-			t.Errorf("%s: got %+v, want only %q", check, got, want)
-		}
-	}
-}
-
 func TestANodeThatRunsNeedsNoStart(t *testing.T) {
 	for obstacle := range OtherServer + 1 {
 		f := newFixture()

@@ -17,7 +17,6 @@ type Examination struct {
 	Directories []Directory
 	Failing     *FailingSubscriptions // nil if unknown
 	Refused     []vitals.Refusals     // the most refused of all members; nil if unknown
-	Earlier     []Finding             // what a member for which IsEarlier is true has found in the cluster; nil if there is none
 	// TokenVariable is the name of the environment variable with the admin token. Some fixes
 	// mention it.
 	TokenVariable string
@@ -39,12 +38,6 @@ type Member struct {
 
 // Responds reports whether the status of the member is known.
 func (m Member) Responds() bool { return m.Err == nil }
-
-// hasConditions is false for a node of 0.2.0.
-func (m Member) hasConditions() bool { return m.Status.Conditions != nil }
-
-// IsEarlier reports whether the node responds, and its version has no conditions.
-func (m Member) IsEarlier() bool { return m.Responds() && !m.hasConditions() }
 
 // isAdmitted reports whether the node responds and is a member of a cluster.
 func (m Member) isAdmitted() bool { return len(m.Status.Members) > 0 }

@@ -135,7 +135,6 @@ func (x Examination) Findings() []Finding {
 			findings = append(findings, f)
 		}
 	}
-	findings = withEarlier(findings, x.Earlier)
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.rank(), a.rank()) })
 	return findings
 }

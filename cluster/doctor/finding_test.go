@@ -121,12 +121,6 @@ func nodeProblems() map[string]problem {
 			[]string{"critical disk space: disk space of b: full"}},
 		"damaged database": {func(f *fixture) { f.memberIn("b", "b").Damage = "bad checksum" },
 			[]string{"critical damage: database of b is damaged: bad checksum"}},
-		"no TLS between nodes": {func(f *fixture) { f.member("b").Settings["cluster.tls.mode"] = "permissive" },
-			[]string{"warning peer encryption: b: nodes connect without TLS"}},
-		"no TLS on loopback": {func(f *fixture) {
-			s := f.member("b").Settings
-			s["cluster.tls.mode"], s["cluster.peer_address"] = "off", "127.0.0.1:1"
-		}, nil},
 	}
 }
 

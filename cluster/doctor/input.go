@@ -11,13 +11,12 @@ import (
 type input int
 
 const (
-	noInput         input = iota // The check also examines members that do not respond.
-	anyStatus                    // the status of one member
-	everyStatus                  // the status of every member
-	everyAdmitted                // the same, and every node has joined a cluster
-	everyReport                  // a recent report of every member in the status of one member
-	everyConditions              // the status of every member, from a version that has conditions
-	everySettings                // the settings of every member
+	noInput       input = iota // The check also examines members that do not respond.
+	anyStatus                  // the status of one member
+	everyStatus                // the status of every member
+	everyAdmitted              // the same, and every node has joined a cluster
+	everyReport                // a recent report of every member in the status of one member
+	everySettings              // the settings of every member
 )
 
 const seeMembership = `see the check "membership"`
@@ -100,9 +99,6 @@ func (x Examination) missingFrom(m Member, needs input) result {
 		}
 	case needs == everyAdmitted && !m.isAdmitted():
 		r.message, r.fix = m.ID+" is not a member of a cluster", seeMembership
-	case needs == everyConditions && !m.hasConditions():
-		r.message = m.ID + " runs an earlier version, which reports no conditions"
-		r.fix = "name this node in --url, with the admin token, or upgrade it: docs/upgrading.md"
 	case needs == everySettings && m.Settings == nil:
 		r.message = fmt.Sprintf("the settings of %s could not be read: %v", m.ID, cmp.Or(m.SettingsErr, errNoResponse))
 	}

@@ -9,7 +9,7 @@ import (
 
 // TestMissingInputIsNotOK removes the input of checks. None of these checks may report ok.
 func TestMissingInputIsNotOK(t *testing.T) {
-	settings := []string{"bootstrap-expect", "access control", "web pages", "peer encryption"}
+	settings := []string{"bootstrap-expect", "access control", "web pages", "client encryption"}
 	listed := []string{"clocks", "backup", "damage", "fsync", "certificates"}
 	everyStatus := []string{"peer connections", "leader", "join tokens"}
 	anyStatus := []string{"failure tolerance", "versions", "lag", "disk space"}
@@ -23,7 +23,6 @@ func TestMissingInputIsNotOK(t *testing.T) {
 	}{
 		"no settings":             {withoutSettings, "abc", settings, true},
 		"no settings of one node": {withoutSettings, "b", settings, false},
-		"earlier version":         {func(m *Member) { m.Status.Conditions = nil }, "abc", listed, true},
 		"one node is down":        {down, "c", append(append(everyStatus, listed...), settings...), false},
 		"all nodes are down": {down, "abc", append(append(append(everyStatus, listed...), settings...),
 			anyStatus...), true},

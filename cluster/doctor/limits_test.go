@@ -1,7 +1,5 @@
 package doctor
 
-import "mainstem/cluster/vitals"
-
 func limitProblems() map[string]problem {
 	set := func(key string, values ...string) func(*fixture) {
 		return func(f *fixture) {
@@ -11,12 +9,6 @@ func limitProblems() map[string]problem {
 		}
 	}
 	return map[string]problem{
-		"limits and tasks of 0.2.0": {func(f *fixture) {
-			f.member("a").Status.Conditions, f.member("b").Status.Conditions = nil, nil
-			near := vitals.Concern{Name: "x", State: vitals.Near, Message: "nearly", Fix: "f"}
-			f.member("a").Status.Concerns = []vitals.Concern{near, {Name: "y", State: vitals.Stuck, Message: "late", Fix: "f"}}
-			f.member("b").Status.Concerns = []vitals.Concern{near, {Name: "z", Node: "b", State: vitals.Reached, Message: "full", Fix: "f"}}
-		}, []string{"critical limit usage: full", "warning limit usage: nearly", "warning tasks: late"}},
 		"other limit": {set("limits.max_total_bytes", "1GiB", "", "1GiB"),
 			[]string{"warning limits: limits.max_total_bytes: 0 on b; 1GiB on a, c"}},
 		"other timeout": {set("server.read_body_timeout", "1m", "1m", "5s"),

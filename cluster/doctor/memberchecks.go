@@ -10,7 +10,7 @@ func memberChecks() []check {
 		{name: "disk space", needs: everyReport, ok: "all nodes have enough free disk space", run: ofVoters(checkDiskSpace),
 			risk: "when the disk of one voter is full, the cluster rejects all appends",
 			fix:  "free disk space on this machine, or enlarge the volume of the data directory: docs/runbooks/DiskWatermark.md"},
-		{name: "damage", needs: everyConditions, run: ofVoters(checkDamage),
+		{name: "damage", needs: everyStatus, run: ofVoters(checkDamage),
 			ok:   "no node has found damaged data so far; each one verifies its files once per storage.scrub_interval",
 			risk: "a damaged node serves no reads, and the cluster tolerates one failure less",
 			fix: "stop the node, run `mainstem recover resync --data-dir DIRECTORY --yes` with its data directory, " +

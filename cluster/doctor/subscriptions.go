@@ -4,7 +4,7 @@ import "cmp"
 
 // FailingSubscriptions describes the subscriptions whose wakes cannot be delivered, or whose handlers fail.
 type FailingSubscriptions struct {
-	Total  int                   `json:"total"` // all subscriptions, also those that work; 0 in 0.2.0
+	Total  int                   `json:"total"` // all subscriptions, also those that work
 	Count  int                   `json:"count"`
 	Oldest []FailingSubscription `json:"oldest"` // a limited number, in the order of their creation
 }
@@ -25,7 +25,7 @@ func subscriptionChecks(x Examination) []check {
 		risk: "nobody processes the affected streams, and their data can expire before that",
 		fix: "run `mainstem subscription show ID`, and repair the handler, the receiver or the wake stream; retries continue until you " +
 			"run `mainstem subscription skip` or `mainstem subscription delete`"},
-		{name: "subscription workers", needs: everyConditions, ok: "no subscription has old unprocessed data"}}
+		{name: "subscription workers", needs: everyStatus, ok: "no subscription has old unprocessed data"}}
 }
 
 func checkSubscriptions(x Examination) (results []result) {

@@ -64,6 +64,7 @@ func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
 	ports := freeAddresses(t, 12)
 	clients, peers, gossip, admins := ports[:3], ports[3:6], ports[6:9], ports[9:]
 	environ := []string{wire.TokenVariable + "=" + diagToken, "DS_AUTH__SIGNED_URL__SECRET=" + diagSecret}
+	joinToken := writeFileIn(t, t.TempDir(), "join-token", strings.Repeat("0123456789", 4))
 	var nodes []*process
 	for i, id := range []string{"a", "b", "c"} {
 		expect := "2"
@@ -72,7 +73,7 @@ func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
 		}
 		nodes = append(nodes, launchWith(t, environ, "serve", "--node-id", id, "--data-dir", t.TempDir(),
 			"--addr", clients[i], "--peer-addr", peers[i], "--admin-addr", admins[i], "--gossip-addr", gossip[i],
-			"--join", strings.Join(gossip, ","), "--bootstrap-expect", expect,
+			"--join", strings.Join(gossip, ","), "--bootstrap-expect", expect, "--join-token-file", joinToken,
 			"--shutdown-timeout", "10s", "--drain-spread", "100ms"))
 	}
 	awaitReady(t, clients...)
@@ -88,7 +89,6 @@ func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
 	e.expect(t, "bootstrap-expect", "", doctor.Warning, "1 on c; 2 on a, b")
 	e.expect(t, "backup", "", doctor.Warning, "no backup")
 	e.expect(t, "settings", "", doctor.OK, "settings of all nodes can be read")
-	e.expect(t, "peer encryption", "", doctor.OK, "")
 	if _, found := e.find("data directory", ""); !found {
 		t.Errorf("no finding about the directory in %+v", e.Findings)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/cipher"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -57,10 +56,6 @@ func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
 	}
 	cmd.Sealed = string(folderCipher(a.Secret()).Seal(nil, nil, []byte(d.prefix), nil))
 	out, err := a.submit(c, cmd)
-	if errors.Is(err, problem.UpgradeUnfinished) { // A cluster with an old node blocks the folder without its name.
-		cmd.Sealed = ""
-		out, err = a.submit(c, cmd)
-	}
 	return time.UnixMilli(int64(out.Session)).UTC(), err
 }
 

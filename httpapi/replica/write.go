@@ -68,15 +68,6 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 			return out, err
 		}
 		out, err = w.propose(ctx, w.cmd, growth.dataBytes)
-		// In a cluster with an old node, a stream is closed without the cause or the reason, so that no reader waits.
-		for errors.Is(err, problem.UpgradeUnfinished) && stream.StatedReasonOf(w.cmd) != stream.NoCloseReason {
-			w.cmd = stream.WithOlderReason(w.cmd)
-			out, err = w.propose(ctx, w.cmd, growth.dataBytes)
-		}
-		// The log evaluates the condition together with the change. In a cluster with an old node, this node does so.
-		if errors.Is(err, problem.UpgradeUnfinished) && stream.ConditionOf(w.cmd) != nil && !hasIDs(w.cmd) {
-			out, err = w.proposeWithoutCondition(ctx, growth.dataBytes)
-		}
 		room = room.release()
 
 		// The log can reject a command for something that only this node can add.
@@ -96,12 +87,6 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 		r.metrics.producerDuplicates.Inc()
 	}
 	return out, err
-}
-
-// hasIDs reports whether a command can be a duplicate, for which a false condition does not count.
-func hasIDs(cmd stream.Command) bool {
-	a, _ := cmd.(stream.Append)
-	return len(a.IDs) > 0
 }
 
 // Announce is Consensus.Announce.
@@ -168,54 +153,6 @@ func submitError(err error) error {
 		return problem.UpgradeUnfinished.Wrap(err)
 	}
 	return problem.NotWritten.Wrap(err)
-}
-
-// proposeWithoutCondition evaluates the condition with the current state of this replica, and then proposes the
-// command without it. Another change can come between the two steps. But a refusal would stop the programs whose
-// conditions the older version has ignored.
-func (w *write) proposeWithoutCondition(ctx context.Context, dataBytes uint64) (stream.Outcome, error) {
-	if err := w.checkConditionLocally(ctx); err != nil {
-		return stream.Outcome{}, err
-	}
-	out, err := w.propose(ctx, stream.WithCondition(w.cmd, nil), dataBytes)
-	create, isCreate := w.cmd.(stream.Create)
-	if err == nil && isCreate && !out.Created && create.If.NoneMatch.Kind == stream.AnyTag { // Only one client wins.
-		return out, &stream.Rejection{Code: stream.ConditionFailed}
-	}
-	return out, err
-}
-
-func (w *write) checkConditionLocally(ctx context.Context) error {
-	session := Session{replica: w.replica}
-	info, err := session.Info(ctx, w.name, nil)
-	_, creates := w.cmd.(stream.Create)
-	if a, ok := w.cmd.(stream.Append); ok {
-		creates = a.Create != nil
-		if err == nil && a.IsHeartbeat() {
-			err = w.replica.checkHeartbeatOffset(&a)
-			creates = false
-		}
-	}
-	_, erases := w.cmd.(stream.Erase)
-	switch {
-	case err == nil, erases && info.SoftDeleted:
-		return CheckCondition(stream.ConditionOf(w.cmd), &info)
-	case creates && isRejection(err):
-		return CheckCondition(stream.ConditionOf(w.cmd), nil)
-	}
-	return err
-}
-
-// checkHeartbeatOffset leaves the rejection of a missing or closed stream to the log.
-func (r *Replica) checkHeartbeatOffset(heartbeat *stream.Append) error {
-	s, err := r.state(heartbeat.Name)
-	if err != nil || s == nil || s.Closed {
-		return err
-	}
-	if rej := heartbeat.CheckHeartbeatOffset(s); rej != nil {
-		return rej
-	}
-	return nil
 }
 
 // CheckCondition returns an error if a condition is false. condition can be nil, and info is nil for a missing stream.

@@ -30,7 +30,7 @@ type Condition struct {
 	Subject  string    `json:"subject,omitempty"`
 	Node     string    `json:"node,omitempty"` // "" if it is about the cluster
 	Severity Severity  `json:"severity"`
-	Since    time.Time `json:"since,omitzero"` // by the clock of its node; zero if a node of 0.2.0 has reported it
+	Since    time.Time `json:"since,omitzero"` // by the clock of its node
 	Message  string    `json:"message"`        // the node, what is wrong, and the cause
 	Risk     string    `json:"risk"`
 	Fix      string    `json:"fix"`

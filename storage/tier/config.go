@@ -31,9 +31,8 @@ type Config struct {
 	// Original returns the path of the data directory that this one was copied from, if both use the same
 	// store, and otherwise "". Default: none.
 	Original func() string
-	// ClearLeftovers removes unreadable data from the local records, so that no later upload has it. ok is false below
-	// stream.ClearingFeatureLevel. Default: none, and purges leave the unreadable parts of extents.
-	ClearLeftovers func(context.Context) (ok bool, err error)
+	// ClearLeftovers removes unreadable data from the local records, so that no later upload has it.
+	ClearLeftovers func(context.Context) error
 	Now            func() time.Time      // time.Now
 	Log            *slog.Logger          // nothing is logged
 	Metrics        prometheus.Registerer // a new registry

@@ -100,7 +100,7 @@ func (u *uploader) findUnreadable(ctx context.Context, found *unreadable) error 
 	if u.cfg.ClearLeftovers == nil {
 		return nil
 	}
-	if ok, err := u.cfg.ClearLeftovers(ctx); err != nil || !ok {
+	if err := u.cfg.ClearLeftovers(ctx); err != nil {
 		return err
 	}
 	return u.engine.EachStreamInPages(ctx, func(_ stream.Name, s *stream.State) error {

@@ -26,7 +26,7 @@ func TestUploadsContinueWhileAPurgeCannotBegin(t *testing.T) {
 		a.Cluster = oneMember{}
 		u := &uploader{replica: a.tier.replica, last: stream.ObjectID{Epoch: 1}, checked: true}
 		failure, attempts := errors.New("damaged record"), 0
-		u.cfg.ClearLeftovers = func(context.Context) (bool, error) { attempts++; return true, failure }
+		u.cfg.ClearLeftovers = func(context.Context) error { attempts++; return failure }
 		for _, pause := range []time.Duration{0, 0, retryPause} {
 			time.Sleep(pause)
 			u.rewrites.searchAt = time.Time{} // write sets it

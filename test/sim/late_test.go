@@ -180,8 +180,15 @@ func TestALateWriteInTheLogCausesAnotherRound(t *testing.T) {
 func TestAnUpgradedMemberRemovesTheLateWritesThatItHasNotNoted(t *testing.T) {
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, OnDisk: true, Cluster: func(cfg *cluster.Config) { cfg.Level = new(byte(stream.BlocksFeatureLevel)) }})
-		id := eraseUser(t, c, "&block=3600")
 		leader := c.WaitLeader()
+		block := stream.BlockFolder{Folder: stream.DigestOf("users/4/"), Seconds: 3600, Client: stream.DigestOf(""), BlocksMax: 1}
+		request(t, leader, "PUT", "users/4/log", text, "x", 201)
+		if result, err := leader.Cluster.Submit(t.Context(), block); err != nil || result.Rejection != nil { // without its name, as at that level
+			t.Fatal(err, result.Rejection)
+		}
+		deleteFolder(t, leader, "prefix=users/4/&erase=true")
+		id := strconv.FormatUint(waitForErase(t, leader, "last").ID, 10)
+		time.Sleep(5 * time.Second) // The log records that all members have completed it.
 		upgraded := c.Others(leader.ID)[0]
 		view, err := c.Node(upgraded).View() // It holds up the round.
 		if err != nil {

@@ -1,7 +1,6 @@
 package exposure
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -52,14 +51,6 @@ func Checks() []Check {
 			OK:   "only this machine, or clients with a certificate, can read the metrics without credentials",
 			Risk: "others can read the load, versions and addresses of the nodes",
 			Fix:  "set server.admin_address to an address on loopback or in a private network"},
-		{Name: "joining", run: checkJoining,
-			OK:   "a node needs a join token to join",
-			Risk: "another user of this machine can read and change everything, and read the admin token",
-			Fix:  "create a token with `mainstem cluster new-token` and set cluster.join_token_file: docs/security.md"},
-		{Name: "peer encryption", run: checkPeerTLS,
-			OK:   "connections between nodes use TLS, or stay on one machine",
-			Risk: "the network can read all streams",
-			Fix:  "set cluster.tls.mode to permissive on all nodes, and then to required: docs/guides/tls.md"},
 		{Name: "webhook targets", run: checkWebhooks,
 			OK:   "webhooks cannot reach private addresses outside of webhooks.allow",
 			Risk: "a client that may create subscriptions can send requests to internal services",
@@ -128,23 +119,6 @@ func (s settings) openEndpoints(endpoints string) (string, Level) {
 		return "", None
 	}
 	return fmt.Sprintf("%s no credentials at %s", endpoints, s[port]), Notice
-}
-
-// checkJoining checks whether nodes authenticate each other. If they do not, only nodes on the same
-// machine can connect.
-func checkJoining(s settings) (string, Level) {
-	if s.authenticatesPeers() || s["cluster.peer_address"] == "" {
-		return "", None
-	}
-	return "every user of this machine can join the cluster, and then read and change everything", Notice
-}
-
-func checkPeerTLS(s settings) (string, Level) {
-	if s["cluster.tls.mode"] == "required" || !s.hasRemotePeers() || s.onLoopback("cluster.peer_address") {
-		return "", None
-	}
-	mode := cmp.Or(s["cluster.tls.mode"], "off")
-	return s.openAt("cluster.peer_address", fmt.Sprintf("nodes connect without TLS (cluster.tls.mode is %s)", mode))
 }
 
 // A network with a shorter prefix is larger than the usual network of containers or of one site.

@@ -29,15 +29,6 @@ func (s settings) needsToken() bool {
 	}, func(key string) bool { return s[key] != "" })
 }
 
-// hasRemotePeers reports whether nodes on other machines can connect. They cannot if the nodes do
-// not authenticate each other.
-func (s settings) hasRemotePeers() bool {
-	return s.authenticatesPeers() && s["cluster.peer_address"] != "" && s["storage.mode"] != "memory"
-}
-
-// authenticatesPeers reports whether a node needs a join token to join.
-func (s settings) authenticatesPeers() bool { return s["cluster.join_token_file"] != "" }
-
 // lists reports whether a comma-separated setting contains an entry.
 func (s settings) lists(key, entry string) bool {
 	return slices.ContainsFunc(strings.Split(s[key], ","), func(e string) bool { return strings.TrimSpace(e) == entry })

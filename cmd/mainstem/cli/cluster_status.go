@@ -28,7 +28,7 @@ func printStatus(out io.Writer, s cluster.Status) error {
 	fmt.Fprintf(w, "failure tolerance\t%d\n", s.FailureTolerance)
 	why := s.UpgradeNotFinal
 	for _, c := range s.Conditions {
-		if conditions.KindOf(c) == conditions.LevelHeld { // A node of 0.3.0 only passes on the condition of another member.
+		if conditions.KindOf(c) == conditions.LevelHeld { // A node that is not upgraded yet only passes on this condition.
 			why = cmp.Or(why, c.Message)
 		}
 	}
@@ -63,9 +63,6 @@ func printMembers(out io.Writer, members []cluster.Member) error {
 // printSummary prints the sentence about the cluster, and each problem with its solution. Runs without a server are no
 // problem of the nodes, but their users wait, so it adds them.
 func printSummary(out io.Writer, s cluster.Summary, standing []conditions.Condition) {
-	if s.Text == "" {
-		return // from an older version
-	}
 	fmt.Fprintln(out, s.Text)
 	problems := slices.Clone(s.Problems)
 	for _, c := range standing {

@@ -78,17 +78,9 @@ func (c *memberCollector) collect(ctx context.Context) []doctor.Member {
 	return all
 }
 
-// examination collects the input of the doctor from all members. A node of 0.2.0 has no conditions, but a doctor of its own.
+// examination collects the input of the doctor from all members.
 func (c *memberCollector) examination(ctx context.Context) doctor.Examination {
-	x := doctor.Examination{At: time.Now(), Members: c.collect(ctx), TokenVariable: wire.TokenVariable}
-	for _, m := range x.Members {
-		var report doctor.Report
-		if m.IsEarlier() && c.getJSON(ctx, m, wire.DoctorPath, &report) == nil {
-			x.Earlier = report.Findings
-			break
-		}
-	}
-	return x
+	return doctor.Examination{At: time.Now(), Members: c.collect(ctx), TokenVariable: wire.TokenVariable}
 }
 
 // isRejection reports whether a node has responded, but has refused to return its state.

@@ -21,10 +21,10 @@ type Overview struct {
 	JoinFlags    []string           `json:"join_flags,omitempty"` // that a new node needs to admit clients and members like this one
 	Missing      []string           `json:"missing"`              // members that did not respond
 
-	Failing *doctor.FailingSubscriptions `json:"failing_subscriptions"` // nil in older versions
+	Failing *doctor.FailingSubscriptions `json:"failing_subscriptions"`
 
-	Limits  []vitals.Use      `json:"limits"`       // of the member with the highest use; nil in older versions
-	Refused []vitals.Refusals `json:"most_refused"` // of all members, the highest count first; nil in older versions
+	Limits  []vitals.Use      `json:"limits"`       // of the member with the highest use
+	Refused []vitals.Refusals `json:"most_refused"` // of all members, the highest count first
 }
 
 // Point is the activity of all members during one step.

@@ -92,7 +92,6 @@ const untakenRuns = (condition) => h("p.bar.problem", h("strong", condition.mess
   .map((part, i) => i % 2 && may("read") ? h("a", { href: `#/runs/${part}` }, part) : part), since(condition)),
 " ", h("span.muted", condition.fix.replaceAll("`", "")))
 
-// A node of an older version sends neither list.
 const limits = ({ limits: uses }) => uses?.length > 0 && card("Limits", table("Limits", uses, {
   Limit: (u) => u.limit, Used: (u) => `${Math.floor(100 * u.used / u.max)} %`,
   Of: (u) => (u.limit.endsWith("_bytes") ? bytes : number)(u.max), "Fullest node": (u) => u.node }))
