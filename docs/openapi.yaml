@@ -314,6 +314,7 @@ paths:
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
+            Stream-Close-Will: {$ref: '#/components/headers/Stream-Close-Will'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
@@ -350,6 +351,7 @@ paths:
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
+            Stream-Close-Will: {$ref: '#/components/headers/Stream-Close-Will'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
@@ -366,6 +368,7 @@ paths:
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
+            Stream-Close-Will: {$ref: '#/components/headers/Stream-Close-Will'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
@@ -408,6 +411,7 @@ paths:
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
+            Stream-Close-Will: {$ref: '#/components/headers/Stream-Close-Will'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
             Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
@@ -431,6 +435,7 @@ paths:
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
             Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
+            Stream-Close-Will: {$ref: '#/components/headers/Stream-Close-Will'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
             Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
@@ -2095,6 +2100,9 @@ components:
         Only with the reason `lease_expired`: a request has reported a `failure`, or the lease has reached its `expiry`. It can
         be `unknown` if the stream was closed below feature level 10.
       schema: {type: string, enum: [failure, expiry, unknown]}
+    Stream-Close-Will:
+      description: Only with the reason `lease_expired`, if the last message is the will of the writer.
+      schema: {type: boolean, const: true}
     Stream-Labels:
       description: The labels in the form of a query, if there are any. A GET has them only with `offset=now` and without `live`.
       schema: {type: string}
@@ -2379,6 +2387,8 @@ components:
         streamCursor: {type: string}
         upToDate: {type: boolean}
         streamClosed: {type: boolean}
+        streamCloseReason: {type: string, enum: [lease_expired], description: Only if the writer has died or failed.}
+        streamCloseWill: {type: boolean, description: As Stream-Close-Will.}
     Append:
       description: An element of the response to `view=appends`.
       type: object

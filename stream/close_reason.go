@@ -16,17 +16,27 @@ const (
 	ClosedByFailure
 	// ClosedByExpiry means that the lease of the writer has expired.
 	ClosedByExpiry
+	// These two are ClosedByFailure and ClosedByExpiry of a stream whose last message is the will. Only states have them.
+	closedByFailureWithWill
+	closedByExpiryWithWill
 	closeReasonEnd
 )
 
 // String returns the value for clients, which is "" for NoCloseReason. Released clients accept no further value.
 func (r CloseReason) String() string {
-	return [closeReasonEnd]string{"", "request", "lease_expired", "lease_expired", "lease_expired"}[r]
+	return [...]string{"", "request", "lease_expired"}[min(r, ClosedByLease)]
 }
+
+// IsFailure reports whether the writer has not finished.
+func (r CloseReason) IsFailure() bool { return r >= ClosedByLease }
+
+// EndsWithWill reports whether the last message of the stream already shows its readers the failure.
+func (r CloseReason) EndsWithWill() bool { return r >= closedByFailureWithWill }
 
 // Cause returns the value for clients that tells apart the reasons with the text lease_expired. It is "" for the others.
 func (r CloseReason) Cause() string {
-	return [closeReasonEnd]string{ClosedByLease: "unknown", ClosedByFailure: "failure", ClosedByExpiry: "expiry"}[r]
+	return [closeReasonEnd]string{ClosedByLease: "unknown", ClosedByFailure: "failure", ClosedByExpiry: "expiry",
+		closedByFailureWithWill: "failure", closedByExpiryWithWill: "expiry"}[r]
 }
 
 // ReasonWithCause returns the reason that has a cause, or NoCloseReason if there is none.
@@ -92,6 +102,19 @@ func (d *decision) recordedReason(r CloseReason) CloseReason {
 		r = min(r, ClosedByLease)
 	}
 	return cmp.Or(r, ClosedByRequest)
+}
+
+// recordedReasonOfAppend is recordedReason for an append that closes a stream with this lease. A writer that has a will
+// and reports a failure sends the will as its last message, or a more specific message in its place.
+func (d *decision) recordedReasonOfAppend(c *Append, lease Lease) CloseReason {
+	hasWill := lease.Will != "" && !c.Body.Empty() && d.view.FeatureLevel() >= CloseWillFeatureLevel
+	switch {
+	case hasWill && c.CloseReason == ClosedByFailure:
+		return closedByFailureWithWill
+	case hasWill && c.CloseReason == ClosedByExpiry:
+		return closedByExpiryWithWill
+	}
+	return d.recordedReason(c.CloseReason)
 }
 
 func appendCloseReason(b []byte, r CloseReason) []byte {

@@ -132,7 +132,7 @@ func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 		s.Seq = c.Seq
 	}
 	if c.Close {
-		s.Closed, s.ClosedBy, s.CloseReason = true, c.Producer, d.recordedReason(c.CloseReason)
+		s.Closed, s.ClosedBy, s.CloseReason = true, c.Producer, d.recordedReasonOfAppend(&c, s.Lease)
 		s.Lease = s.Lease.ended()
 		s.applyTTLAfterClose()
 	}

@@ -120,7 +120,8 @@ func TestADeletedStreamKeepsNoLabelsForItsForks(t *testing.T) {
 
 func TestOnlyTheFirstCloseRecordsItsReason(t *testing.T) {
 	for level, want := range map[byte][2]CloseReason{LabelsFeatureLevel - 1: {}, LabelsFeatureLevel: {ClosedByLease, ClosedByRequest},
-		CloseCauseFeatureLevel - 1: {ClosedByLease, ClosedByRequest}, CloseCauseFeatureLevel: {ClosedByExpiry, ClosedByRequest}} {
+		CloseCauseFeatureLevel - 1: {ClosedByLease, ClosedByRequest}, CloseCauseFeatureLevel: {ClosedByExpiry, ClosedByRequest},
+		CloseWillFeatureLevel - 1: {ClosedByExpiry, ClosedByRequest}, CloseWillFeatureLevel: {closedByExpiryWithWill, ClosedByRequest}} {
 		r, expire := leased(t)
 		r.level = level
 		r.must(expire)

@@ -81,6 +81,8 @@ const (
 	AliasConditionFeatureLevel = 14
 	// PeerTLSFeatureLevel makes nodes with a join token refuse connections without TLS.
 	PeerTLSFeatureLevel = 14
+	// CloseWillFeatureLevel records whether a failed stream ends with the will of its writer.
+	CloseWillFeatureLevel = 14
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

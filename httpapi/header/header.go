@@ -74,6 +74,7 @@ const (
 	Labels           = "Stream-Labels"
 	CloseReason      = "Stream-Close-Reason"
 	CloseCause       = "Stream-Close-Cause"
+	CloseWill        = "Stream-Close-Will"
 	MessageID        = "Stream-Message-Id"
 	MessageIDs       = "Stream-Message-Ids"
 	Duplicate        = "Stream-Duplicate"
@@ -113,7 +114,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-TTL-After-Close",
 		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
-		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause", "Stream-Duplicate",
+		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause", "Stream-Close-Will", "Stream-Duplicate",
 	}, ", ")
 )
 
@@ -213,6 +214,9 @@ func SetClosed(h http.Header, reason stream.CloseReason) {
 	}
 	if cause := reason.Cause(); cause != "" {
 		h[CloseCause] = []string{cause}
+	}
+	if reason.EndsWithWill() {
+		h[CloseWill] = True
 	}
 }
 

@@ -43,7 +43,7 @@ func appendEvents(b []byte, format eventFormat, chunk *stream.Chunk, cursor uint
 	if chunk.Len() > 0 {
 		b = appendDataEvent(b, format.encoding, chunk)
 	}
-	return appendControlEvent(b, chunk.Next, chunk.NextIndex, cursor, format.upToDate, format.closed)
+	return appendControlEvent(b, format, chunk, cursor)
 }
 
 // appendDataEvent appends a data event (§5.8). Clients can decode each event separately.
@@ -107,21 +107,32 @@ func appendBase64(b []byte, chunk *stream.Chunk) []byte {
 }
 
 // appendControlEvent appends the control event that follows each data event.
-func appendControlEvent(b []byte, next stream.Offset, index stream.Index, cursor uint64, upToDate, closed bool) []byte {
+func appendControlEvent(b []byte, format eventFormat, chunk *stream.Chunk, cursor uint64) []byte {
 	b = append(b, "event: control\ndata:{\"streamNextOffset\":\""...)
-	b = next.AppendTo(b)
-	if b = append(b, '"'); index.IsSet() {
-		b = index.AppendTo(append(b, `,"streamNextIndex":`...))
+	b = chunk.Next.AppendTo(b)
+	if b = append(b, '"'); chunk.NextIndex.IsSet() {
+		b = chunk.NextIndex.AppendTo(append(b, `,"streamNextIndex":`...))
 	}
-	switch {
-	case closed && upToDate:
-		return append(b, ",\"upToDate\":true,\"streamClosed\":true}\n\n"...)
-	case closed:
-		return append(b, ",\"streamClosed\":true}\n\n"...)
+	if format.closed {
+		return appendEndOfStream(b, format.upToDate, chunk.CloseReason)
 	}
 	b = append(b, ",\"streamCursor\":\""...)
 	b = strconv.AppendUint(b, cursor, 10)
-	return append(b, afterCursor(upToDate)...)
+	return append(b, afterCursor(format.upToDate)...)
+}
+
+// appendEndOfStream appends the rest of the last control event. Only a failure adds fields to those of the protocol.
+func appendEndOfStream(b []byte, upToDate bool, reason stream.CloseReason) []byte {
+	if upToDate {
+		b = append(b, `,"upToDate":true`...)
+	}
+	if reason.IsFailure() {
+		b = append(b, `,"streamCloseReason":"lease_expired"`...)
+	}
+	if reason.EndsWithWill() {
+		b = append(b, `,"streamCloseWill":true`...)
+	}
+	return append(b, ",\"streamClosed\":true}\n\n"...)
 }
 
 // afterCursor returns the text that follows the cursor in a control event.

@@ -76,7 +76,7 @@ func FuzzDataCannotContainEvents(f *testing.F) {
 
 func checkEvents(t *testing.T, encoded []byte, want string) {
 	t.Helper()
-	encoded = appendControlEvent(encoded, stream.Offset{Incarnation: 1, Pos: 2}, stream.Index{}, 3, true, false)
+	encoded = appendControlEvent(encoded, eventFormat{upToDate: true}, &stream.Chunk{Next: stream.Offset{Incarnation: 1, Pos: 2}}, 3)
 	kinds, data := decodeEvents(encoded)
 	if len(kinds) != 2 || kinds[0] != "data" || kinds[1] != "control" {
 		t.Fatalf("%q decodes to events %q", encoded, kinds)

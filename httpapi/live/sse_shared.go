@@ -57,7 +57,7 @@ func (m *eventMemo) events(format eventFormat) *sharedEvents {
 }
 
 // eventsFrameMax is the space that events need in addition to their data.
-const eventsFrameMax = 256
+const eventsFrameMax = 320
 
 // fitsMemo reports whether events of n bytes may be stored in the memo of dataBytes of data. The caches
 // of the database count about this much memory for a memo.
