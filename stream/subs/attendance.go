@@ -69,7 +69,7 @@ func (d *decision) noteOffers() {
 	for _, s := range d.change.Subscriptions {
 		if !s.offersWork() {
 			s.OfferedSince = 0
-		} else if s.OfferedSince == 0 && !d.isLegacy() {
+		} else if s.OfferedSince == 0 && !d.isLevel12() {
 			s.OfferedSince = d.now
 		}
 	}

@@ -29,8 +29,8 @@ func (f Faults) isSuspect() bool { return f.Crashes > 0 && f.Expiries > 1 }
 // expireLink ends the lease of a worker that has fallen silent.
 func (d *decision) expireLink(s *Subscription, name stream.Name, l Link, worker string) {
 	var pause time.Duration
-	if d.isLegacy() {
-		pause = l.countLegacyCrash()
+	if d.isLevel12() {
+		pause = l.countLevel12Crash()
 	} else {
 		pause = l.countCrash()
 	}

@@ -78,7 +78,7 @@ func (d *decision) fetch(c Fetch) (Outcome, *Rejection) {
 		w = *before
 	}
 	w.Seq, w.ActiveAt, w.IsExclusive, w.IsStopping = c.Seq, d.now, c.IsExclusive, c.Stop
-	if !d.isLegacy() {
+	if !d.isLevel12() {
 		s.Group.FetchedAt = d.now
 	}
 	out := Outcome{Number: s.Number, IsPaused: s.IsPaused()}
@@ -130,7 +130,7 @@ func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outc
 			continue
 		}
 		isFull := limit == 0 || nameBytes <= 0 || bytes+BatchBytesMin > FetchBytesMax
-		if isFull || s.hasOnlySuspectsFor(w) || d.isLegacySuspect(l) && len(out.Grants) > 0 {
+		if isFull || s.hasOnlySuspectsFor(w) || d.isLevel12Suspect(l) && len(out.Grants) > 0 {
 			break
 		}
 		s.Queue.Head = max(s.Queue.Head, e.Rank)
@@ -145,7 +145,7 @@ func (d *decision) leaseStreams(s *Subscription, w *Worker, limit int, out *Outc
 		s.Group.Version, s.Group.IsFetched = l.Lease, true
 		bytes += min(d.grant(s, w, e.Name, l, out).Bytes(), BatchBytesMin)
 		limit, nameBytes = limit-1, nameBytes-len(e.Name)
-		if d.isLegacySuspect(l) {
+		if d.isLevel12Suspect(l) {
 			break
 		}
 	}

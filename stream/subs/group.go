@@ -77,7 +77,7 @@ func (w *Worker) room() (leases, nameBytes int) {
 // addLease adds a lease to a worker. The link has another token if its stream has ended.
 func (d *decision) addLease(w *Worker, lease Lease, l Link) {
 	w.Leases = append(w.Leases, lease)
-	if l.Lease == lease.Token && !d.isLegacy() {
+	if l.Lease == lease.Token && !d.isLevel12() {
 		w.HasSuspect, w.RunningSince = w.HasSuspect || l.isSuspect(), earliest(w.RunningSince, l.At)
 	}
 }
@@ -123,7 +123,7 @@ func (s *Subscription) OfferTo(w *Worker, c *Fetch, now stream.Time) Offer {
 		return NoStreams
 	case !w.mustYield(s) || others.Workers == others.FailingWorkers:
 		return AnyStreams
-	case len(w.Leases) > 0 && (now < w.DrainUntil || w.isLegacyDraining(s, now)):
+	case len(w.Leases) > 0 && (now < w.DrainUntil || w.isLevel12Draining(s, now)):
 		return NoStreams
 	}
 	return Leftover

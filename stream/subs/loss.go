@@ -16,7 +16,7 @@ const lossLinksMax = 1000
 // countLoss must precede the removal of the links.
 func (d *decision) countLoss(u *StreamUpdate) {
 	from, to := u.lostRange(d.now)
-	if from >= to || d.isLegacy() {
+	if from >= to || d.isLevel12() {
 		return
 	}
 	ends := d.view.Feed(u.Name).ends(u.Before)
@@ -37,7 +37,7 @@ func (d *decision) countLoss(u *StreamUpdate) {
 
 // forgetRemovedFailures ends the backoff of each link whose failed message a trim has removed.
 func (d *decision) forgetRemovedFailures(u *StreamUpdate) {
-	if d.isLegacy() {
+	if d.isLevel12() {
 		return
 	}
 	for _, linked := range d.view.LinksOf(u.Name, 0, lossLinksMax) {

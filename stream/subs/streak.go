@@ -11,7 +11,7 @@ import (
 // would take most streams, so it yields to them. But the cause can also be the messages, or an outage that is over.
 type Streak struct {
 	Failures uint64      `json:",omitempty"`
-	TriedAt  stream.Time `json:",omitempty"` // see legacy.go
+	TriedAt  stream.Time `json:",omitempty"` // see level12.go
 
 	FailedStreams []stream.Name `json:",omitempty"` // the first failuresMax
 	Repeats       uint64        `json:",omitempty"` // further failures in these
@@ -33,8 +33,8 @@ func (k *Streak) mustYield(s *Subscription) bool {
 
 // countFailure counts the failure of a lease, whose link was l, against its worker.
 func (d *decision) countFailure(s *Subscription, w *Worker, name stream.Name, l Link) {
-	if d.isLegacy() {
-		d.countLegacyFailure(w)
+	if d.isLevel12() {
+		d.countLevel12Failure(w)
 		return
 	}
 	switch {
@@ -53,8 +53,8 @@ func (d *decision) countFailure(s *Subscription, w *Worker, name stream.Name, l 
 // so a broken worker uses up few attempts, and a recovered one soon fills its slots, even with long calls.
 func (d *decision) leftoverMax(s *Subscription, w *Worker) int {
 	switch {
-	case d.isLegacy():
-		return d.legacyLeftoverMax(s, w)
+	case d.isLevel12():
+		return d.level12LeftoverMax(s, w)
 	case s.Group.Busy == 0: // The others had room for the streams, and are probably dead.
 		return StreamsMax
 	}

@@ -114,12 +114,12 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 		return
 	}
 	l.Attempts++
-	if !d.isLegacy() && l.isOvertaken(d.view.Stream(name)) {
+	if !d.isLevel12() && l.isOvertaken(d.view.Stream(name)) {
 		l.forgetFailure()
 	} else if pause > 0 {
 		l.Hold, l.At = BackingOff, d.now.Add(pause)
 	}
-	if pause > 0 || d.isLegacy() {
+	if pause > 0 || d.isLevel12() {
 		d.setLink(s, name, l)
 	} else {
 		d.putFirst(s, name, l)
@@ -131,8 +131,8 @@ func (d *decision) failLink(s *Subscription, name stream.Name, l Link, pause tim
 func (d *decision) retryLink(s *Subscription, l Link, a LeaseAck) {
 	pause := a.RetryAfter
 	switch {
-	case d.isLegacy():
-		pause = l.legacyBackoff(a.Token)
+	case d.isLevel12():
+		pause = l.level12Backoff(a.Token)
 	case pause == 0:
 		pause = Backoff(uint32(l.Errors+l.Crashes), 0) // Attempts also counts chosen delays.
 		l.Errors++

@@ -58,7 +58,7 @@ var policyMutants = []mutant{
 	{
 		name:   "takeovers go last",
 		breaks: "a killed worker's streams wait for the whole backlog",
-		edits:  []edit{{"stream/subs/work.go", "if pause > 0 || d.isLegacy() {", "if pause > 0 || d.isLegacy() || true {"}},
+		edits:  []edit{{"stream/subs/work.go", "if pause > 0 || d.isLevel12() {", "if pause > 0 || d.isLevel12() || true {"}},
 		caught: []catcher{inIncident("kill_before_a_long_queue")},
 	},
 	{
