@@ -19,15 +19,15 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version: "1.26", check-latest: true, cache: false}
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with: {node-version: "24"}
-      - uses: mamba-org/setup-micromamba@v2 # for make test-tools
+      - uses: mamba-org/setup-micromamba@v3 # for make test-tools
         with: {init-shell: none}
       # The runners have cgroups v2, on which test/deploy/kubernetes.sh does not run.
       - name: Start Kubernetes with kind, and add routes to its pods and Services

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Compare the tag with VERSION and CHANGELOG.md
@@ -34,10 +34,10 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version: "1.26", check-latest: true, cache: false}
       - name: Log in to the registry
         env:
@@ -57,9 +57,10 @@ jobs:
       - name: Publish the files
         env:
           GH_TOKEN: ${{ github.token }}
+          PRERELEASE: ${{ contains(github.ref_name, '-') }} # A release candidate must not become the latest release.
         run: |
           awk -v version="$(cat VERSION)" '/^## / { found = $2 == version; next } found' CHANGELOG.md |
-            gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file - dist/*
+            gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$PRERELEASE" --notes-file - dist/*
 
   # A separate job can be repeated with the same files if a registry fails.
   packages:
@@ -70,11 +71,11 @@ jobs:
       contents: read
       id-token: write # for trusted publishing to npm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5 # Trusted publishing needs npm 11.5.1 or later.
-        with: {node-version: "24", check-latest: true}
+      - uses: actions/setup-node@v7 # Trusted publishing needs npm 11.5.1 or later.
+        with: {node-version: "24", check-latest: true, package-manager-cache: false}
       - name: Download the wheels and the npm packages
         env:
           GH_TOKEN: ${{ github.token }}
@@ -93,7 +94,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Push the JavaScript client to the branch npm

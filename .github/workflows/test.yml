@@ -18,15 +18,15 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build the last release
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version: "1.26", check-latest: true, cache: false}
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with: {node-version: "24"}
-      - uses: mamba-org/setup-micromamba@v2 # for make test-tools
+      - uses: mamba-org/setup-micromamba@v3 # for make test-tools
         with: {init-shell: none}
       - name: Run the tests as root, because they mount disks and create networks
         run: sudo env "PATH=$PATH" .ci/run
@@ -39,14 +39,14 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with: {go-version: "1.26", check-latest: true}
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with: {node-version: "24"}
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with: {python-version: "3.10"}
       - if: matrix.target == 'test-python'
         run: brew install postgresql@17 && echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
