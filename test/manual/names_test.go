@@ -31,7 +31,6 @@ var (
 	otherNames       = []string{"AWS_ROLE_ARN", "AWS_ENDPOINT_URL_STS", "http.request.method", "http.response.status_code",
 		"HTTP_PROXY", "NO_PROXY", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_TRACES_SAMPLER", "ATOMIC_REQUESTS", // of libraries
 		"RUN_STARTED", "RUN_FINISHED", "RUN_ERROR", "TOOL_CALL_END", "TOOL_CALL_RESULT", // of AG-UI
-		"STREAMS_URL", "STREAMS_KEY", "MAINSTEM_ORIGIN", // of the examples of 0.2.0, which releases.md names
 		"server.ts", "server.py", // of the examples
 		"server.js", "NEXT_MANUAL_SIG_HANDLE", // of Next.js
 		"mainstem_server", "mainstem_node", // of the wheel
@@ -48,10 +47,6 @@ func TestNamesInTheDocumentationExist(t *testing.T) {
 	program := &helpTexts{t: t, texts: map[string]string{}}
 	for _, page := range docPages(t) {
 		text := readDoc(t, page)
-		if before, renamed, ok := strings.Cut(text, "<!-- renamed names -->"); ok { // the table contains old names
-			_, after, _ := strings.Cut(renamed, "<!-- end of renamed names -->")
-			text = before + after
-		}
 		for _, name := range variableForm.FindAllString(text, -1) {
 			if !strings.Contains(settings, "`"+name+"`") && !slices.Contains(programVariables, name) {
 				t.Errorf("%s: there is no variable %s", page, name)
