@@ -2033,7 +2033,6 @@ components:
       in: header
       description: >-
         With `Stream-Closed: true`, the reason that readers get. `lease_expired` marks a stream whose writer has failed.
-        Below feature level 9, the reason is always `request`.
       schema: {type: string, enum: [request, lease_expired], default: request}
     Stream-Close-Cause:
       name: Stream-Close-Cause
@@ -2161,7 +2160,7 @@ components:
       description: The value for If-None-Match and If-Match.
       schema: {type: string}
     Stream-Incarnation:
-      description: Differs for each stream that has had this name. A PUT returns it from feature level 7 on.
+      description: Differs for each stream that has had this name.
       schema: {type: string}
     Cache-Control:
       description: Whether a cache may keep the response, and for how long.
@@ -2411,7 +2410,7 @@ components:
         closed: {type: boolean}
         close_reason: {type: string, enum: [request, lease_expired], description: As Stream-Close-Reason.}
         close_cause: {type: string, enum: [failure, expiry, unknown], description: As Stream-Close-Cause.}
-        labels: {type: object, additionalProperties: {type: string}, description: Missing only on older nodes.}
+        labels: {type: object, additionalProperties: {type: string}}
         created_at: {type: string, format: date-time}
         size_bytes: {type: integer, format: int64, description: From the earliest retained offset to the tail.}
         last_write_at: {type: string, format: date-time}

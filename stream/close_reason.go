@@ -57,34 +57,6 @@ func (s *State) ReasonForReaders() CloseReason {
 	return s.CloseReason
 }
 
-// StatedReasonOf returns the reason with which a command closes its stream, or NoCloseReason if it states none.
-func StatedReasonOf(c Command) CloseReason {
-	switch c := c.(type) {
-	case Create:
-		return c.CloseReason
-	case Append:
-		return c.CloseReason
-	}
-	return NoCloseReason
-}
-
-// WithOlderReason returns a command whose reason needs a lower feature level: it loses its cause, or else its reason.
-func WithOlderReason(c Command) Command {
-	older := NoCloseReason
-	if StatedReasonOf(c) > ClosedByLease {
-		older = ClosedByLease
-	}
-	switch c := c.(type) {
-	case Create:
-		c.CloseReason = older
-		return c
-	case Append:
-		c.CloseReason = older
-		return c
-	}
-	return c
-}
-
 // featureLevel returns the level of a command that states the reason.
 func (r CloseReason) featureLevel() byte {
 	if r > ClosedByLease {

@@ -64,7 +64,7 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 // checkHeartbeatTags rejects a heartbeat with a false condition.
 func (d *decision) checkHeartbeatTags(c *Append, s *State) *Rejection {
 	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
-		if rej := c.CheckHeartbeatOffset(s); rej != nil {
+		if rej := c.checkHeartbeatOffset(s); rej != nil {
 			return rej
 		}
 	}
@@ -74,9 +74,9 @@ func (d *decision) checkHeartbeatTags(c *Append, s *State) *Rejection {
 // IsHeartbeat reports whether an append only concerns the lease.
 func (c *Append) IsHeartbeat() bool { return c.Lease != nil && c.Body.Empty() && !c.Close }
 
-// CheckHeartbeatOffset evaluates IfMatch of a heartbeat. A heartbeat that only renews the lease may name an
+// checkHeartbeatOffset evaluates IfMatch of a heartbeat. A heartbeat that only renews the lease may name an
 // earlier offset of the stream, because appends of its writer can overtake it.
-func (c *Append) CheckHeartbeatOffset(s *State) *Rejection {
+func (c *Append) checkHeartbeatOffset(s *State) *Rejection {
 	if c.IfMatch == nil || s.isTail(*c.IfMatch) {
 		return nil
 	}

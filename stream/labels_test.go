@@ -136,16 +136,19 @@ func TestOnlyTheFirstCloseRecordsItsReason(t *testing.T) {
 
 func TestACloseCanStateItsReason(t *testing.T) {
 	r, _ := leased(t)
-	closes := []Command{Append{Name: "a", Close: true, CloseReason: ClosedByLease}, Create{Name: "b", Closed: true, CloseReason: ClosedByLease}}
-	for _, c := range closes {
+	for _, pair := range [][2]Command{
+		{Append{Name: "a", Close: true, CloseReason: ClosedByLease}, Append{Name: "a", Close: true}},
+		{Create{Name: "b", Closed: true, CloseReason: ClosedByLease}, Create{Name: "b", Closed: true}},
+	} {
+		c, withoutReason := pair[0], pair[1]
 		r.must(c)
-		r.must(WithOlderReason(c))
+		r.must(withoutReason)
 		if got := r.Stream(c.streamName()).CloseReason; got != ClosedByLease {
 			t.Errorf("%T: got %v, want %v", c, got, ClosedByLease)
 		}
 		encoded := AppendCommand(nil, c)
 		if checkCommand(encoded, StatedReasonFeatureLevel, nil) != nil || checkCommand(encoded, LabelsFeatureLevel, nil) == nil ||
-			RequiredFeatureLevel(c) != StatedReasonFeatureLevel || RequiredFeatureLevel(WithOlderReason(c)) != OldestFeatureLevel {
+			RequiredFeatureLevel(c) != StatedReasonFeatureLevel || RequiredFeatureLevel(withoutReason) != OldestFeatureLevel {
 			t.Errorf("%T: only the reason must need level %d", c, StatedReasonFeatureLevel)
 		}
 	}
@@ -155,7 +158,7 @@ func TestOnlyTheCauseOfACloseNeedsItsLevel(t *testing.T) {
 	for _, c := range []Command{Append{Name: "a", Close: true, CloseReason: ClosedByFailure}, Create{Name: "b", Closed: true, CloseReason: ClosedByExpiry}} {
 		encoded := AppendCommand(nil, c)
 		if checkCommand(encoded, CloseCauseFeatureLevel, nil) != nil || checkCommand(encoded, CloseCauseFeatureLevel-1, nil) == nil ||
-			RequiredFeatureLevel(c) != CloseCauseFeatureLevel || StatedReasonOf(WithOlderReason(c)) != ClosedByLease {
+			RequiredFeatureLevel(c) != CloseCauseFeatureLevel {
 			t.Errorf("%T: only the cause must need level %d", c, CloseCauseFeatureLevel)
 		}
 	}

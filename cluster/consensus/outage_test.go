@@ -199,7 +199,7 @@ func TestAnOutageEndsWithoutAWriteOfAClient(t *testing.T) {
 	})
 }
 
-// The leader and its reports know nothing of the failures, as with a leader of an older version.
+// The leader and its reports know nothing of the failures.
 func TestAFollowerReportsThatItsOwnWritesFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFaultyCluster(t, 3, nil)

@@ -14,7 +14,7 @@ import (
 )
 
 // The TTL after a close counts from the time of the entry that expires the lease. A node can start long after the command
-// that has written this entry, so its first start writes the entry again. 0.3.0 keeps the time of the command.
+// that has written this entry, so its first start writes the entry again.
 
 const (
 	// expiriesKey is the key in the stable store for the datadir.SoleVoter of the last change that has expired leases.

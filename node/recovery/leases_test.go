@@ -169,7 +169,7 @@ func TestTheTTLAfterAnExpiryCountsFromTheFirstStart(t *testing.T) {
 			var expiry raft.Log
 			must(t, errors.Join(log.GetLog(last, &expiry), log.DeleteRange(last, last), log.Close()))
 			if h, _, err := stream.ParseHeader(expiry.Data); err != nil || h.At != stream.TimeOf(time.Now()) {
-				t.Fatalf("got %+v and %v, want the time of the restore, which 0.3.0 uses", h, err)
+				t.Fatalf("got %+v and %v, want the time of the restore", h, err)
 			}
 		},
 	} {
