@@ -71,6 +71,7 @@ func TestTheRegionGuideKeepsEveryStream(t *testing.T) {
 	r.voters.Kill()
 	harness.Output(t, r.dir, "sh", "-ec", r.promote)
 	r.start(r.serve)
+	runCommand(t, "tier", "verify", "--url", r.standby.URL()) // Reads could come from the standby's cache.
 	r.compare(r.standby, replicated)
 	harness.Eventually(t, time.Minute, "the copy of the old cluster's objects", func() error {
 		if status := r.tierStatus(r.standby); strings.Contains(status, "foreign") || !strings.Contains(status, "state     on") {
