@@ -140,9 +140,9 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 	watched, stop := b.replica.WatchBackup(ctx)
 	defer stop()
 	err = b.send(watched, w, r, base, local)
-	switch {
-	case err != nil && watched.Err() != nil && ctx.Err() == nil:
-		err = context.Cause(watched)
+	switch cause := context.Cause(watched); {
+	case err != nil && cause != nil && !errors.Is(cause, context.Cause(ctx)): // The failed write also ends the request.
+		err = cause
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = fmt.Errorf("the client has read nothing for %v; check the destination of the backup: %w", backupWriteTimeout, err)
 	}

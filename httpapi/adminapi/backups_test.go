@@ -136,8 +136,13 @@ func TestABackupGivesWayWithoutWaitingForItsClient(t *testing.T) {
 	node, b := newBackupNode(t)
 	n, log := &pressedNode{backupNode: node, stopped: make(chan struct{})}, &strings.Builder{}
 	b.replica, b.log = n, slog.New(slog.NewTextHandler(log, nil))
-	client := deafClient{httptest.NewRecorder(), func() { n.end(errors.New("appends need the space")) }, make(chan struct{})}
-	b.create(client, httptest.NewRequest(http.MethodPost, wire.BackupPath, nil))
+	request, endRequest := context.WithCancel(t.Context())
+	defer endRequest()
+	client := deafClient{httptest.NewRecorder(), func() {
+		n.end(errors.New("appends need the space"))
+		endRequest() // as net/http does after a failed write
+	}, make(chan struct{})}
+	b.create(client, httptest.NewRequestWithContext(request, http.MethodPost, wire.BackupPath, nil))
 	if !tasks.IsClosed(client.aborted) || !tasks.IsClosed(n.stopped) || !strings.Contains(log.String(), "appends need the space") {
 		t.Fatalf("the backup has not been aborted with its reason: %s", log)
 	}
