@@ -138,7 +138,7 @@ func loadGlobals(r pebble.Reader) (Globals, error) {
 }
 
 // flushLevel begins a flush after the level has risen. The older version then refuses the database when it opens it.
-// Otherwise, 0.3.0 would start, vote and serve until it applies the entry, and its package embed would panic.
+// Otherwise, it would start, vote and serve until it applies the entry.
 func (in *instance) flushLevel() {
 	_, _ = in.db.AsyncFlush() // After a failure, the entry still stops the older version.
 }

@@ -22,7 +22,7 @@ const (
 	closeReasonEnd
 )
 
-// String returns the value for clients, which is "" for NoCloseReason. Released clients accept no further value.
+// String returns the value for clients, which is "" for NoCloseReason. Clients accept no further value.
 func (r CloseReason) String() string {
 	return [...]string{"", "request", "lease_expired"}[min(r, ClosedByLease)]
 }

@@ -56,20 +56,6 @@ tests:
         eval_time: 7m
         exp_samples:
           - {labels: 'ALERTS{alertname="MainstemNoWorkers",alertstate="firing",job="m",severity="warning",subscription="mail"}', value: 1}
-  - name: "NoWorkers: the most advanced node has version 0.6.0"
-    interval: 1m
-    input_series:
-      - {series: 'mainstem_raft_applied_index{job="m",instance="n1"}', values: '10x20'}
-      - {series: 'mainstem_raft_applied_index{job="m",instance="n2"}', values: '10+1x20'}
-      - {series: 'mainstem_raft_has_leader{job="m",instance="n1"}', values: '1x20'}
-      - {series: 'mainstem_raft_has_leader{job="m",instance="n2"}', values: '1x20'}
-      - {series: 'mainstem_subscription_unattended_seconds{job="m",instance="n1",subscription="mail"}', values: '0+60x20'}
-      - {series: 'mainstem_subscription_paused{job="m",instance="n1",subscription="mail"}', values: '0x20'}
-    promql_expr_test:
-      - expr: 'ALERTS{alertname="MainstemNoWorkers",alertstate="firing"}'
-        eval_time: 7m
-        exp_samples:
-          - {labels: 'ALERTS{alertname="MainstemNoWorkers",alertstate="firing",job="m",severity="warning",subscription="mail"}', value: 1}
   - name: "NoWorkers: the cluster has no leader"
     interval: 1m
     input_series:

@@ -35,7 +35,7 @@ type folderReader struct {
 	sent map[uint64]uint64
 	seed maphash.Seed
 	// exactUpTo is the name up to which sent has exactly the streams of the client. No other stream there needs the
-	// event deleted. It is empty without closed_or_label, because released clients can rely on these events.
+	// event deleted. It is empty without closed_or_label, because clients can rely on these events.
 	// It covers the first 10,000 streams of the prefix, as long as the list of the client has at most 1,024 entries.
 	exactUpTo stream.Name
 }

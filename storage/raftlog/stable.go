@@ -155,7 +155,7 @@ func createStable(dir string) error {
 	} else if found {
 		return fillStable(dir)
 	}
-	temp := dir + durable.TempSuffix // Release 0.3.0 takes an incomplete store in dir for a damaged one.
+	temp := dir + durable.TempSuffix // A crash must not leave an incomplete store in dir.
 	if err := os.RemoveAll(temp); err != nil {
 		return err
 	}

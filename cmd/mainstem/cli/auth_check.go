@@ -40,7 +40,7 @@ type accessReport struct {
 	Accepted bool   `json:"accepted"`
 	Refusal  string `json:"refusal,omitempty"`
 	auth.Description
-	Node          admit.Description          `json:"node,omitzero"`           // older nodes omit it
+	Node          admit.Description          `json:"node,omitzero"`
 	Claims        map[string]json.RawMessage `json:"claims,omitempty"`        // of a JWT; not verified if it is refused
 	StreamActions []string                   `json:"stream_actions,omitzero"` // with --stream
 

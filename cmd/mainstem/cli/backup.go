@@ -135,7 +135,7 @@ var secretsOfURL = regexp.MustCompile(`(://)(?:[^/\s]*@)?([^?\s"]*)(?:\?[^\s"]*)
 
 func withoutSecretsOfURLs(text string) string { return secretsOfURL.ReplaceAllString(text, "$1$2") }
 
-// reportFailure lets doctor show the error of a backup that runs unattended. An older node does not know the request.
+// reportFailure lets doctor show the error of a backup that runs unattended.
 func (c *backupCreate) reportFailure(ctx context.Context, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, failureReportTimeout)
 	defer cancel()

@@ -39,8 +39,7 @@ func newRunsCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "runs [FOLDER]", Short: "List or stop agent runs",
 		Long: "List the runs of agents, the oldest first, or stop one. FOLDER is the option `folder` of the application. " +
-			"Without it, the command searches all streams for such folders, but misses those that only packages of " +
-			"version 0.3.0 use.\n\n" + runStatesHelp + "\n\n" +
+			"Without it, the command searches all streams for such folders.\n\n" + runStatesHelp + "\n\n" +
 			"A run that has ended stays in the list until a server removes it. It is then finished, stopped, failed, lost " +
 			"or deleted.\n\n" +
 			"The list needs the scope read for the folder and for the chats. A stop also needs append for both. The exit " +
@@ -108,7 +107,7 @@ func (r *runsCommand) listRuns(ctx context.Context, c *client.Client, args []str
 	case len(args) > 0:
 		r.note("%s has no runs; `mainstem runs` without a folder lists all runs", folders[0])
 	default:
-		r.note("no runs were found; the list omits runs that have ended, and folders that you may not read or that only 0.3.0 uses")
+		r.note("no runs were found; the list omits runs that have ended, and folders that you may not read")
 	}
 	for _, run := range all {
 		err = cmp.Or(err, run.Refusal)

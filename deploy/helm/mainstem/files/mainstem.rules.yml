@@ -314,11 +314,10 @@ groups:
   - name: mainstem-consumers
     rules:
       # The node whose view of the subscriptions counts. On a node that is behind, healthy workers look dead or hung.
-      # There is none during a cluster outage, which has its own alerts. Nodes before 0.7.0 lack the metrics.
+      # There is none during a cluster outage, which has its own alerts.
       - record: mainstem:freshest_node
         expr: >-
-          topk by (namespace, job) (1, mainstem_raft_applied_index and on (namespace, job, instance) mainstem_subscription_paused
-          or on (namespace, job) mainstem_raft_applied_index)
+          topk by (namespace, job) (1, mainstem_raft_applied_index)
           and on (namespace, job) max_over_time(mainstem_raft_has_leader[2m]) == 1
       - alert: MainstemNoWorkers
         expr: >-

@@ -109,10 +109,6 @@ http://{{ include "mainstem.fullname" . }}-admin.{{ .Release.Namespace }}.svc.{{
 {{- range $key := keys .settings | sortAlpha }}
 {{- $value := get $.settings $key }}
 {{- $name := printf "%s%s" $prefix (upper $key) }}
-{{- /* 0.3.0 ignores this name and rejects the other, so the value also works with its image. */}}
-{{- if eq $name "DS_CLUSTER__MAX_FEATURE_LEVEL" }}
-{{- $name = "MAINSTEM_MAX_FEATURE_LEVEL" }}
-{{- end }}
 {{- if kindIs "map" $value }}
 {{- include "mainstem.settings" (dict "prefix" (printf "%s__" $name) "settings" $value) }}
 {{- else if kindIs "slice" $value }}
