@@ -80,7 +80,7 @@ func checkOrigins(s settings) (string, Level) {
 	case s.hasAccessControl():
 		return "http.cors_origins is *, and browsers add the certificate of a visitor to the requests of every page", Notice
 	}
-	return s.openAt("server.bind_address", "http.cors_origins is *, and clients need no credentials")
+	return "http.cors_origins is *, and clients need no credentials", Warning // A browser also reaches loopback.
 }
 
 func checkClientTLS(s settings) (string, Level) {

@@ -31,7 +31,7 @@ func TestChecksFindWhatIsOpen(t *testing.T) {
 		"certificates": {map[string]string{"auth.api_keys_path": "", "transport.mode": "mtls"}, nil,
 			[]string{"web pages"}},
 		"on loopback": {map[string]string{"auth.api_keys_path": "", "transport.mode": "http",
-			"server.bind_address": "127.0.0.1:1"}, nil, []string{"access control", "web pages"}},
+			"server.bind_address": "127.0.0.1:1"}, []string{"web pages"}, []string{"access control"}},
 		"on IPv6 loopback": {map[string]string{"transport.mode": "http", "server.bind_address": "[::1]:1"}, nil, nil},
 		"plain HTTP":       {map[string]string{"transport.mode": "http"}, []string{"client encryption"}, nil},
 		"all addresses": {map[string]string{"transport.mode": "http", "server.bind_address": ":4437"},
