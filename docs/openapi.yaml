@@ -2160,7 +2160,7 @@ components:
       description: The value for If-None-Match and If-Match.
       schema: {type: string}
     Stream-Incarnation:
-      description: Differs for each stream that has had this name.
+      description: Differs for each stream that has had this name, and rises with its first append after a restore or a recovery.
       schema: {type: string}
     Cache-Control:
       description: Whether a cache may keep the response, and for how long.
