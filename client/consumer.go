@@ -22,8 +22,6 @@ const (
 	defaultConcurrency   = 16
 	defaultBatchSize     = 100
 	defaultConsumerLease = 30 * time.Second
-	// wakeStreamBytes is the retention of a wake stream. A consumer needs only its newest event.
-	wakeStreamBytes = 64 << 10
 	// ackInterval is how often a busy consumer acknowledges its progress.
 	ackInterval = 250 * time.Millisecond
 	// consumerBeat is the longest work without an acknowledgement, and the length of a stream's turn while others wait.
@@ -31,8 +29,6 @@ const (
 	// describedMax is the largest limit of a request with view=appends.
 	describedMax = 1000
 )
-
-var errTooOld = errors.New("the cluster does not support consumers; upgrade all its nodes, and remove cluster.max_feature_level")
 
 // MessageInfo is what a handler learns about its message.
 type MessageInfo struct {
@@ -62,43 +58,36 @@ type ConsumeOptions struct {
 	// with package slog.
 	OnError func(err error, info *MessageInfo)
 	// Shared lets all processes that run this consumer work at once. Each stream is leased to one of them at a time, so
-	// its messages stay in order. Without it, or below feature level 12, one process works while the others stand by.
+	// its messages stay in order. Without it, one process works while the others stand by.
 	Shared bool
-	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. It needs
-	// feature level 12. The default is no limit.
+	// Timeout limits one handler call. A call that exceeds it counts as a failed attempt, and its context ends. The
+	// default is no limit.
 	Timeout time.Duration
 }
 
 // consumer is the state of one call of Consume or Webhook.
 type consumer struct {
-	client        *Client
-	name, url     string // of the subscription
-	handle        func(ctx context.Context, message []byte, info MessageInfo) error
-	options       ConsumeOptions
-	refusalReport sync.Once
-	// handleSeveral takes the calls with 2 to callSize messages.
-	handleSeveral func(ctx context.Context, messages [][]byte, infos []MessageInfo) error
-	callSize      int
-	suspects      suspects
+	client    *Client
+	name, url string // of the subscription
+	// handle decodes 1 to callSize messages, and passes them to the handler.
+	handle   func(ctx context.Context, messages [][]byte, infos []MessageInfo) error
+	callSize int
+	options  ConsumeOptions
+	suspects suspects
 
 	// mu guards the remaining fields, the workers and their batches. A worker's loop holds it except while it waits.
 	mu          sync.Mutex
 	sharedSlots *slots
 	pace        pace
-	// retryAfterMax is the cluster's limit for retry delays. While it is 0, a node may reject the fields of level 13.
-	retryAfterMax time.Duration
 }
 
 // subscription has the fields of a request and of a response.
 type subscription struct {
-	Type       string   `json:"type"`
-	Pattern    string   `json:"pattern"`
-	WakeStream string   `json:"wake_stream,omitempty"`
-	WakeOn     []string `json:"wake_on"`
-	LeaseTTL   int64    `json:"lease_ttl_ms"`
-	From       string   `json:"from"`
-
-	RequireSubscribe bool `json:"require_subscribe"`
+	Type     string   `json:"type"`
+	Pattern  string   `json:"pattern"`
+	WakeOn   []string `json:"wake_on"`
+	LeaseTTL int64    `json:"lease_ttl_ms"`
+	From     string   `json:"from"`
 }
 
 // Consume calls a handler for every message in the JSON streams that match a pattern. Delivery is at least once, and in
@@ -113,16 +102,12 @@ type subscription struct {
 //
 // When ctx ends, running calls finish. Without Shared, the handler also gets the remaining messages of the current
 // append in each stream. Consume then acknowledges its work, and returns nil. It survives outages. It returns an error
-// if the credential is refused, if the subscription exists with another pattern, type or WakeOnClose, or if the
-// subscription is deleted.
+// if the credential or the fetch request is refused, if the subscription exists as a webhook or with another pattern or
+// WakeOnClose, or if the subscription is deleted.
 func Consume[T any](
 	ctx context.Context, c *Client, name, pattern string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
 ) error {
-	k, err := newConsumer(c, name, handler, options)
-	if err != nil {
-		return err
-	}
-	return k.run(ctx, k.subscriptionFor(pattern))
+	return ConsumeBatches(ctx, c, name, pattern, 1, asBatchHandler(handler), options)
 }
 
 // ConsumeBatches is like Consume, but passes the handler up to batchSize consecutive messages of one stream in a single
@@ -134,26 +119,51 @@ func Consume[T any](
 // attempt, and the worker then retries that message alone. A RetryAfterError delays the stream, and does not shrink the
 // batch. Attempt and Crashes describe the first message of a call.
 //
-// Batch boundaries can change on redelivery, so deduplicate by message. Below feature level 12, each call gets one message.
+// Batch boundaries can change on redelivery, so deduplicate by message.
 func ConsumeBatches[T any](
 	ctx context.Context, c *Client, name, pattern string, batchSize int,
 	handler func(ctx context.Context, messages []T, infos []MessageInfo) error, options ConsumeOptions,
 ) error {
-	if handler == nil {
-		return errors.New("the handler is nil; pass a function")
-	}
-	if batchSize < 0 {
-		return errors.New("batchSize is negative; pass 1 or more, or 0 for the default")
-	}
-	k, err := newConsumer(c, name, func(ctx context.Context, message T, info MessageInfo) error {
-		return handler(ctx, []T{message}, []MessageInfo{info})
-	}, options)
+	k, err := newConsumer(c, name, batchSize, handler, options)
 	if err != nil {
 		return err
 	}
-	k.callSize = cmp.Or(batchSize, defaultBatchSize)
-	k.handleSeveral = func(ctx context.Context, texts [][]byte, infos []MessageInfo) (err error) {
-		defer recoverHandler(&err)
+	err = k.run(ctx, k.subscriptionFor(pattern))
+	if err != nil {
+		return fmt.Errorf("consume %s: %w", name, err)
+	}
+	return nil
+}
+
+// asBatchHandler adapts a handler to batches of one message. It returns nil for nil.
+func asBatchHandler[T any](handler func(context.Context, T, MessageInfo) error) func(context.Context, []T, []MessageInfo) error {
+	if handler == nil {
+		return nil
+	}
+	return func(ctx context.Context, messages []T, infos []MessageInfo) error {
+		return handler(ctx, messages[0], infos[0])
+	}
+}
+
+func newConsumer[T any](
+	c *Client, name string, batchSize int, handler func(context.Context, []T, []MessageInfo) error, options ConsumeOptions,
+) (*consumer, error) {
+	switch {
+	case name == "":
+		return nil, errors.New("the name is empty; pass the name of the subscription")
+	case handler == nil:
+		return nil, errors.New("the handler is nil; pass a function")
+	case batchSize < 0:
+		return nil, errors.New("batchSize is negative; pass 1 or more, or 0 for the default")
+	case options.Concurrency < 0 || options.Timeout < 0:
+		return nil, errors.New("the option Concurrency or Timeout is negative; use 0 for the default")
+	}
+	handle := func(ctx context.Context, texts [][]byte, infos []MessageInfo) (err error) {
+		defer func() {
+			if cause := recover(); cause != nil {
+				err = fmt.Errorf("the handler has panicked: %v\n%s", cause, debug.Stack())
+			}
+		}()
 		messages := make([]T, len(texts))
 		for i, text := range texts {
 			if err := json.Unmarshal(text, &messages[i]); err != nil {
@@ -162,40 +172,17 @@ func ConsumeBatches[T any](
 		}
 		return handler(ctx, messages, infos)
 	}
-	return k.run(ctx, k.subscriptionFor(pattern))
-}
-
-func newConsumer[T any](
-	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options ConsumeOptions,
-) (*consumer, error) {
-	if name == "" || handler == nil || options.Concurrency < 0 || options.Timeout < 0 {
-		return nil, errors.New("the name is empty, the handler is nil, or Concurrency or Timeout is negative; check the arguments")
-	}
-	handle := func(ctx context.Context, text []byte, info MessageInfo) (err error) {
-		defer recoverHandler(&err)
-		var message T
-		if err := json.Unmarshal(text, &message); err != nil {
-			return fmt.Errorf("decode the message: %w", err)
-		}
-		return handler(ctx, message, info)
-	}
 	options.Concurrency = cmp.Or(options.Concurrency, defaultConcurrency)
 	return &consumer{
-		client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle, options: options,
-		callSize: 1, sharedSlots: newSlots(options.Concurrency),
+		client: c, name: name, url: c.base + "__ds/subscriptions/" + url.PathEscape(name), handle: handle,
+		callSize: cmp.Or(batchSize, defaultBatchSize), options: options, sharedSlots: newSlots(options.Concurrency),
 	}, nil
-}
-
-func recoverHandler(err *error) {
-	if cause := recover(); cause != nil {
-		*err = fmt.Errorf("the handler has panicked: %v\n%s", cause, debug.Stack())
-	}
 }
 
 func (k *consumer) subscriptionFor(pattern string) subscription {
 	wanted := subscription{
-		Type: "pull-wake", Pattern: pattern, WakeStream: k.wakeStream(), WakeOn: []string{"append"},
-		LeaseTTL: cmp.Or(k.options.Lease, defaultConsumerLease).Milliseconds(), From: "start", RequireSubscribe: true,
+		Type: "fetch", Pattern: pattern, WakeOn: []string{"append"},
+		LeaseTTL: cmp.Or(k.options.Lease, defaultConsumerLease).Milliseconds(), From: "start",
 	}
 	if k.options.FromNow {
 		wanted.From = "now"
@@ -206,124 +193,54 @@ func (k *consumer) subscriptionFor(pattern string) subscription {
 	return wanted
 }
 
-// run subscribes and works until ctx ends. It starts over after an outage.
+// run subscribes, and works until ctx ends. It subscribes only once, because a subscription that an operator has deleted
+// would repeat all messages.
 func (k *consumer) run(ctx context.Context, wanted subscription) error {
-	wakes, wakeStream, isSubscribed := newFallback(k), "", false
 	for ctx.Err() == nil {
-		var err error
-		// A subscription that an operator has deleted is not created again, because it would repeat all messages.
-		if !isSubscribed {
-			wakeStream, err = k.subscribe(ctx, wanted)
-			isSubscribed = err == nil
-		}
-		if isSubscribed {
-			err = k.fetchOrFallBack(ctx, wakeStream, wakes)
-		}
-		switch {
-		case ctx.Err() != nil && errors.Is(err, context.Cause(ctx)):
-			return nil
-		case isOutage(err), isSubscribed && isUnrouted(err):
+		switch err := k.subscribe(ctx, wanted); {
+		case err == nil:
+			return k.work(ctx)
+		case ctx.Err() != nil:
+		case isOutage(err):
 			k.report(err, nil)
-		case err != nil:
-			return fmt.Errorf("consume %s: %w", k.name, err)
+			_ = tasks.Sleep(ctx, consumerBeat) // The loop checks ctx.
+		default:
+			return err
 		}
-		_ = tasks.Sleep(ctx, consumerBeat) // The loop checks ctx.
 	}
 	return nil
 }
 
-func (k *consumer) fetchOrFallBack(ctx context.Context, wakeStream string, wakes *fallback) error {
-	if wakeStream == "" {
-		return runWorker(ctx, k, consumePolicy(k.options))
-	}
-	isMissing, err := k.probe(ctx, "fetch")
-	if err != nil {
-		return err
-	}
-	if isMissing {
-		return wakes.consume(ctx, wakeStream, upgradeProbes)
-	}
-	if err := k.createWakeStream(ctx, wakeStream); err != nil && !errors.Is(err, ErrPermission) {
-		return err
-	}
-	if err := runWorker(ctx, k, consumePolicy(k.options)); !k.fallsBack(err) {
-		return err
-	}
-	return wakes.consume(ctx, wakeStream, refusalProbes)
-}
-
-// fallsBack reports whether a worker's error calls for wakes. It warns once if they lack a requested option.
-func (k *consumer) fallsBack(err error) bool {
-	isRefused := errors.Is(err, errFetchRefused)
-	if isRefused && (k.options.Shared || k.options.Timeout > 0) {
-		k.refusalReport.Do(func() {
-			k.report(fmt.Errorf("%w; Shared and Timeout have no effect until your proxy or authorisation service allows it", err), nil)
-		})
-	}
-	return isRefused
-}
-
-// subscribe creates the subscription unless it exists, and returns the name of its wake stream, or "" if it has none.
-// It prefers the type pull-wake, so that workers that use wakes can join.
-func (k *consumer) subscribe(ctx context.Context, wanted subscription) (string, error) {
-	if err := k.awaitSupport(ctx); err != nil {
-		return "", err
-	}
-	var found subscription
-	put := request{method: http.MethodPut, url: k.url}
-	conflict := k.client.call(ctx, put, wanted, &found)
-	if errors.Is(conflict, ErrPermission) && !k.client.isKnownToLack(ctx, k.client.base+k.wakeStream(), "fetch") {
-		// This type needs no access to a wake stream. An old node rejects it as invalid.
-		direct := wanted
-		direct.Type, direct.WakeStream = "fetch", ""
-		if err := k.client.call(ctx, put, direct, &found); !errors.Is(err, ErrInvalid) {
-			conflict = err
-		}
-	}
-	if !errors.Is(conflict, ErrConflict) {
-		return found.WakeStream, conflict
-	}
-	if err := k.client.call(ctx, request{method: http.MethodGet, url: k.url}, nil, &found); err != nil {
-		return "", err
-	}
-	if found.Type == "fetch" {
-		wanted.Type = found.Type
-	}
-	if found.describe() != wanted.describe() {
-		return "", fmt.Errorf("the subscription exists as %s, not as %s; use another name, or delete it (%w)",
-			found.describe(), wanted.describe(), conflict)
-	}
-	return found.WakeStream, nil
-}
-
-func (k *consumer) createWakeStream(ctx context.Context, name string) error {
-	_, _, err := k.client.Create(ctx, name, CreateOptions{ContentType: jsonType, RetentionBytes: wakeStreamBytes})
-	if responseIn(err).Status == http.StatusConflict {
+// work only reports an outage, which ends a worker only during its stop.
+func (k *consumer) work(ctx context.Context) error {
+	err := runWorker(ctx, k, consumePolicy(k.options))
+	if !errors.Is(err, errFetchRefused) && (isOutage(err) || isUnrouted(err)) {
+		k.report(err, nil)
 		return nil
 	}
 	return err
 }
 
-// awaitSupport waits for an upgrade, because an old node would ignore From. A new cluster also needs a moment to reach
-// its feature level.
-func (k *consumer) awaitSupport(ctx context.Context) error {
-	for tries := 0; ; tries++ {
-		if isMissing, err := k.probe(ctx, "consumers"); !isMissing {
-			return err
-		}
-		if tries%60 == 3 {
-			k.report(errTooOld, nil)
-		}
-		_ = tasks.Sleep(ctx, consumerBeat) // The next request reports the end of ctx.
+// subscribe creates the subscription, or accepts an existing one that delivers the same messages. It can have another
+// lease, and the type pull-wake, which serves fetch requests too.
+func (k *consumer) subscribe(ctx context.Context, wanted subscription) error {
+	var found subscription
+	conflict := k.client.call(ctx, request{method: http.MethodPut, url: k.url}, wanted, &found)
+	if !errors.Is(conflict, ErrConflict) {
+		return conflict
 	}
+	if err := k.client.call(ctx, request{method: http.MethodGet, url: k.url}, nil, &found); err != nil {
+		return err
+	}
+	if found.Type == "pull-wake" {
+		wanted.Type = found.Type
+	}
+	if found.describe() != wanted.describe() {
+		return fmt.Errorf("the subscription exists as %s, not as %s; use another name, or delete it (%w)",
+			found.describe(), wanted.describe(), conflict)
+	}
+	return nil
 }
-
-// probe uses the wake stream, which each consumer that an old node accepts may read.
-func (k *consumer) probe(ctx context.Context, extension string) (isMissing bool, err error) {
-	return k.client.probeExtension(ctx, k.client.base+k.wakeStream(), extension)
-}
-
-func (k *consumer) wakeStream() string { return "_wakes/" + url.PathEscape(k.name) }
 
 func (s subscription) describe() string {
 	pattern, _ := stream.ParseName(s.Pattern) // It escapes the pattern as the server does.

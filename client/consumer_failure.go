@@ -22,7 +22,7 @@ func Attempt(ctx context.Context) int {
 }
 
 // Crashes returns how many earlier attempts of the message whose handler received ctx ended with an expired lease,
-// usually because the process died. Errors and timeouts do not count. It returns 0 below feature level 13.
+// usually because the process died. Errors and timeouts do not count.
 func Crashes(ctx context.Context) int {
 	crashes, _ := ctx.Value(crashesKey{}).(int)
 	return crashes
@@ -36,8 +36,7 @@ func WithCounts(ctx context.Context, attempt, crashes int) context.Context {
 // RetryAfterError lets a handler choose when its message is retried. Only that stream waits, and it occupies no slot
 // meanwhile. The call counts as an attempt. The handler may wrap this error.
 type RetryAfterError struct {
-	// Delay is limited to ten minutes. If it is not positive, or the cluster is below feature level 13, the normal
-	// backoff applies.
+	// Delay is limited to ten minutes. If it is not positive, the normal backoff applies.
 	Delay time.Duration
 	// Err is the optional cause.
 	Err error

@@ -1,5 +1,7 @@
 package client
 
+// The functions in this file run on the goroutine of a batch, without consumer.mu.
+
 import (
 	"context"
 	"errors"
@@ -13,53 +15,48 @@ import (
 const unreadableRemedy = "so consumers cannot read it; delete it and keep such streams outside the pattern, " +
 	"or run `mainstem subscription skip ID STREAM --offset now` after each write"
 
-// read returns messages from the start of the batch, or none to give the stream back.
-func (b *batch) read(ctx context.Context) [][]byte {
-	if chunk, err := b.readChunk(ctx); err != nil {
-		b.readFailed(ctx, err)
-	} else if messages, first, err := indexedMessages(chunk); err != nil {
-		b.fail(fmt.Errorf("read %s: %w", b.Stream, err), nil)
-		return nil
-	} else if first <= b.Index && b.Index-first < uint64(len(messages)) {
-		return messages[b.Index-first:]
+// read returns messages from the start of a batch, or none to give the stream back. A failed request counts no attempt,
+// so that an outage sends no message to a dead-letter stream.
+func (w *worker) read(ctx context.Context, b *batch) [][]byte {
+	switch chunk, err := w.readChunk(ctx, b); {
+	case err == nil:
+		messages, first, err := indexedMessages(chunk)
+		if err != nil {
+			w.fail(b, fmt.Errorf("read %s: %w", b.Stream, err), nil)
+			return nil
+		}
+		if first <= b.Index && b.Index-first < uint64(len(messages)) {
+			return messages[b.Index-first:]
+		}
+	case ctx.Err() != nil, errors.Is(err, ErrNotFound), errors.Is(err, ErrGone):
+	case isDenied(err):
+		w.deny(err)
+	default:
+		w.report(fmt.Errorf("read %s: %w", b.Stream, err), nil)
 	}
 	_ = tasks.Sleep(ctx, ackInterval) // The next fetch can return the same batch.
 	return nil
 }
 
-// readChunk can return more than the batch, because an older node ignores the parameter indexes.
-func (b *batch) readChunk(ctx context.Context) (Chunk, error) {
-	c := b.worker.client
-	target, err := c.urlOf(b.Stream)
+// readChunk returns whole appends, so the chunk can have more messages than the batch.
+func (w *worker) readChunk(ctx context.Context, b *batch) (Chunk, error) {
+	target, err := w.client.urlOf(b.Stream)
 	if err != nil {
 		return Chunk{}, err
 	}
-	h, data, err := c.getWhole(ctx, fmt.Sprintf("%s?offset=%s&indexes=%d-%d", target, url.QueryEscape(b.Offset), b.Index, b.NextIndex))
+	target += fmt.Sprintf("?offset=%s&indexes=%d-%d", url.QueryEscape(b.Offset), b.Index, b.NextIndex)
+	h, data, err := w.client.getWhole(ctx, target)
 	if err == nil && h.Get("Stream-Next-Offset") == "" {
 		err = errors.New("the response is not from Mainstem; check the URL")
 	}
 	return chunkFromHeader(h, data), err
 }
 
-// readFailed counts no attempt, so that an outage sends no message to a dead-letter stream.
-func (b *batch) readFailed(ctx context.Context, err error) {
-	switch w := b.worker; {
-	case ctx.Err() != nil, errors.Is(err, ErrNotFound), errors.Is(err, ErrGone):
-	case isDenied(err):
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.denial = err
-		w.stop()
-	default:
-		w.report(fmt.Errorf("read %s: %w", b.Stream, err), nil)
-	}
-}
-
 // endOfAppend returns the first boundary between appends at or after index, but at most end.
-func (b *batch) endOfAppend(ctx context.Context, index, end uint64) uint64 {
+func (w *worker) endOfAppend(ctx context.Context, name string, index, end uint64) uint64 {
 	for from := index; from < end; {
 		limit := min(end-from, describedMax)
-		appends, err := b.worker.client.PageAppends(ctx, b.Stream, AtIndex(from+limit), int(limit))
+		appends, err := w.client.PageAppends(ctx, name, AtIndex(from+limit), int(limit))
 		if err != nil {
 			return index // The next worker continues here.
 		}

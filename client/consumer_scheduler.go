@@ -1,5 +1,7 @@
 package client
 
+// The caller of each function in this file holds consumer.mu.
+
 import (
 	"context"
 	"fmt"
@@ -7,20 +9,32 @@ import (
 	"time"
 )
 
-// scheduler has the batches of a worker. Everything in this file needs consumer.mu.
+// batchState is the part of a batch that consumer.mu guards.
+type batchState struct {
+	next                             uint64        // index of the first message that is not done
+	failure                          callFailure   // of that message
+	since                            time.Duration // when the batch was queued, or started
+	hasEnded, isCancelled, isRevoked bool
+	isSkipped                        bool
+}
+
+// scheduler has the batches of a worker.
 type scheduler struct {
 	held      map[uint64]*batch // by lease, until the server has confirmed the final ack
 	queue     []*batch          // waiting for a slot, oldest first
 	slots     *slots
 	started   int             // the batches that have a slot
 	successes []time.Duration // when the recent fast, successful batches ended
+	askedAt   time.Duration   // the time of the last demand
 }
 
 func (s *scheduler) active() int { return len(s.queue) + s.started }
 
-// demand returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput.
+// demand returns the number of leases to ask for: the free slots, plus a prefetch that grows with the throughput. The
+// prefetch must last for a round trip, so it counts at least the successes since the last request.
 func (s *scheduler) demand(now time.Duration) int {
-	s.successes = slices.DeleteFunc(s.successes, func(at time.Duration) bool { return now-at > ackInterval })
+	s.successes = slices.DeleteFunc(s.successes, func(at time.Duration) bool { return at < min(now-ackInterval, s.askedAt) })
+	s.askedAt = now
 	prefetch, queued := 2*len(s.successes), 0
 	for _, b := range s.queue {
 		queued += len(b.messages)
@@ -33,9 +47,9 @@ func (s *scheduler) demand(now time.Duration) int {
 
 // enqueue reports a trim at once, because giving the batch back would acknowledge it. An empty batch needs no slot.
 func (w *worker) enqueue(ctx context.Context, g grant) {
-	b := &batch{grant: g, worker: w, next: g.Index, since: w.now()}
+	b := &batch{grant: g, batchState: batchState{next: g.Index, since: w.now()}}
 	ctx, b.interrupt = context.WithCancelCause(ctx)
-	b.start = func() { w.batches.Go(func() { b.run(ctx) }) }
+	b.start = func() { w.batches.Go(func() { w.runBatch(ctx, b) }) }
 	w.held[g.Lease] = b
 	w.slots.onGrant(g)
 	if g.Trimmed {
@@ -48,14 +62,14 @@ func (w *worker) enqueue(ctx context.Context, g grant) {
 	if g.Index < g.NextIndex {
 		w.queue = append(w.queue, b)
 	} else {
-		b.end()
+		w.end(b)
 	}
 }
 
 // dispatch starts queued batches in the free slots, and gives back those that another worker could start sooner.
 func (w *worker) dispatch(now time.Duration) {
 	for len(w.queue) > 0 && (w.isWindingDown() || now-w.queue[0].since > consumerBeat) {
-		w.queue[0].end()
+		w.end(w.queue[0])
 	}
 	for !w.slots.isFull() {
 		i := slices.IndexFunc(w.queue, w.slots.hasRoomFor)
@@ -70,36 +84,35 @@ func (w *worker) dispatch(now time.Duration) {
 }
 
 // lose cancels a batch whose lease is no longer valid.
-func (b *batch) lose(why string) {
+func (w *worker) lose(b *batch, why string) {
 	if b.hasEnded || b.isCancelled {
 		return
 	}
 	err := connectionError{fmt.Errorf("the consumer has lost its lease on %s, so messages may be redelivered: %s", b.Stream, why)}
-	b.cancel(err)
+	w.cancel(b, err)
 	if !b.hasEnded { // A batch that had not started repeats nothing.
-		b.worker.reports.Go(func() { b.worker.report(err, nil) })
+		w.reports.Go(func() { w.report(err, nil) })
 	}
 }
 
 // cancel ends a queued batch. A running one is interrupted, and abandoned if it outlasts a grace period.
-func (b *batch) cancel(cause error) {
-	w := b.worker
+func (w *worker) cancel(b *batch, cause error) {
 	if w.slots.running[b.Stream] != b {
-		b.end()
+		w.end(b)
 		return
 	}
 	b.isCancelled = true
 	b.interrupt(cause)
 	w.answered.Broadcast()
-	time.AfterFunc(min(graceTime, w.leaseTTL), b.abandon)
+	time.AfterFunc(min(graceTime, w.leaseTTL), func() { w.abandon(b) })
 }
 
 // end frees the slot of a batch, and makes its next ack the final one.
-func (b *batch) end() {
+func (w *worker) end(b *batch) {
 	if b.hasEnded {
 		return
 	}
-	w, now := b.worker, b.worker.now()
+	now := w.now()
 	b.hasEnded, w.endAt = true, min(w.endAt, now)
 	if w.slots.running[b.Stream] == b {
 		w.started--
@@ -112,11 +125,11 @@ func (b *batch) end() {
 	}
 }
 
-// ack returns the state of the lease. It is final if the batch has ended.
-func (b *batch) ack() leaseAck {
+// ackOf returns the state of the lease. It is final if the batch has ended.
+func (w *worker) ackOf(b *batch) leaseAck {
 	a := leaseAck{Stream: b.Stream, Lease: b.Lease, NextIndex: b.next, Keep: !b.hasEnded}
 	if b.hasEnded {
-		a.Error, a.RetryAfter = b.failure.text, min(b.failure.delay, b.worker.retryAfterMax).Milliseconds()
+		a.Error, a.RetryAfter = b.failure.text, min(b.failure.delay, w.retryAfterMax).Milliseconds()
 	}
 	return a
 }

@@ -60,7 +60,7 @@ func workWithOptions(t *testing.T, options ConsumeOptions, serve func(fetchReque
 		t.Fatal(err)
 	}
 	defer c.Close()
-	k, _ := newConsumer(c, "c", func(context.Context, int, MessageInfo) error {
+	k, _ := newConsumer(c, "c", 1, func(context.Context, []int, []MessageInfo) error {
 		handle()
 		return nil
 	}, options)
@@ -119,6 +119,60 @@ func TestAWorkerPrefetchesOnlyForFastHandlers(t *testing.T) {
 				t.Errorf("calls of %v: got requests for up to %d streams, want %d", callTime, largest, want)
 			}
 		})
+	}
+}
+
+// The backlog has endless streams of one message, so the prefetch alone determines the throughput.
+func TestAWorkerKeepsUpWhenFetchesAreSlow(t *testing.T) {
+	const ms = time.Millisecond
+	for _, callTime := range []time.Duration{ms, 10 * ms, 100 * ms} {
+		for _, latency := range []time.Duration{100 * ms, 260 * ms, 400 * ms, 700 * ms, 1500 * ms} {
+			synctest.Test(t, func(t *testing.T) {
+				var calls, leases atomic.Int64
+				began := time.Now()
+				workForAMinute(t, func(q fetchRequest) string {
+					time.Sleep(latency)
+					var streams []string
+					for i := 0; i < q.MaxStreams && time.Since(began) < 15*time.Second; i++ {
+						streams = append(streams, fmt.Sprintf(`{"stream":"%d","lease":%[1]d,"next_index":1,"messages":[0]}`, leases.Add(1)))
+					}
+					return `"more":true,"streams":[` + strings.Join(streams, ",") + `]`
+				}, func() {
+					calls.Add(1)
+					time.Sleep(callTime)
+				})
+				// The limits are the slots, and the leases of one fetch.
+				possible := int64(min(defaultConcurrency*15*time.Second/callTime, leasesMax*15*time.Second/latency))
+				if got := calls.Load(); got < possible/5 {
+					t.Errorf("calls of %v, fetches of %v: got %d calls, want at least a fifth of %d", callTime, latency, got, possible)
+				}
+			})
+		}
+	}
+}
+
+func TestConsumeEndsIfItsFetchIsRefused(t *testing.T) {
+	for _, status := range []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed} {
+		var requests []string
+		proxy := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			requests = append(requests, r.Method+" "+r.URL.Path)
+			if r.Method != http.MethodPut {
+				return respond(status, http.NoBody), nil
+			}
+			return respond(http.StatusCreated, r.Body), nil
+		})
+		c, err := New(Config{URL: "http://user:secret@node.test", HTTPClient: &http.Client{Transport: proxy}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		err = Consume(t.Context(), c, "c", "*", func(context.Context, int, MessageInfo) error { return nil }, ConsumeOptions{})
+		if text := fmt.Sprint(err); !strings.Contains(text, "POST …/__ds/subscriptions/c/fetch") || strings.Contains(text, "secret") {
+			t.Errorf("status %d: got %v, want the route", status, err)
+		}
+		if got, want := fmt.Sprint(requests), "[PUT /__ds/subscriptions/c POST /__ds/subscriptions/c/fetch]"; got != want {
+			t.Errorf("status %d: got the requests %s, want %s", status, got, want)
+		}
 	}
 }
 

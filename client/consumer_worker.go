@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,7 @@ const (
 
 var (
 	errFetchRefused = errors.New("the fetch request was refused")
+	errBusy         = errors.New("earlier requests of the webhook use all slots")
 	errReplaced     = errors.New("the next request is due")
 )
 
@@ -72,15 +74,15 @@ type exchange struct {
 	// The times of the oldest progress and batch end that are unsent, and of the oldest progress without a response.
 	progressAt, endAt, unconfirmedAt time.Duration
 
-	hasResponse bool
-	hasMore     bool // Other streams are waiting for a worker.
-	isPaused    bool
-	leaseTTL    time.Duration
-	leaseEnd    time.Duration // The server ends the leases no earlier.
+	hasResponse   bool
+	hasMore       bool // Other streams are waiting for a worker.
+	isPaused      bool
+	retryAfterMax time.Duration // the cluster's limit for retry delays
+	leaseTTL      time.Duration
+	leaseEnd      time.Duration // The server ends the leases no earlier.
 }
 
-// runWorker works until ctx ends or, for a webhook, until it runs out of work. The error matches errFetchRefused if wakes
-// may work instead, and errBusy if earlier requests of the webhook use all slots.
+// runWorker works until ctx ends or, for a webhook, until it runs out of work. The error can be errBusy.
 func runWorker(ctx context.Context, k *consumer, p policy) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -105,14 +107,11 @@ func runWorker(ctx context.Context, k *consumer, p policy) error {
 	}
 	err := w.loop(WithCounts(context.WithoutCancel(ctx), 1, 0))
 	for _, b := range w.held {
-		b.cancel(err)
+		w.cancel(b, err)
 	}
 	w.waitUntil(func() time.Duration { return nowIf(w.active() == 0) })
-	switch {
-	case w.isRefusal(err):
-		return fmt.Errorf("%w (%w)", errFetchRefused, err)
-	case errors.Is(err, ErrNotFound) && !isUnrouted(err), errors.Is(err, ErrPermission): // Only an administrator gets 404.
-		return fmt.Errorf("the subscription was deleted, or the credential lost access; restart the consumer to create it again (%w)", err)
+	if w.isRefusal(err) {
+		return w.explainRefusal(err)
 	}
 	return cmp.Or(err, w.denial)
 }
@@ -121,7 +120,11 @@ func (w *worker) loop(ctx context.Context) error {
 	requests, abort := context.WithCancel(ctx)
 	defer abort()
 	for mayWait, retries := false, (patience{}); ; {
-		q := w.nextRequest(mayWait)
+		q := w.nextRequest()
+		// Only a waiting request can be replaced. One that asks for nothing must not delay the next by a round trip.
+		if mayWait || q.MaxStreams == 0 && retries.failures == 0 {
+			q.Wait = w.waitOf(q).Milliseconds()
+		}
 		isLast := w.state() == workerLeaving
 		res, err := w.send(requests, q, retries.failures)
 		switch {
@@ -156,7 +159,7 @@ func (w *worker) loop(ctx context.Context) error {
 	}
 }
 
-func (w *worker) nextRequest(mayWait bool) fetchRequest {
+func (w *worker) nextRequest() fetchRequest {
 	w.seq++
 	w.sentAt = w.now()
 	if w.isStopDue() {
@@ -165,13 +168,10 @@ func (w *worker) nextRequest(mayWait bool) fetchRequest {
 	w.unconfirmedAt, w.progressAt, w.endAt = min(w.unconfirmedAt, w.progressAt), never, never
 	q := fetchRequest{Worker: w.id, Seq: w.seq, Exclusive: w.policy.isExclusive, Token: w.policy.token}
 	q.MaxMessages, q.WholeAppends = w.pace.limit(w.callSize), w.policy.finishesAppends
-	if q.WholeAppends && w.retryAfterMax == 0 {
-		q.MaxMessages, q.WholeAppends = batchMessagesMax, false
-	}
 	// The order of the acks is the order in which their streams return to the queue.
 	for _, lease := range slices.Sorted(maps.Keys(w.held)) {
 		if b := w.held[lease]; b.hasEnded || !b.isRevoked {
-			q.Acks = append(q.Acks, b.ack())
+			q.Acks = append(q.Acks, w.ackOf(b))
 		}
 	}
 	switch state := w.state(); state {
@@ -184,9 +184,6 @@ func (w *worker) nextRequest(mayWait bool) fetchRequest {
 		q.Stop = w.policy.mayHandOver(stopCondition{
 			isBusy: state == workerStopping, isHung: w.sentAt-w.advancedAt >= w.leaseTTL, isDenied: w.denial != nil,
 		})
-	}
-	if mayWait {
-		q.Wait = w.waitOf(q).Milliseconds()
 	}
 	return q
 }
@@ -266,11 +263,23 @@ func (w *worker) backOff(err error, p *patience, mayGiveUp bool) bool {
 	return true
 }
 
-// isRefusal reports whether an error can come from a node, proxy or authorisation service that only knows wakes.
+// isRefusal reports whether a node, a proxy or an authorisation service rejects the fetch request as such. Once the route
+// has worked, a proxy's 404 means that it has no node at the moment.
 func (w *worker) isRefusal(err error) bool {
-	e := responseIn(err)
-	return e.Reason == "UPGRADE_UNFINISHED" || !w.hasResponse &&
-		slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, e.Status)
+	if isOutage(err) || w.hasResponse && isUnrouted(err) {
+		return false
+	}
+	return isDenied(err) || errors.Is(err, ErrNotFound) || responseIn(err).Status == http.StatusMethodNotAllowed
+}
+
+func (w *worker) explainRefusal(err error) error {
+	remedy := "let proxies and authorisation services pass this route, and give the credential the scope subscribe"
+	// Only an administrator gets 404 for a deleted subscription, and others get 403.
+	if isMissing := errors.Is(err, ErrNotFound) && !isUnrouted(err); isMissing || w.hasResponse {
+		remedy = "the subscription was deleted, or the credential lost access; restart the consumer to create it again"
+	}
+	route := strings.TrimPrefix(w.url, w.client.base) + "/fetch" // The base can contain a password.
+	return fmt.Errorf("%w (POST …/%s): %s (%w)", errFetchRefused, route, remedy, err)
 }
 
 func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse) {
@@ -278,6 +287,9 @@ func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse)
 	w.isPaused, w.retryAfterMax = res.Paused, time.Duration(res.RetryAfterMax)*time.Millisecond
 	w.leaseTTL = time.Duration(res.LeaseTTL) * time.Millisecond
 	w.leaseEnd = w.sentAt + time.Duration(res.Waited)*time.Millisecond + w.leaseTTL
+	if w.progressAt < never { // A crash repeats no idle time, so the wait for a slow response must not block its batches.
+		w.progressAt += w.now() - w.advancedAt
+	}
 	for _, a := range q.Acks {
 		if !a.Keep {
 			delete(w.held, a.Lease)
@@ -286,7 +298,7 @@ func (w *worker) accept(ctx context.Context, q fetchRequest, res *fetchResponse)
 	for _, lease := range res.Revoked {
 		if b := w.held[lease]; b != nil {
 			b.isRevoked, b.isSkipped = true, !slices.Contains(res.Rewound, lease)
-			b.lose("it expired, or the stream was skipped or rewound")
+			w.lose(b, "it expired, or the stream was skipped or rewound")
 		}
 	}
 	for _, g := range res.Streams {
@@ -304,10 +316,12 @@ func (w *worker) dueAt() time.Duration {
 		return 0
 	case w.endAt < never && len(w.queue) == 0:
 		return w.endAt + lingerTime
-	case min(w.endAt, w.progressAt) < never:
-		return w.sentAt + ackInterval
+	case min(w.endAt, w.progressAt) == never:
+		return never
+	case len(w.queue) > 0: // However slow the last response was, its batches get time to show the throughput.
+		return max(w.sentAt, w.queue[0].since) + ackInterval
 	}
-	return never
+	return w.sentAt + ackInterval
 }
 
 // waitUntil waits for a time that each event can change. Meanwhile, it enforces the deadlines of the batches.
@@ -316,7 +330,7 @@ func (w *worker) waitUntil(due func() time.Duration) {
 		now := w.now()
 		if now >= w.leaseEnd {
 			for _, b := range w.held {
-				b.lose("no node responded in time")
+				w.lose(b, "no node responded in time")
 			}
 		}
 		w.dispatch(now)

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -19,30 +18,28 @@ func TestAFailedProbeDoesNotCountAsSupport(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if _, err := c.probeExtension(t.Context(), c.base+"any", "consumers"); errors.Is(err, ErrUnavailable) != isFailure {
+		if _, err := c.probeExtension(t.Context(), c.base+"any", "message-ids"); errors.Is(err, ErrUnavailable) != isFailure {
 			t.Errorf("status %d: got %v, want a failure: %t", status, err, isFailure)
 		}
 	}
 }
 
-func TestConsumeSubscribesOnlyAfterAConclusiveProbe(t *testing.T) {
+func TestAProbeFallsBackToHead(t *testing.T) {
 	for name, c := range map[string]struct {
-		options, head        int // statuses; 0 drops the connection
-		extensions           string
-		subscribes, isTooOld bool
+		options, head    int // statuses; 0 drops the connection
+		extensions       string
+		isMissing, fails bool
 	}{
-		"dropped OPTIONS":      {0, 404, "consumers", true, false},
-		"failed OPTIONS":       {502, 404, "consumers", true, false},
-		"hidden extensions":    {502, 403, "", true, false},
-		"an old node":          {502, 404, "labels", false, true},
-		"a refusal, old node":  {405, 404, "labels", false, true},
-		"a refusal, an outage": {405, 502, "", false, false},
-		"an outage":            {0, 0, "", false, false},
+		"dropped OPTIONS":       {0, 404, "message-ids", false, false},
+		"failed OPTIONS":        {502, 404, "message-ids", false, false},
+		"hidden extensions":     {502, 403, "", false, false},
+		"no support":            {502, 404, "labels", true, false},
+		"a refusal, no support": {405, 404, "labels", true, false},
+		"a refusal, an outage":  {405, 502, "", false, true},
+		"an outage":             {0, 0, "", false, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			subscribes, isTooOld := false, false
 			proxy := roundTripFunc(func(r *http.Request) (*http.Response, error) {
-				subscribes = subscribes || r.Method == http.MethodPut
 				status := map[string]int{http.MethodOptions: c.options, http.MethodHead: c.head}[r.Method]
 				if status == 0 {
 					return nil, errors.New("connection reset")
@@ -58,12 +55,9 @@ func TestConsumeSubscribesOnlyAfterAConclusiveProbe(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-			defer stop()
-			err = Consume(ctx, client, "c", "*", func(context.Context, int, MessageInfo) error { return nil },
-				ConsumeOptions{OnError: func(err error, _ *MessageInfo) { isTooOld = isTooOld || errors.Is(err, errTooOld) }})
-			if err != nil || subscribes != c.subscribes || isTooOld != c.isTooOld {
-				t.Errorf("%s: got %v, subscribes %t, too old %t; want %+v", name, err, subscribes, isTooOld, c)
+			isMissing, err := client.probeExtension(t.Context(), client.base+"s", "message-ids")
+			if isMissing != c.isMissing || (err != nil) != c.fails {
+				t.Errorf("%s: got %t, %v; want %+v", name, isMissing, err, c)
 			}
 		})
 	}

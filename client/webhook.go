@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"mainstem/internal/tasks"
@@ -20,7 +19,9 @@ import (
 
 const (
 	defaultWebhookTimeLimit = 20 * time.Second
-	wakeBytesMax            = 8 << 20 // 1,000 streams with the longest names
+	// webhookTimeLimitMax ends a request well within the day for which the token of its wake is valid.
+	webhookTimeLimitMax = 12 * time.Hour
+	wakeBytesMax        = 8 << 20 // 1,000 streams with the longest names
 	// signatureAgeMax limits replays. It also limits the use of a key that the cluster has removed.
 	signatureAgeMax = 5 * time.Minute
 )
@@ -44,8 +45,6 @@ type WebhookOptions struct {
 type webhook struct {
 	*consumer
 	timeLimit time.Duration
-	wakes     *fallback
-	hasFetch  atomic.Bool // The last request could fetch.
 
 	keysMu   tasks.Mutex // guards the next fields
 	keys     map[string]ed25519.PublicKey
@@ -59,21 +58,22 @@ type webhook struct {
 func Webhook[T any](
 	c *Client, name string, handler func(context.Context, T, MessageInfo) error, options WebhookOptions,
 ) (http.Handler, error) {
-	k, err := newConsumer(c, name, handler, ConsumeOptions{Concurrency: options.Concurrency, OnError: options.OnError, Timeout: options.Timeout})
+	k, err := newConsumer(c, name, 1, asBatchHandler(handler),
+		ConsumeOptions{Concurrency: options.Concurrency, OnError: options.OnError, Timeout: options.Timeout})
 	if err != nil {
 		return nil, err
 	}
 	if options.TimeLimit < 0 {
 		return nil, errors.New("TimeLimit is negative; use 0 for the default")
 	}
-	limit := min(cmp.Or(options.TimeLimit, defaultWebhookTimeLimit), wakeTimeMax)
-	return &webhook{consumer: k, timeLimit: limit, wakes: newFallback(k), keysMu: tasks.NewMutex()}, nil
+	limit := min(cmp.Or(options.TimeLimit, defaultWebhookTimeLimit), webhookTimeLimitMax)
+	return &webhook{consumer: k, timeLimit: limit, keysMu: tasks.NewMutex()}, nil
 }
 
 func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	lease, err := h.verify(r)
+	token, err := h.verify(r)
 	if err == nil {
-		err = h.work(r.Context(), lease)
+		err = h.serve(r.Context(), token)
 	}
 	if err != nil && !errors.Is(err, errBusy) {
 		h.report(err, nil)
@@ -88,24 +88,16 @@ func (h *webhook) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// work runs a new worker for each request, so a call that hangs in an earlier one delays only its own stream.
-func (h *webhook) work(ctx context.Context, lease wakeLease) error {
-	if h.hasFetch.Load() || !h.client.isKnownToLack(ctx, h.client.base+h.wakeStream(), "fetch") {
-		limited, cancel := context.WithTimeout(ctx, h.timeLimit)
-		defer cancel()
-		err := runWorker(limited, h.consumer, webhookPolicy(h.options, lease.Token))
-		isRefused := h.fallsBack(err)
-		h.hasFetch.Store(!isRefused)
-		if !isRefused {
-			return err
-		}
-	}
-	return h.wakes.serve(ctx, lease, h.timeLimit)
+// serve runs a new worker for each request, so a call that hangs in an earlier one delays only its own stream.
+func (h *webhook) serve(ctx context.Context, token string) error {
+	limited, cancel := context.WithTimeout(ctx, h.timeLimit)
+	defer cancel()
+	return runWorker(limited, h.consumer, webhookPolicy(h.options, token))
 }
 
-// verify returns the lease of a request that the cluster has signed.
-func (h *webhook) verify(r *http.Request) (wakeLease, error) {
-	refuse := func(reason string) (wakeLease, error) { return wakeLease{}, fmt.Errorf("%w: %s", errNoWebhook, reason) }
+// verify returns the callback token of a request that the cluster has signed.
+func (h *webhook) verify(r *http.Request) (string, error) {
+	refuse := func(reason string) (string, error) { return "", fmt.Errorf("%w: %s", errNoWebhook, reason) }
 	parts := signatureForm.FindStringSubmatch(r.Header.Get("Webhook-Signature"))
 	if parts == nil {
 		return refuse("it has no valid header Webhook-Signature; check that proxies pass it on")
@@ -116,28 +108,27 @@ func (h *webhook) verify(r *http.Request) (wakeLease, error) {
 	}
 	key, err := h.key(r.Context(), parts[2])
 	if err != nil {
-		return wakeLease{}, err
+		return "", err
 	}
 	if len(key) != ed25519.PublicKeySize {
 		return refuse("the cluster does not have its key; check that Config.URL is its sender")
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, wakeBytesMax))
 	if err != nil {
-		return wakeLease{}, fmt.Errorf("receive the webhook: %w", err)
+		return "", fmt.Errorf("receive the webhook: %w", err)
 	}
 	signature, _ := base64.RawURLEncoding.DecodeString(parts[3]) // An invalid text matches no body.
 	if !ed25519.Verify(key, append([]byte(parts[1]+"."), body...), signature) {
 		return refuse("the signature does not match the body; pass the body as it arrived")
 	}
 	var wake struct {
-		wakeLease
 		Subscription  string `json:"subscription_id"`
 		CallbackToken string `json:"callback_token"`
 	}
 	if json.Unmarshal(body, &wake) != nil || wake.Subscription != h.name {
 		return refuse("it is for " + wake.Subscription + ", not for " + h.name + "; check its URL")
 	}
-	return wakeLease{endpoint: "callback", WakeID: wake.WakeID, Generation: wake.Generation, Token: wake.CallbackToken}, nil
+	return wake.CallbackToken, nil
 }
 
 // key returns a public key of the cluster, or nil. An unknown key causes at most one request in a second, because

@@ -3,14 +3,19 @@ package httpapi_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"mainstem/client"
 	"mainstem/httpapi"
+	"mainstem/internal/tasks"
+	"mainstem/stream"
 	"mainstem/stream/subs"
 )
 
@@ -85,5 +90,48 @@ func TestConsumeKeepsOrderRetriesAndResumes(t *testing.T) {
 	consume(1, map[string][]int{"orders/a": {6}})
 	if len(keys) != 6 || !reflect.DeepEqual(failures, []uint64{1}) {
 		t.Errorf("got %d keys and failures at %v, want 6 keys and one failure at index 1", len(keys), failures)
+	}
+}
+
+// inProcess sends requests to a handler after a delay. It needs no network, so it works in virtual time.
+type inProcess struct {
+	http.Handler
+	delay time.Duration
+}
+
+func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := tasks.Sleep(r.Context(), p.delay); err != nil {
+		return nil, err
+	}
+	w := httptest.NewRecorder()
+	p.ServeHTTP(w, httptest.NewRequestWithContext(r.Context(), r.Method, r.URL.RequestURI(), r.Body))
+	return w.Result(), nil
+}
+
+// The simulated workers of the other incidents do not prefetch, so this one uses the real client.
+func TestConsumerIncidentsWithSlowFetches(t *testing.T) {
+	const streams, roundTripsMax = 2000, 15
+	for _, delay := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second} {
+		withGroup(t, `{"type":"fetch","pattern":"*"}`, func(g *testGroup) {
+			for i := range streams {
+				g.write(stream.Name(strconv.Itoa(i)), "[0]")
+			}
+			c, err := client.New(client.Config{URL: "http://node.test" + base, HTTPClient: &http.Client{Transport: inProcess{g.s, delay}}})
+			if err != nil {
+				g.Fatal(err)
+			}
+			defer c.Close()
+			ctx, stop := context.WithTimeout(g.Context(), roundTripsMax*delay)
+			defer stop()
+			var calls atomic.Int64
+			err = client.Consume(ctx, c, "g", "*", func(context.Context, int, client.MessageInfo) error {
+				time.Sleep(time.Millisecond)
+				calls.Add(1)
+				return nil
+			}, client.ConsumeOptions{Shared: true})
+			if err != nil || calls.Load() != streams {
+				g.Errorf("fetches of %v: got %d calls and %v, want %d calls", delay, calls.Load(), err, streams)
+			}
+		})
 	}
 }

@@ -28,7 +28,7 @@ func TestLaggingConsumersDownloadLittleMoreThanTheyHandle(t *testing.T) {
 			}
 		}
 	}
-	playScenes(t, false, scenes)
+	playScenes(t, scenes)
 }
 
 // Each stream has work for 40 turns. Only a shared worker may end its turn within an append, so it gets a single one.

@@ -282,11 +282,6 @@ func (s scene) pauseAndNewLease(isShared bool) {
 	s.equal("the errors", s.of("error", ""), []consumerEvent(nil))
 }
 
-func (s scene) newSubscriptionRequiresSubscribe() {
-	s.start(consumerSettings{}, nil)
-	s.awaitGroup("the access rule", func(g groupStatus) bool { return g.RequireSubscribe })
-}
-
 // rewind returns when the worker has noticed it.
 func (s scene) rewind(stream string) {
 	s.Helper()

@@ -13,7 +13,7 @@ import (
 	"mainstem/test/harness"
 )
 
-// groupScenes need the fetch request.
+// groupScenes cover several workers, and the failure policy.
 var groupScenes = map[string]func(scene){
 	"shared":      scene.sharedWorkers,
 	"joining":     scene.joiningWorker,
@@ -51,7 +51,6 @@ var groupScenes = map[string]func(scene){
 	"delaysearch": scene.searchOutlastsChosenDelays,
 	"pause":       func(s scene) { s.pauseAndNewLease(false) },
 	"pauseshared": func(s scene) { s.pauseAndNewLease(true) },
-	"access":      scene.newSubscriptionRequiresSubscribe,
 	"pace":        func(s scene) { s.slowHandlerGetsSmallBatches(false) },
 	"paceoffset":  func(s scene) { s.slowHandlerGetsSmallBatches(true) },
 	"paceappend":  scene.smallBatchesKeepAppendsWhole,
@@ -59,8 +58,7 @@ var groupScenes = map[string]func(scene){
 
 // groupStatus is a part of a subscription's description.
 type groupStatus struct {
-	RequireSubscribe bool `json:"require_subscribe"`
-
+	Type    string
 	Workers []struct{ Stopping bool }
 	Stuck   []struct {
 		Index, Attempts int
@@ -296,16 +294,17 @@ func (s scene) dataByOffset() {
 }
 
 func (s scene) proxyRefusesFetch() {
-	end := s.append("s", 0, 1)
+	s.append("s", 0, 1)
 	s.behindProxy(func(r *http.Request) int {
 		if isFetch(r) {
 			return http.StatusForbidden
 		}
 		return 0
 	}).start(consumerSettings{Shared: true}, nil)
-	s.awaitAcknowledged("s", end)
-	s.awaitError(s.T, "was refused")
-	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 1})
+	if text := s.await(s.T, 1, "end", "")[0].Text; !strings.Contains(text, "/fetch") {
+		s.Errorf("got the error %q, want one with the route", text)
+	}
+	s.equal("the number of calls", len(s.of("call", "")), 0)
 }
 
 // The first worker creates a subscription of the type fetch, and the second one accepts it.
@@ -320,6 +319,7 @@ func (s scene) noAccessToWakes() {
 	s.awaitAcknowledged("s", s.append("s", 0))
 	s.worker("b", consumerSettings{}, nil)
 	s.awaitWorkers(2)
+	s.equal("the type", s.group().Type, "fetch")
 }
 
 // worker starts one of several consumers of the scene's subscription.

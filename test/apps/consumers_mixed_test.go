@@ -54,13 +54,13 @@ func TestConsumersOfAllLanguagesShareASubscription(t *testing.T) {
 	audit.check(t)
 }
 
-// The workers of 0.5.0 are replaced one by one, and then the deploy is rolled back.
-func TestConsumersDeployBesideRelease050(t *testing.T) {
+// The workers of the previous release are replaced one by one, and then the deploy is rolled back.
+func TestConsumersDeployBesideThePreviousRelease(t *testing.T) {
 	harness.ReleaseTier(t)
 	harness.Parallel(t, harness.Busy)
 	harness.NeedHistory(t)
 	root, dir := harness.Root(t), t.TempDir()
-	harness.Output(t, root, "git", "archive", "--output", filepath.Join(dir, "sdk.tar"), "f8ea14a8:sdk/js", "src", "package.json")
+	harness.Output(t, root, "git", "archive", "--output", filepath.Join(dir, "sdk.tar"), "a487b57d:sdk/js", "src", "package.json")
 	harness.Output(t, dir, "tar", "-xf", "sdk.tar")
 	node := strings.TrimSpace(harness.Output(t, root, "bash", "sdk/js/setup.sh", "node"))
 	cluster := harness.StartCluster(t, 3, "--inline-messages")
@@ -72,9 +72,9 @@ func TestConsumersDeployBesideRelease050(t *testing.T) {
 	g.book.write(40)
 	g.verify()
 	for i, language := range consumerLanguages {
-		_, release := g.trap() // The new worker finds a claimed wake, or a lease.
+		_, release := g.trap() // The new worker finds a lease.
 		g.join(startConsumerProcess(t, language))
-		g.awaitWorkers(i + 1)
+		g.awaitWorkers(len(old) + i + 1 - i/2)
 		g.book.write(10)
 		release()
 		g.book.write(20)

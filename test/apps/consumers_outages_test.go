@@ -11,17 +11,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"mainstem/client"
 	"mainstem/test/harness"
 )
 
-// The consumers keep running while their node is replaced twice. In each language, one of them ends each wake. The
-// other one has a stream that always fails, so its wake is part of the backup.
-func TestConsumersOutlastAnUpgradeAndARestore(t *testing.T) {
+// The consumers keep running while their node is replaced. In each language, one of them is idle. The other one has a
+// stream that always fails, so its retries are part of the backup.
+func TestConsumersOutlastARestore(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
-	cluster := harness.StartCluster(t, 1, "--max-feature-level", "10")
+	cluster := harness.StartCluster(t, 1)
 	node, backups := cluster.Nodes[0], t.TempDir()
 	c, err := client.New(client.Config{URL: node.URL() + "/v1/stream", RetryTimeout: stepTimeout})
 	if err != nil {
@@ -50,21 +49,10 @@ func TestConsumersOutlastAnUpgradeAndARestore(t *testing.T) {
 		for name, fails := range map[string]bool{language + "-idle": false, language + "-busy": true} {
 			logs[name] = new(consumerLog)
 			s := consumerSettings{Name: name, Pattern: "orders/*", URLs: cluster.URLs(), LeaseSeconds: 10}
-			if !fails { // A failed probe must not let it subscribe before the upgrade.
-				s.URLs = []string{scene{T: t, url: node.URL()}.behindProxy(failOptions).url}
-			}
 			process.start(t, logs[name], s, func(e consumerEvent) bool { return fails && e.Message == -1 })
 		}
 	}
-	for _, log := range logs {
-		log.awaitError(t, "does not support consumers")
-	}
-
-	node.Stop()
-	node.Args = nil
-	node.Start()
 	awaitKeys(1)
-	time.Sleep(time.Second) // The idle consumers usually end their wakes in this time.
 	run("backup", "create", backups, "--url", node.URL())
 	appendNumbers(t, c, "orders/1", 2)
 	keys := awaitKeys(2)
@@ -81,40 +69,6 @@ func TestConsumersOutlastAnUpgradeAndARestore(t *testing.T) {
 	}
 	if len(keys) != 2 {
 		t.Errorf("got the keys %v for two messages", keys)
-	}
-}
-
-// In each language, one consumer is idle during the upgrade. The other has a failing stream, so its wake never ends.
-func TestConsumersSwitchToFetchAfterAnUpgrade(t *testing.T) {
-	harness.ReleaseTier(t)
-	harness.Parallel(t, harness.Busy)
-	cluster := harness.StartCluster(t, 1, "--max-feature-level", "11")
-	node, c := cluster.Nodes[0], clusterClient(t, cluster)
-	end := appendNumbers(t, c, "orders/1", 1, 2)
-	appendNumbers(t, c, "orders/bad", -1)
-	var scenes []scene
-	for _, language := range consumerLanguages {
-		process := startConsumerProcess(t, language)
-		for name, fails := range map[string]bool{language + "-idle": false, language + "-busy": true} {
-			s := scene{T: t, consumerLog: new(consumerLog), name: name, url: node.URL(), client: c, process: process}
-			s.start(consumerSettings{Pattern: "orders/*", Shared: true}, func(e consumerEvent) bool { return fails && e.Message == -1 })
-			scenes = append(scenes, s)
-		}
-	}
-	for _, s := range scenes {
-		s.awaitCursor("orders/1", end)
-		s.equal("the workers at level 11", len(s.group().Workers), 0)
-	}
-	node.Stop()
-	node.Args = nil
-	node.Start()
-	node.WaitReady()
-	for _, s := range scenes {
-		s.awaitWorkers(1)
-	}
-	appendNumbers(t, c, "orders/1", 3)
-	for _, s := range scenes {
-		s.equal("the calls of "+s.name, messagesOf(s.await(t, 3, "call", "/1")), []int{1, 2, 3})
 	}
 }
 
@@ -148,7 +102,7 @@ func TestConsumersAdvanceIfEachCallOutlastsTheLease(t *testing.T) {
 func (s scene) proxyWithoutNodes() {
 	var hasNoNode atomic.Bool
 	through := s.behindProxy(func(r *http.Request) int {
-		if hasNoNode.Load() && (isFetch(r) || r.URL.Path == "/v1/stream/_wakes/"+s.name) {
+		if hasNoNode.Load() && isFetch(r) {
 			return http.StatusNotFound
 		}
 		return 0
@@ -162,26 +116,6 @@ func (s scene) proxyWithoutNodes() {
 	hasNoNode.Store(false)
 	s.append("s", 1)
 	s.equal("the messages", messagesOf(s.await(s.T, 2, "success", "")), []int{0, 1})
-}
-
-func (s scene) proxyDropsOptions() {
-	end := s.append("s", 0, 1)
-	s.behindProxy(func(r *http.Request) int {
-		if r.Method == http.MethodOptions {
-			panic(http.ErrAbortHandler)
-		}
-		return 0
-	}).start(consumerSettings{}, nil)
-	s.awaitAcknowledged("s", end)
-	s.equal("the calls", messagesOf(s.of("call", "")), []int{0, 1})
-	s.equal("the errors", s.of("error", ""), []consumerEvent(nil))
-}
-
-func failOptions(r *http.Request) int {
-	if r.Method == http.MethodOptions {
-		return http.StatusBadGateway
-	}
-	return 0
 }
 
 // behindProxy returns the scene with the URL of a proxy, which responds by itself if status returns one. The proxy adds

@@ -22,7 +22,7 @@ import (
 	"mainstem/test/harness"
 )
 
-// manyStreams is more than one wake lists.
+// manyStreams is more than one fetch can lease.
 const manyStreams = 1050
 
 var refusal = regexp.MustCompile(`\b401\b`)
@@ -31,16 +31,15 @@ var refusal = regexp.MustCompile(`\b401\b`)
 type scene struct {
 	*testing.T
 	*consumerLog
-	name      string
-	url       string
-	token     string
-	client    *client.Client
-	process   *consumerProcess
-	usesWakes bool // The node has no fetch request.
+	name    string
+	url     string
+	token   string
+	client  *client.Client
+	process *consumerProcess
 }
 
-// commonScenes hold with and without the fetch request.
-var commonScenes = map[string]func(scene){
+// basicScenes have one worker at a time.
+var basicScenes = map[string]func(scene){
 	"failure":  scene.failureWithinAnAppend,
 	"slow":     scene.slowStream,
 	"turns":    scene.backlogsTakeTurns,
@@ -55,27 +54,19 @@ var commonScenes = map[string]func(scene){
 	"deleted":  scene.deletedWhileIdle,
 	"offset":   scene.dataByOffset,
 	"proxy":    scene.proxyWithoutNodes,
-	"options":  scene.proxyDropsOptions,
+	"pullwake": scene.existingPullWake,
 }
 
 func TestConsumersOfAllLanguages(t *testing.T) {
-	scenes := maps.Clone(commonScenes)
+	scenes := maps.Clone(basicScenes)
 	maps.Copy(scenes, groupScenes)
-	playScenes(t, false, scenes)
+	playScenes(t, scenes)
 }
 
-func TestConsumersFallBackToWakes(t *testing.T) {
-	playScenes(t, true, commonScenes)
-}
-
-func playScenes(t *testing.T, usesWakes bool, scenes map[string]func(scene)) {
+func playScenes(t *testing.T, scenes map[string]func(scene)) {
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
-	args := []string{"--auth-jwt-key", keyPath, "--webhooks-allow-insecure"}
-	if usesWakes {
-		args = append(args, "--max-feature-level", "11")
-	}
-	node := harness.StartCluster(t, 1, args...).Nodes[0]
+	node := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath, "--webhooks-allow-insecure").Nodes[0]
 	c, err := client.New(client.Config{URL: node.URL() + "/v1/stream", Authorization: "Bearer " + token})
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +84,7 @@ func playScenes(t *testing.T, usesWakes bool, scenes map[string]func(scene)) {
 		for name, play := range scenes {
 			name = language + "-" + name
 			running.Go(func() {
-				t.Run(name, func(t *testing.T) { play(scene{t, new(consumerLog), name, node.URL(), token, c, process, usesWakes}) })
+				t.Run(name, func(t *testing.T) { play(scene{t, new(consumerLog), name, node.URL(), token, c, process}) })
 			})
 		}
 	}
@@ -193,11 +184,7 @@ func (s scene) lostLease() {
 		return false
 	})
 	s.await(s.T, 1, "call", "")
-	offset := "now"
-	if s.usesWakes {
-		offset = "" // The default is the end of the append.
-	}
-	s.equal("the skipped messages", s.skip("s", offset), 50)
+	s.equal("the skipped messages", s.skip("s", "now"), 50)
 	close(isSkipped)
 	s.awaitError(s.T, "lost its lease")
 	s.awaitAcknowledged("s", s.append("s", 50))
@@ -224,11 +211,7 @@ func (s scene) stopWithinAnAppend() {
 	if count := len(s.of("call", "")); count < 5 || count == 50 || s.acknowledged(s.name+"/s") < end {
 		s.Errorf("the stop came after %d calls, with the offset %s", count, s.acknowledged(s.name+"/s"))
 	}
-	// The leader announces a new wake only if the first consumer has given back its lease, which outlasts this wait.
-	harness.Eventually(s, stepTimeout, "an unclaimed wake", func() error {
-		_, err := s.tryManage(http.MethodPost, "/wake", "")
-		return err
-	})
+	// The next worker gets the stream only if the first one has given back its lease, which outlasts this wait.
 	s.start(settings, nil)
 	s.equal("the calls", messagesOf(s.await(s.T, 50, "call", "")), numbers(0, 50))
 }
@@ -269,7 +252,6 @@ func (s scene) keysOfAFork() {
 	s.check(err)
 	s.start(consumerSettings{}, nil)
 	s.await(s.T, 2, "success", "")
-	s.check(s.client.Delete(s.Context(), "_wakes/"+s.name))
 	body, options := []byte("[2]"), client.AppendOptions{ContentType: "application/json"}
 	end, err := s.client.Append(s.Context(), s.name+"/fork", body, options)
 	s.check(err)
@@ -287,7 +269,7 @@ func (s scene) wakeOnClose() {
 	s.append("old", 9)
 	s.close("old")
 	s.start(consumerSettings{FromNow: true, OnClose: true}, nil)
-	s.awaitWakeStream()
+	s.awaitWorkers(1)
 	s.append("open", 8)
 	s.append("run", 0, 1)
 	end := s.append("run", 2)
@@ -315,7 +297,7 @@ func (s scene) wrongSettings() {
 	s.start(consumerSettings{Token: "wrong"}, nil)
 	endsWith("401")
 	s.start(consumerSettings{Pattern: "other/*"}, nil)
-	endsWith("exists as pull-wake for " + s.name + "/* on append, not as pull-wake for other/*")
+	endsWith("exists as pull-wake for " + s.name + "/* on append, not as ")
 
 	// The consumer accepts the wake stream and the lease that the subscription has.
 	s.start(consumerSettings{}, func(consumerEvent) bool {
@@ -326,13 +308,23 @@ func (s scene) wrongSettings() {
 	endsWith("404")
 }
 
+// The subscription has a cursor within the stream, and no wake stream.
+func (s scene) existingPullWake() {
+	s.append("s", 0, 1)
+	s.manage(http.MethodPut, "", `{"type":"pull-wake","pattern":"`+s.name+`/*","wake_stream":"_wakes/`+s.name+`"}`)
+	end := s.append("s", 2, 3)
+	s.start(consumerSettings{}, nil)
+	s.awaitAcknowledged("s", end)
+	s.equal("the calls", messagesOf(s.of("call", "")), []int{2, 3})
+	if _, err := s.client.Head(s.Context(), "_wakes/"+s.name); !errors.Is(err, client.ErrNotFound) {
+		s.Errorf("got %v for the wake stream, want none", err)
+	}
+}
+
 func (s scene) deletedWhileIdle() {
 	s.start(consumerSettings{}, nil)
-	s.awaitWakeStream()
+	s.awaitWorkers(1)
 	s.manage(http.MethodDelete, "", "")
-	// This ends the long-poll early.
-	_, err := s.client.Append(s.Context(), "_wakes/"+s.name, []byte("0"), client.AppendOptions{ContentType: "application/json"})
-	s.check(err)
 	if text := s.await(s.T, 1, "end", "")[0].Text; !strings.Contains(text, "was deleted") {
 		s.Errorf("got the error %q", text)
 	}
@@ -460,14 +452,6 @@ func (s scene) acknowledged(path string) string {
 		}
 	}
 	return ""
-}
-
-func (s scene) awaitWakeStream() {
-	s.Helper()
-	harness.Eventually(s, stepTimeout, "the wake stream", func() error {
-		_, err := s.client.Head(s.Context(), "_wakes/"+s.name)
-		return err
-	})
 }
 
 func (s scene) awaitAcknowledged(stream, offset string) {

@@ -38,7 +38,7 @@ func startDelayed(t *testing.T, program string, withKey bool) running {
 	r, args := newDelayed(t), append(quiet(), "--advertise-host", relayHost)
 	if withKey {
 		var entry string
-		r.token, entry = newKey(t, "read,append,create,subscribe", "orders/*,_wakes/*")
+		r.token, entry = newKey(t, "read,append,create,subscribe", "orders/*")
 		args = append(args, "--auth-keys", writeFile(t, t.TempDir(), "keys.toml", entry))
 	}
 	c := harness.NewCluster(t, 3)
