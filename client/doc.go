@@ -15,6 +15,9 @@
 //			return err
 //		}
 //		fmt.Printf("%s\n", chunk.Data)
+//		if err := chunk.Err(); err != nil { // The writer has failed.
+//			return err
+//		}
 //	}
 //
 // Messages decodes the chunks of a JSON stream. A Writer stores a sequence of messages exactly once, and lets the

@@ -38,6 +38,9 @@ var (
 	// ErrLeaseExpired means that the stream of a Writer was closed with ClosedByLease: the server has appended the will, or
 	// another client has reported a failure. Its errors also match ErrClosed.
 	ErrLeaseExpired = errors.New("the lease of the writer has expired")
+	// ErrWriterFailed means that a reader has reached the end of a stream whose writer has failed or died, and has left no
+	// will to say so. A retry has the same result.
+	ErrWriterFailed = errors.New("the writer has failed or died, so the stream is incomplete")
 	// ErrConflict means that an open stream has other properties, another tail or a newer producer, or was replaced.
 	ErrConflict = errors.New("the stream is not in the expected state")
 	// ErrUnauthenticated means that the credential is missing, invalid or expired.

@@ -22,6 +22,8 @@ var errNoArray = errors.New("the response for a JSON stream is not a JSON array"
 //
 // After AtIndex, it begins exactly at this message. The sequence ends after an error, also after that of a message
 // that is no T. To skip such messages, or to store offsets, use the chunks and Chunk.Messages.
+//
+// If the writer has failed or died without a will, an error that matches ErrWriterFailed follows the last message.
 func Messages[T any](chunks iter.Seq2[Chunk, error]) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		if err := decodeMessages(chunks, yield); err != nil {
@@ -54,6 +56,9 @@ func decodeMessages[T any](chunks iter.Seq2[Chunk, error], yield func(T, error) 
 			if !yield(message, nil) {
 				return nil
 			}
+		}
+		if err := chunk.Err(); err != nil {
+			return err
 		}
 	}
 	return nil

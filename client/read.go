@@ -29,22 +29,30 @@ type Chunk struct {
 	Next        string // offset after the chunk
 	UpToDate    bool   // the chunk ends at the tail
 	Closed      bool   // the stream is closed, and the chunk ends at its tail
+	CloseReason string // with Closed: ClosedByLease if the writer has failed or died, and otherwise ""; see Err
 
 	// Index and NextIndex are the numbers of the first message and of the message at Next. They are nil if
 	// the stream has no numbers.
 	Index, NextIndex *uint64
 
-	noLeader bool   // the node could not confirm that its replica is current
-	cursor   string // for the next live read
-	unwanted uint64 // number of messages before the one that AtIndex names
+	endsWithWill bool   // of a failed writer
+	failure      error  // see Err
+	noLeader     bool   // the node could not confirm that its replica is current
+	cursor       string // for the next live read
+	unwanted     uint64 // number of messages before the one that AtIndex names
 }
+
+// Err returns an error that matches ErrWriterFailed if the chunk ends a stream whose writer has failed without a will.
+// The data of the chunk is still valid. Messages reports this error by itself.
+func (c Chunk) Err() error { return c.failure }
 
 // Read returns the data of a stream from an offset or a position, such as Last(10), to the tail, in chunks.
 //
 // A chunk whose transfer is interrupted is read again, so that the sequence contains all data once
 // and in order. If a request fails, the sequence ends with the error. The caller can then continue
 // from the Next of the last chunk. If no node has a leader, the sequence ends with ErrStale after the
-// available data, unless Config.AllowStale is set.
+// available data, unless Config.AllowStale is set. The last chunk of a closed stream shows whether its
+// writer has finished; see Chunk.Err.
 func (c *Client) Read(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, catchUp)
 }
@@ -77,6 +85,7 @@ const (
 // reader is the state of one iteration over the chunks of a stream.
 type reader struct {
 	client *Client
+	name   string
 	target string // URL of the stream
 	mode   readMode
 	yield  func(Chunk, error) bool
@@ -93,7 +102,7 @@ type reader struct {
 func (c *Client) chunks(ctx context.Context, name, offset string, mode readMode) iter.Seq2[Chunk, error] {
 	return func(yield func(Chunk, error) bool) {
 		target, err := c.urlOf(name)
-		r := reader{client: c, target: target, mode: mode, yield: yield, offset: offset}
+		r := reader{client: c, name: name, target: target, mode: mode, yield: yield, offset: offset}
 		for err == nil && !r.isDone {
 			err = c.repeatInterrupted(ctx, func() error { return r.step(ctx) })
 		}
@@ -139,6 +148,9 @@ func (r *reader) step(ctx context.Context) error {
 func (r *reader) deliver(chunk Chunk) {
 	if p, _ := stream.ParsePosition(r.offset); p != nil && p.Kind == stream.IndexPosition && chunk.Index != nil {
 		chunk.unwanted = p.Number - min(p.Number, *chunk.Index)
+	}
+	if chunk.CloseReason == ClosedByLease && !chunk.endsWithWill {
+		chunk.failure = fmt.Errorf("read %s: %w", r.name, ErrWriterFailed)
 	}
 	r.advance(chunk)
 	r.start = nil
@@ -217,6 +229,14 @@ func (c Chunk) hasData() bool {
 	return false
 }
 
+// withCloseReason ignores an ordinary close, which server-sent events do not name.
+func (c Chunk) withCloseReason(reason string, endsWithWill bool) Chunk {
+	if c.Closed && reason == ClosedByLease {
+		c.CloseReason, c.endsWithWill = reason, endsWithWill
+	}
+	return c
+}
+
 func chunkFromHeader(h http.Header, data []byte) Chunk {
 	return Chunk{
 		Index: indexFromHeader(h, "Stream-Index"), NextIndex: indexFromHeader(h, "Stream-Next-Index"),
@@ -224,7 +244,7 @@ func chunkFromHeader(h http.Header, data []byte) Chunk {
 		UpToDate: isTrue(h.Get("Stream-Up-To-Date")),
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
 		noLeader: h.Get("Stream-Staleness") != "",
-	}
+	}.withCloseReason(h.Get("Stream-Close-Reason"), isTrue(h.Get("Stream-Close-Will")))
 }
 
 // readBody returns the header and the whole body of a response. The error is an *interruptedError if the transfer breaks.

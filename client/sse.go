@@ -20,6 +20,9 @@ type controlEvent struct {
 	Cursor    string  `json:"streamCursor"`
 	UpToDate  bool    `json:"upToDate"`
 	Closed    bool    `json:"streamClosed"`
+
+	CloseReason string `json:"streamCloseReason"`
+	CloseWill   bool   `json:"streamCloseWill"`
 }
 
 var errNoEvents = errors.New("the server has sent no event")
@@ -68,7 +71,7 @@ func (r *reader) chunkOfEvents(data [][]byte, control []byte, isBase64 bool) (Ch
 		return Chunk{}, errors.New("the server has sent a control event without an offset")
 	}
 	chunk := Chunk{ContentType: r.contentType, Next: c.Next, UpToDate: c.UpToDate, Closed: c.Closed,
-		Index: r.nextIndex, NextIndex: c.NextIndex, cursor: c.Cursor}
+		Index: r.nextIndex, NextIndex: c.NextIndex, cursor: c.Cursor}.withCloseReason(c.CloseReason, c.CloseWill)
 	for _, text := range data {
 		var err error
 		switch {

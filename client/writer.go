@@ -40,7 +40,7 @@ type WriterOptions struct {
 	// 10 s. Raise it if the process can pause for longer. Other servers than Mainstem need NoLease.
 	Lease time.Duration
 	// Will is the last message of the stream if the writer dies or fails. Use an error message of your readers.
-	// It is nil for none. Without JSON, it is a string of printable ASCII.
+	// Without a will, they get ErrWriterFailed instead. Without JSON, it is a string of printable ASCII.
 	Will any
 	// Retry is called if a request has failed with ErrUnavailable after the retries of the client. If it returns true,
 	// the writer repeats the request at once, so the function must pause. It can be called concurrently, and may be nil.

@@ -56,3 +56,15 @@ func TestStreamCommandsBeginAtPositions(t *testing.T) {
 	must(t, base, "", "trimmed", "trim", "chat", page.Start)
 	wantTail("-n 5", "567")
 }
+
+func TestReadFailsAfterTheDataOfAFailedWriter(t *testing.T) {
+	_, base := dev(t)
+	streamRequest(t, "PUT", base+"/failed", "[1,2]", "Content-Type", "application/json",
+		"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
+	for command, want := range map[string]string{"read failed": "[1,2]\n", "tail failed --offset=-1": "1\n2\n", "tail failed": ""} {
+		out, notes, code := ofStreams(t, base, "", strings.Fields(command)...)
+		if out != want || code != 1 || !strings.Contains(notes, "the stream is incomplete") {
+			t.Errorf("%s: got %q, %q and code %d, want %q and a failure", command, out, notes, code, want)
+		}
+	}
+}

@@ -68,7 +68,11 @@ func TestLogsOfJobsAreWholeAndEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	for id, reader := range readers {
-		outputAfterSuccess(t, reader)
+		if id != "killed" {
+			outputAfterSuccess(t, reader)
+		} else if code, err := reader.Wait(stepTimeout); code != 1 {
+			t.Fatalf("got the exit code %d and %v from the reader of the killed job, want 1", code, err)
+		}
 		code, _ := jobs[id].Wait(stepTimeout)
 		got, written := fileText(t, filepath.Join(dir, id+".read")), fileText(t, filepath.Join(dir, id))
 		// tee writes its copy last, so the log of the killed job can be longer than the copy.

@@ -19,6 +19,9 @@ import (
 	"mainstem/internal/textfile"
 )
 
+const failedWriterHelp = "\n\nIf the stream's writer has failed or died without a will, the data is incomplete. The command " +
+	"prints it, and exits with 1."
+
 // streamRead holds the flags of `stream read` and `stream tail`.
 type streamRead struct {
 	*streamCommands
@@ -33,7 +36,7 @@ func (s *streamCommands) readCommand() *cobra.Command {
 		Use:   "read NAME",
 		Short: "Read a stream",
 		Long: "Print a stream's data: an array of messages for a JSON stream, and raw bytes otherwise. With --resume, " +
-			"continue where the previous run left off.",
+			"continue where the previous run left off." + failedWriterHelp,
 		Example: "  mainstem stream read chat --lines\n" +
 			"  mainstem stream read big --output data.bin --resume data.offset",
 		SuggestFor: []string{"cat"},
@@ -57,7 +60,7 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 		Use:   "tail NAME",
 		Short: "Follow a stream live",
 		Long: "Follow a stream, printing new data until the stream is closed. To start with earlier data, use -n, " +
-			"--last-lines, --since or --checkpoint.",
+			"--last-lines, --since or --checkpoint." + failedWriterHelp,
 		Example: "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h\n" +
 			"  mainstem stream tail logs/build --last-lines 10",
 		SuggestFor: []string{"follow"},
@@ -126,6 +129,7 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 				break
 			}
 		}
+		err = chunk.Err() // Only the last chunk can have one.
 	}
 	bar.end()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
