@@ -51,26 +51,12 @@ type Config struct {
 	// Retrying is called before each repetition once failures of the server delay a request by over a second.
 	// Concurrent requests call it concurrently. It may be nil.
 	Retrying func(err error)
-	// LabelsIgnored is called once if an older Mainstem node has accepted a write and ignored its labels. Unless it is nil,
-	// one further request after the first write with labels finds this out.
-	LabelsIgnored func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
 	// default is a new client that waits up to 90 s for the header of a response. Leave Timeout at 0, because it
 	// also ends a transfer that makes progress. Use the ResponseHeaderTimeout of its transport instead.
 	// With OtherURLs, it must not limit the number of connections, because probes need their own.
+	// Unless it has a CheckRedirect function, it gets the one of this package.
 	HTTPClient *http.Client
-	// StrictRedirects makes the default HTTPClient use CheckRedirect. Otherwise, a redirect keeps the credential
-	// for other ports and subdomains, as in package net/http. A change from https to http always removes it.
-	StrictRedirects bool
-
-	// Deprecated: Use URL.
-	Base string
-	// Deprecated: Use Authorization.
-	Auth string
-	// Deprecated: Use RetryTimeout.
-	Patience time.Duration
-	// Deprecated: Use HTTPClient.
-	HTTP *http.Client
 }
 
 // Client sends requests to one server or cluster. It is safe for concurrent use.
@@ -83,21 +69,18 @@ type Client struct {
 	retryTimeout  time.Duration
 	allowStale    bool
 	retrying      func(error)
-	labelsIgnored func(error)
 
 	writers, requests *scope // Close ends them in this order.
 
 	nodes        []*node
 	choice       atomic.Uint64 // number of changes of the node; see nodeAt
 	readsLocally atomic.Bool   // reads use the replica of the current node
-	sentLabels   atomic.Bool
-	supportsIDs  atomic.Bool // The last append with an ID was confirmed.
+	supportsIDs  atomic.Bool   // The last append with an ID was confirmed.
 }
 
 // New returns a client. It returns an error if a URL is invalid, and does not connect to the
 // server.
 func New(cfg Config) (*Client, error) {
-	cfg = cfg.withoutDeprecated()
 	nodes, err := parseNodes(append([]string{cfg.URL}, cfg.OtherURLs...))
 	if err != nil {
 		return nil, err
@@ -105,7 +88,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
 		authorization: cfg.Authorization, retryTimeout: cmp.Or(cfg.RetryTimeout, defaultRetryTimeout),
-		allowStale: cfg.AllowStale, nodes: nodes, retrying: cfg.Retrying, labelsIgnored: cfg.LabelsIgnored,
+		allowStale: cfg.AllowStale, nodes: nodes, retrying: cfg.Retrying,
 		ownsHTTP: cfg.HTTPClient == nil, writers: newScope(), requests: newScope(),
 	}
 	if cfg.Token != nil {
@@ -122,10 +105,11 @@ func New(cfg Config) (*Client, error) {
 			dialer.Timeout = failoverDialTimeout
 		}
 		transport.DialContext = dialer.DialContext
-		c.http = &http.Client{Transport: transport, CheckRedirect: checkDowngrade}
-		if cfg.StrictRedirects {
-			c.http.CheckRedirect = CheckRedirect
-		}
+		c.http = &http.Client{Transport: transport}
+	}
+	if c.http.CheckRedirect == nil {
+		c.http = new(*c.http) // The caller may use its client elsewhere.
+		c.http.CheckRedirect = CheckRedirect
 	}
 	return c, nil
 }
@@ -145,8 +129,6 @@ type request struct {
 	isLive         bool // The server waits for new data.
 	isOnce         bool // The request is not repeated.
 	keepsToken     bool // The request belongs to a call that has already had its chance of a new token.
-	// authorization replaces the credential of the client, unless it is "".
-	authorization string
 	// silence replaces silenceMax until the response begins, and doubles after each attempt that reaches it. It is 0
 	// for the default.
 	silence time.Duration
@@ -163,7 +145,6 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
-	c.reportIgnoredLabels(ctx, r)
 	res.Body = endingBody{res.Body, func() { cancel(nil) }}
 	return res, nil
 }

@@ -11,11 +11,9 @@ import (
 	"time"
 )
 
-var errOlderServer = errors.New("the server has an older version of Mainstem; upgrade it")
-
 var (
-	errNoBlocks     = errors.New("the cluster cannot block folders yet; upgrade all its nodes")
-	errIgnoredBlock = errors.New("the server has deleted streams without a block; upgrade it, or let the proxy pass the parameter block")
+	errIgnoredQuery = errors.New("the server has ignored a parameter of the request; let each proxy pass the query")
+	errIgnoredBlock = errors.New("the server has deleted streams without a block; let each proxy pass the parameter block")
 )
 
 // Usage adds up the streams with a prefix that the client may read.
@@ -66,7 +64,7 @@ func (c *Client) Usage(ctx context.Context, prefix string, visit func(Usage) err
 		if err := c.getListing(ctx, query, &p); err != nil {
 			return Usage{}, err
 		} else if p.Usage == nil {
-			return Usage{}, errOlderServer
+			return Usage{}, errIgnoredQuery
 		}
 		total.add(*p.Usage)
 		for _, part := range p.Folders {
@@ -146,7 +144,7 @@ func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolder
 				FolderDeletion
 				Next string `json:"next"`
 			}
-			err := c.deleteListing(ctx, query, &p)
+			err := c.callListing(ctx, http.MethodDelete, query, &p)
 			if err == nil && o.Block != 0 && !o.DryRun && p.BlockedUntil.IsZero() {
 				err = errIgnoredBlock
 			}
@@ -166,13 +164,13 @@ func (c *Client) UnblockFolder(ctx context.Context, folder string) (wasBlocked b
 	var result struct {
 		Unblocked bool `json:"unblocked"`
 	}
-	err = c.deleteListing(ctx, url.Values{"unblock": {folder}}, &result)
+	err = c.callListing(ctx, http.MethodDelete, url.Values{"unblock": {folder}}, &result)
 	return result.Unblocked, err
 }
 
 // Block describes a folder that refuses new streams.
 type Block struct {
-	// Folder is "" if the cluster cannot name it, for example because version 0.3.0 has blocked it.
+	// Folder is "" if the cluster cannot name it, because it has stored only the digest.
 	Folder       string    `json:"folder,omitempty"`
 	Digest       string    `json:"digest"` // the SHA-256 of the folder, in hexadecimal digits
 	BlockedUntil time.Time `json:"blocked_until"`
@@ -190,7 +188,7 @@ func (c *Client) Blocks(ctx context.Context) iter.Seq2[Block, error] {
 			err := c.getListing(ctx, query, &p)
 			switch {
 			case err == nil && p.Blocks == nil: // It has listed streams.
-				err = errOlderServer
+				err = errIgnoredQuery
 			case err == nil && p.Next != "":
 				err = continueAfter(query, p.Next)
 			}
@@ -208,20 +206,6 @@ func (c *Client) Blocks(ctx context.Context) iter.Seq2[Block, error] {
 			}
 		}
 	}
-}
-
-// deleteListing sends a DELETE for a folder, and explains the refusals of older servers.
-func (c *Client) deleteListing(ctx context.Context, query url.Values, into any) error {
-	err := c.callListing(ctx, http.MethodDelete, query, into)
-	switch status := responseIn(err).Status; {
-	case status == http.StatusMethodNotAllowed:
-		return errOlderServer
-	case status == http.StatusBadRequest && (query.Has("block") || query.Has("unblock")):
-		if target, urlErr := c.urlOf("any"); urlErr == nil && c.isKnownToLack(ctx, target, "blocks") {
-			return fmt.Errorf("%w: %w", errNoBlocks, err)
-		}
-	}
-	return err
 }
 
 // EraseStatus says where the data of an erased folder can still be.
@@ -247,7 +231,7 @@ func (c *Client) EraseStatus(ctx context.Context, id uint64) (status EraseStatus
 		text = strconv.FormatUint(id, 10)
 	}
 	if err = c.getListing(ctx, url.Values{"erase_id": {text}}, &status); err == nil && status.ID == 0 {
-		err = errOlderServer
+		err = errIgnoredQuery
 	}
 	return status, err
 }

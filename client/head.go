@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 )
 
 // Head returns the properties of a stream.
@@ -55,12 +54,6 @@ func (c *Client) completeHead(ctx context.Context, target string, info Info) (In
 	info.TTLSeconds, info.ExpiresAt, info.TTLAfterCloseSeconds = listed.TTLSeconds, listed.ExpiresAt, listed.TTLAfterCloseSeconds
 	info.Compact, info.RetentionBytes, info.RetentionAgeSeconds = listed.Compact, listed.RetentionBytes, listed.RetentionAgeSeconds
 	info.LeaseSeconds = listed.LeaseSeconds
-	if info.TTLSeconds != nil {
-		info.TTL = strconv.FormatUint(*info.TTLSeconds, 10)
-	}
-	if info.RetentionAgeSeconds > 0 {
-		info.RetentionAge = strconv.FormatUint(info.RetentionAgeSeconds, 10)
-	}
 	return info, nil
 }
 

@@ -13,8 +13,7 @@ import (
 // Labels are texts that a Mainstem stream has beside its data. They have the form of a query, such as
 // "state=running&title=Caf%C3%A9", so that Info and the options stay comparable. In JSON, they are an object.
 //
-// In a write, an empty value removes its key, and other keys stay. Other servers ignore labels in a write, and so does
-// Mainstem before feature level 8; see Config.LabelsIgnored.
+// In a write, an empty value removes its key, and other keys stay. Other servers ignore labels in a write.
 type Labels string
 
 // The values of Info.CloseReason.
@@ -25,8 +24,6 @@ const (
 	// Info.CloseCause tells both apart.
 	ClosedByLease = "lease_expired"
 )
-
-var errNoLabels = errors.New("the server has no labels; they need Mainstem with feature level 8 on all nodes")
 
 // LabelsOf encodes keys and values. Equal maps have equal results.
 func LabelsOf(values map[string]string) Labels {
@@ -67,20 +64,7 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 	if change == "" {
 		return Info{}, errors.New("the change has no labels; to remove one, give it an empty value")
 	}
-	info, err := c.patch(ctx, name, http.Header{"Stream-Labels": {string(change)}})
-	target, _ := c.urlOf(name) // An invalid name has no response.
-	// An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-	if s := responseIn(err).Status; (s == http.StatusBadRequest || s == http.StatusForbidden) && c.isKnownToLack(ctx, target, "labels") {
-		err = errNoLabels
-	}
-	return info, err
-}
-
-// reportIgnoredLabels follows each successful request.
-func (c *Client) reportIgnoredLabels(ctx context.Context, r request) {
-	if c.labelsIgnored != nil && r.header.Get("Stream-Labels") != "" && !c.sentLabels.Swap(true) && c.isKnownToLack(ctx, r.url, "labels") {
-		c.labelsIgnored(errNoLabels)
-	}
+	return c.patch(ctx, name, http.Header{"Stream-Labels": {string(change)}})
 }
 
 // ListLabeled is like List, but returns only the streams that match all filters. A filter is KEY=VALUE without escapes,

@@ -44,10 +44,6 @@ func (c *Client) list(ctx context.Context, prefix string, pageSize int, filters 
 				return
 			}
 			for _, info := range page.Streams {
-				if len(filters) > 0 && info.Labels == "" { // An older node ignores the filters.
-					continue
-				}
-				info.Horizon = info.Earliest
 				if !yield(info, nil) {
 					return
 				}

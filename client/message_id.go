@@ -27,10 +27,10 @@ const (
 var (
 	errNoIDs     = errors.New("the cluster does not support message IDs; upgrade all its nodes, and remove cluster.max_feature_level")
 	errIgnoredID = errors.New("the append was stored, but the server has not confirmed its ID, so it may be a duplicate; " +
-		"upgrade all nodes, and let each proxy pass Stream-Message-Id, Stream-Message-Ids and Stream-Duplicate")
+		"use a Mainstem server, and let each proxy pass Stream-Message-Id, Stream-Message-Ids and Stream-Duplicate")
 )
 
-// doWithID is do for an append with an ID, which older nodes and other servers would ignore.
+// doWithID is do for an append with an ID, which other servers would ignore.
 func (c *Client) doWithID(ctx context.Context, r request) (*http.Response, error) {
 	if err := c.requireIDs(ctx, r.url); err != nil {
 		return nil, err

@@ -85,7 +85,7 @@ func (c *Client) PageAppends(ctx context.Context, name, before string, limit int
 	return appends, nil
 }
 
-var errNoPages = errors.New("the server does not support pages; upgrade it, or read the stream forwards")
+var errNoPages = errors.New("the server does not support pages; use Mainstem, or read the stream forwards")
 
 // getWhole returns a complete response. It repeats the request if the transfer is interrupted.
 func (c *Client) getWhole(ctx context.Context, target string) (h http.Header, data []byte, err error) {

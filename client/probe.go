@@ -28,12 +28,6 @@ func (c *Client) probeExtension(ctx context.Context, target, extension string) (
 	return names != "" && !slices.Contains(strings.Split(names, ", "), extension), nil
 }
 
-// isKnownToLack is probeExtension for a caller that can safely continue after a failed probe.
-func (c *Client) isKnownToLack(ctx context.Context, target, extension string) bool {
-	isMissing, _ := c.probeExtension(ctx, target, extension)
-	return isMissing
-}
-
 // extensionsOf returns Stream-Extensions, also together with an error such as ErrNotFound.
 func (c *Client) extensionsOf(ctx context.Context, r request) (names string, err error) {
 	r.onHeader = func(h http.Header) { names = h.Get("Stream-Extensions") }

@@ -32,7 +32,7 @@ type Info struct {
 	// CloseReason is ClosedByRequest or ClosedByLease, if the server has recorded one. Only Head and List return it.
 	CloseReason string `json:"close_reason,omitempty"`
 	// CloseCause explains ClosedByLease: "failure" if a request has reported one, "expiry" if the lease has expired, or
-	// "unknown". It is "" for other reasons, and from older servers.
+	// "unknown". It is "" for other reasons.
 	CloseCause string `json:"close_cause,omitempty"`
 
 	LeaseSeconds uint64 `json:"lease_seconds,omitempty"` // of the writer of an open stream; only from Head and List
@@ -49,11 +49,6 @@ type Info struct {
 
 	// Duplicate means that an append has stored nothing, because the stream remembers its AppendOptions.ID.
 	Duplicate bool `json:"duplicate,omitempty"`
-
-	// Deprecated: Use Earliest.
-	Horizon string `json:"horizon,omitempty"`
-	// Deprecated: Use TTLSeconds and RetentionAgeSeconds. List does not set these fields.
-	TTL, RetentionAge string `json:"-"`
 }
 
 func infoFromHeader(name string, h http.Header) Info {
@@ -69,7 +64,6 @@ func infoFromHeader(name string, h http.Header) Info {
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
 		Labels: Labels(h.Get("Stream-Labels")), CloseReason: h.Get("Stream-Close-Reason"), CloseCause: h.Get("Stream-Close-Cause"),
 		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"), LeaseSeconds: number("Stream-Lease"),
-		Horizon: h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
 	}
 	if h.Get("Stream-TTL") != "" {
 		info.TTLSeconds = new(number("Stream-TTL"))
@@ -112,17 +106,12 @@ type CreateOptions struct {
 	TTLAfterClose time.Duration
 	// IgnoreRules keeps the rules of a Mainstem server from adding a lifetime and a retention.
 	IgnoreRules bool
-
-	// Deprecated: Use Data.
-	Body []byte
-	// Deprecated: Use ForkFrom, ForkOffset and ForkSubOffset.
-	Source, Offset, SubOffset string
 }
 
 // Create creates a stream. If a stream with the same name and properties exists, Create returns it,
 // and created is false. If its properties differ, the error is an *Error with status 409.
 func (c *Client) Create(ctx context.Context, name string, options CreateOptions) (info Info, created bool, err error) {
-	res, err := c.put(ctx, name, options.withoutDeprecated(), nil)
+	res, err := c.put(ctx, name, options, nil)
 	if err != nil {
 		return Info{}, false, err
 	}
@@ -213,7 +202,7 @@ type AppendOptions struct {
 	Seq         string    // Stream-Seq; "" for none
 	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; also Info.ETag; "" for any
 	Close       bool      // close the stream after the append
-	CloseReason string    // with Close: ClosedByLease reports a failure; other servers and older nodes ignore it
+	CloseReason string    // with Close: ClosedByLease reports a failure; other servers ignore it
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 	Labels      Labels    // change together with the append
 	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
@@ -277,7 +266,7 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 // Trim removes the data of a stream before an offset, and returns the properties of the stream. Only
 // Mainstem servers support it.
 //
-// From 0.7.0 on, servers also accept AtIndex and Through in place of the offset. Both round down to the start
+// It also accepts AtIndex and Through in place of the offset. Both round down to the start
 // of an append, so they never remove a later message.
 func (c *Client) Trim(ctx context.Context, name, offset string) (Info, error) {
 	return c.patch(ctx, name, http.Header{"Stream-Earliest-Offset": {offset}})

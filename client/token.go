@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -98,8 +97,8 @@ func (s *tokenSource) helped() {
 // sendWithToken is send with the credential of the client. If the server rejects a token, it sends the request once
 // more with a new one. That is always safe, because the server has not executed the request.
 func (c *Client) sendWithToken(ctx context.Context, r request, choice uint64, moves *watch) (*http.Response, error) {
-	if c.tokens == nil || r.authorization != "" {
-		return c.send(ctx, r, choice, moves, cmp.Or(r.authorization, c.authorization))
+	if c.tokens == nil {
+		return c.send(ctx, r, choice, moves, c.authorization)
 	}
 	isOwed := false
 	for isFirst := !r.keepsToken; ; isFirst = false {

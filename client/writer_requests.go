@@ -45,7 +45,7 @@ func isFenced(err error) bool {
 
 // openSender creates the stream and starts its lease.
 func (c *Client) openSender(ctx context.Context, name string, options WriterOptions) (sender, error) {
-	create := options.Create.withoutDeprecated()
+	create := options.Create
 	create.ContentType = cmp.Or(create.ContentType, jsonType)
 	s := sender{client: c, name: name, contentType: create.ContentType, retry: options.Retry, binding: noRules(),
 		producer: Producer{ID: rand.Text()}, batchBytesMax: backlogBytesMax}
@@ -267,18 +267,10 @@ func (s *sender) explainClosed(ctx context.Context, err error) error {
 	switch {
 	case info.CloseCause == "failure":
 		return reportedFailure{err}
-	case !s.hasExpired(ctx, info):
+	case info.CloseReason != ClosedByLease:
 		return err
 	}
 	return fmt.Errorf("%w; if this process was paused or offline, raise WriterOptions.Lease: %w", ErrLeaseExpired, err)
-}
-
-func (s *sender) hasExpired(ctx context.Context, info Info) bool {
-	if info.CloseReason != "" || s.will == nil {
-		return info.CloseReason == ClosedByLease
-	}
-	page, _ := s.client.ReadPage(ctx, s.name, Now, 1) // Older nodes record no reason, and only the will shows it.
-	return bytes.Equal(page.Data, s.bodyOf(s.will))
 }
 
 // reportedFailure matches ErrLeaseExpired without its text, so that no caller takes the failure for a stop.

@@ -18,7 +18,7 @@ func TestFetchWaitsDuringAPause(t *testing.T) {
 		g.withKey("subscribe read append", "**").post("pause", "").want(g, 403)
 		g.post("pause", "").want(g, 204)
 		f := g.ended(busy).parse()
-		g.equal([]any{f.Paused, f.More, f.Revoked}, "[true true []]")
+		g.equal([]any{f.Paused, f.More, f.Revoked}, "[true false []]")
 		g.fetch("w", acks(a.ack(1, ""))).has()
 		time.Sleep(time.Minute)
 		g.post("pause", "").want(g, 204)

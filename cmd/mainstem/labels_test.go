@@ -1,10 +1,6 @@
 package main
 
 import (
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 )
@@ -75,34 +71,4 @@ func TestAnExportWithBadLabelsImportsNothing(t *testing.T) {
 		{"name":"b","config":{"labels":{"a b":"1"}},"messages":[]}]}`
 	wantFailure(t, base, "", []string{"import", "-i", saved(t, file)}, "invalid key")
 	wantStreams(t, base, nil)
-}
-
-func TestCommandsWarnOnceIfAnOlderNodeIgnoresLabels(t *testing.T) {
-	_, base := dev(t)
-	node, err := url.Parse(base)
-	if err != nil {
-		t.Fatal(err)
-	}
-	older := httptest.NewServer(&httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host = node.Scheme, node.Host
-			r.Out.Header.Del("Stream-Labels")
-		},
-		ModifyResponse: func(r *http.Response) error {
-			r.Header.Set("Stream-Extensions", "patch, leases")
-			return nil
-		},
-	})
-	defer older.Close()
-	const warning = "the labels are not stored"
-	file := saved(t, `{"format_version":1,"streams":[{"name":"a","config":{"labels":{"k":"1"}},"messages":[]},
-		{"name":"b","config":{"labels":{"k":"2"}},"messages":[]}]}`)
-	for to, want := range map[string]int{older.URL: 1, base: 0} {
-		_, notes, code := tool(t, to, "", "import", "-i", file, "--on-conflict", "replace", "--url", to)
-		if code != 0 || strings.Count(notes, warning) != want {
-			t.Errorf("got code %d and %q, want %d warnings", code, notes, want)
-		}
-	}
-	must(t, older.URL, "", warning, "append", "a", "x", "--label", "k=3")
-	must(t, older.URL, "", warning, "close", "a", "--label", "k=3")
 }

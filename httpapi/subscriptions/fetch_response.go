@@ -131,9 +131,7 @@ func (f *fetch) encode(q *fetchRequest) ([]byte, error) {
 
 func (f *fetch) summary(q *fetchRequest) fetchBody {
 	b := fetchBody{Revoked: append([]uint64{}, f.out.Revoked...), Rewound: f.rewound(q), Paused: f.out.IsPaused,
-		LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds()}
-	// The 0.6.0 libraries do not know about pauses, but return a long batch early if other streams seem to wait.
-	b.More = f.out.Pending || b.Paused && len(f.cmd.Acks) > 0
+		More: f.out.Pending, LeaseTTL: f.leaseTTL().Milliseconds(), Waited: f.waited.Milliseconds()}
 	if f.hasPolicy() {
 		b.RetryAfterMax = subs.RetryAfterMax.Milliseconds()
 	}

@@ -40,16 +40,10 @@ func TestABlockedFolderRefusesStreamsUntilItIsUnblocked(t *testing.T) {
 }
 
 func TestAMissingBlockIsAnError(t *testing.T) {
-	for status, want := range map[int]string{http.StatusOK: "without a block", http.StatusBadRequest: "upgrade all its nodes"} {
-		c, _ := connect(t, httpapi.Config{}, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
-			w.Header().Set("Stream-Extensions", "folders, labels")
-			if r.Method == http.MethodDelete {
-				w.WriteHeader(status)
-			}
-			_, _ = w.Write([]byte(`{"deleted":1}`))
-		})
-		if _, err := blockFolder(t, c, time.Millisecond); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("status %d: got %v, want %q", status, err, want)
-		}
+	c, _ := connect(t, httpapi.Config{}, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		_, _ = w.Write([]byte(`{"deleted":1}`))
+	})
+	if _, err := blockFolder(t, c, time.Millisecond); err == nil || !strings.Contains(err.Error(), "without a block") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -2,9 +2,6 @@ package public
 
 import (
 	"errors"
-	"io"
-	"net/http"
-	"strings"
 	"testing"
 
 	"mainstem/client"
@@ -50,20 +47,5 @@ func TestAStopWithTheWillIsNoExpiredLease(t *testing.T) {
 	must(t, err)
 	if err := w.Close(); !errors.Is(err, client.ErrClosed) || errors.Is(err, client.ErrLeaseExpired) {
 		t.Fatalf("got %v", err)
-	}
-}
-
-func TestAnOlderNodeHasNoLabels(t *testing.T) {
-	c, _ := connect(t, httpapi.Config{}, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
-		if w.Header().Set("Stream-Extensions", "patch, leases"); r.Method == http.MethodPatch {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-		io.WriteString(w, `{"streams":[{"name":"a"}]}`)
-	})
-	if _, err := c.SetLabels(t.Context(), "a", "a=1"); err == nil || !strings.Contains(err.Error(), "feature level 8") {
-		t.Errorf("got %v", err)
-	}
-	for info, err := range c.ListLabeled(t.Context(), "", 0, "a") {
-		t.Errorf("got %+v and %v", info, err)
 	}
 }

@@ -209,7 +209,7 @@ func (r *backupRestore) exit(err error) {
 
 // restoreStreams appends the data of the selected streams to new streams.
 func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) error {
-	to, err := newClient(ctx, r.destination, client.Config{Retrying: warnOfRetries(r.note), LabelsIgnored: warnOfLabels(r.note)})
+	to, err := newClient(ctx, r.destination, client.Config{Retrying: warnOfRetries(r.note)})
 	if err != nil {
 		return err
 	}

@@ -78,8 +78,6 @@ type streamCommands struct {
 	target     *target
 	json       bool
 	allowStale bool // the command only reads, and ends with reportStale
-
-	lacksLabels bool // the server has ignored labels, and the user has got a warning
 }
 
 func newStreamCommands(in Invocation) *streamCommands {
@@ -133,11 +131,7 @@ func (s *streamCommands) connect(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newClient(ctx, to, client.Config{AllowStale: s.allowStale, Retrying: warnOfRetries(s.note),
-		LabelsIgnored: func(err error) {
-			s.lacksLabels = true
-			warnOfLabels(s.note)(err)
-		}})
+	return newClient(ctx, to, client.Config{AllowStale: s.allowStale, Retrying: warnOfRetries(s.note)})
 }
 
 // warnOfRetries returns a function for client.Config.Retrying that limits the number of warnings.
@@ -158,7 +152,6 @@ func newClient(ctx context.Context, to server, cfg client.Config) (*client.Clien
 		return nil, err
 	}
 	cfg.URL, cfg.OtherURLs, cfg.Authorization = urls[0], urls[1:], authorization(to.Token)
-	cfg.StrictRedirects = true
 	return client.New(cfg)
 }
 

@@ -33,15 +33,10 @@ func addLabelFlag(cmd *cobra.Command, change *client.Labels, usage string) {
 	})
 }
 
-// warnOfLabels returns a function for client.Config.LabelsIgnored.
-func warnOfLabels(note func(string, ...any)) func(error) {
-	return func(err error) { note("warning: the labels are not stored: %v", err) }
-}
-
 // confirmLabels returns a conflict if a stream lacks a change of labels. The server accepts a repeated creation or close
 // and ignores its labels, so that a late retry overwrites nothing. cause describes this case.
 func (s *streamCommands) confirmLabels(ctx context.Context, c *client.Client, name string, change client.Labels, cause string) error {
-	if change == "" || s.lacksLabels {
+	if change == "" {
 		return nil
 	}
 	info, err := c.Head(ctx, name)
