@@ -28,6 +28,9 @@ func TestAnOpenNodeRefusesForeignPages(t *testing.T) {
 	}
 	const local = "http://localhost:5173"
 	do(s, http.MethodPost, base+"s", "y", "Content-Type", "text/plain", "Origin", local).want(t, 204, "Access-Control-Allow-Origin", local)
+	for page, want := range map[string]string{local + "/": "cross-origin", "http://site.example/": "same-origin"} {
+		do(s, http.MethodGet, base+"s", "", "Referer", page).want(t, 200, "Cross-Origin-Resource-Policy", want)
+	}
 	none := n.serve(httpapi.Config{CORSOrigins: []string{}, PublicURL: "https://own.example"})
 	do(none, http.MethodGet, base+"s", "", "Origin", local).want(t, 403)
 	do(none, http.MethodGet, base+"s", "", "Origin", "https://own.example").want(t, 200)

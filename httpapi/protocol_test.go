@@ -177,7 +177,7 @@ func TestReadResponses(t *testing.T) {
 	first := get("")
 	first.want(t, 200, "Content-Type", "text/plain", "Content-Length", "3", "ETag", `"1:0:3:n:m"`, "Cache-Control", cached,
 		"Stream-Up-To-Date", "", "Stream-Closed", "", "X-Content-Type-Options", "nosniff", "Cross-Origin-Resource-Policy",
-		"cross-origin")
+		"same-origin")
 	second := get("?offset=" + first.header.Get("Stream-Next-Offset"))
 	second.want(t, 200, "ETag", `"1:3:6:n"`, "Stream-Up-To-Date", "true", "Stream-Next-Offset", tail, "Stream-Closed", "")
 	get("?offset="+tail).want(t, 200,

@@ -13,6 +13,7 @@ const allowedMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, OPTIONS"
 var (
 	valNosniff     = []string{"nosniff"}
 	valCrossOrigin = []string{"cross-origin"}
+	valSameOrigin  = []string{"same-origin"}
 
 	valExposedHeaders = []string{header.CORSResponse}
 	valAllowedMethods = []string{allowedMethods}
@@ -23,11 +24,21 @@ var (
 // so that error responses have them too.
 func (c *Context) setCommonHeaders() {
 	c.response.setConstant("X-Content-Type-Options", valNosniff)
-	c.response.setConstant("Cross-Origin-Resource-Policy", valCrossOrigin)
+	c.response.setConstant("Cross-Origin-Resource-Policy", c.resourcePolicy())
 	c.setCORSHeaders()
 	if c.pipeline.isDraining.Load() {
 		c.response.Header()[header.Connection] = header.Close
 	}
+}
+
+// resourcePolicy keeps foreign pages from loading a stream of an open node as an image or a script. Over plain HTTP,
+// checkOrigin cannot recognise such a request.
+func (c *Context) resourcePolicy() []string {
+	cfg := &c.pipeline.cfg
+	if c.request.Method == http.MethodGet && cfg.Authenticator == nil && !cfg.Origins.PermitsReferrer(c.request) {
+		return valSameOrigin
+	}
+	return valCrossOrigin
 }
 
 // setCORSHeaders permits web pages of other origins to read a response. Responses to reads have the

@@ -93,16 +93,22 @@ func (o Origins) Admits(r *http.Request) bool {
 	switch {
 	case o.all, origin == nil && site == nil, slices.Contains(site, "same-origin"), slices.Contains(site, "none"):
 		return true
-	case origin == nil: // A link, or a tag such as img. A page can omit Referer, but cannot forge it.
-		if r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" {
-			return true
-		}
-		page, err := url.Parse(r.Referer())
-		return err == nil && o.permits(page.Scheme+"://"+page.Host)
+	case origin == nil: // a link, or a tag such as img
+		return r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate" || o.PermitsReferrer(r)
 	}
 	_, host, _ := strings.Cut(origin[0], "://")
 	// Browsers send Sec-Fetch-Site only with HTTPS and to localhost.
 	return len(origin) == 1 && (site == nil && host != "" && host == r.Host || o.permits(origin[0]))
+}
+
+// PermitsReferrer reports whether the page in the header Referer is permitted. A page can omit this header, but cannot
+// forge it.
+func (o Origins) PermitsReferrer(r *http.Request) bool {
+	if o.all || r.Header["Referer"] == nil {
+		return o.all
+	}
+	page, err := url.Parse(r.Referer())
+	return err == nil && o.permits(page.Scheme+"://"+page.Host)
 }
 
 // Allow sets the headers that let the page of a request read the response. It returns false if the page

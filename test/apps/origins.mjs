@@ -12,7 +12,7 @@ await once(site.listen(0, "127.0.0.1"), "listening")
 // Both pages come from loopback, so only the node can stop the foreign one. Playwright's routes would turn the cache off.
 const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM,
-  args: ["--host-resolver-rules=MAP site.example 127.0.0.1", "--no-proxy-server"],
+  args: ["--host-resolver-rules=MAP site.example 127.0.0.1, MAP node.test 127.0.0.1", "--no-proxy-server"],
 })
 async function open(host) {
   const page = await browser.newPage()
@@ -49,7 +49,10 @@ async function abilities(url) {
 }
 await fetch(`${url}-text`, { method: "PUT", headers: { "Content-Type": "text/plain" } })
 const foreign = await open("site.example")
-assert.deepEqual(await foreign.evaluate(abilities, url), { script: false, read: false, list: false, delete: false })
+for (const host of ["127.0.0.1", "node.test"]) { // Only the first gets the header Sec-Fetch-Site.
+  const got = await foreign.evaluate(abilities, url.replace("127.0.0.1", host))
+  assert.deepEqual(got, { script: false, read: false, list: false, delete: false })
+}
 assert.deepEqual(await local.evaluate(abilities, url), { script: true, read: true, list: true, delete: true })
 assert.equal(await (await fetch(`${url}-text`)).text(), "localhost")
 
