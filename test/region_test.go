@@ -96,7 +96,7 @@ func appendOrder(t *testing.T, n *harness.Node, wantDuplicate string) {
 	}
 }
 
-// regionGuide has the blocks of commands in "A region is lost", with the paths and addresses of a test.
+// regionGuide has the blocks of commands in "A region is lost", with the paths, addresses and access setting of a test.
 type regionGuide struct {
 	t                                     *testing.T
 	standby                               *harness.Node
@@ -113,7 +113,8 @@ func readRegionGuide(t *testing.T, voters *harness.Cluster, standby *harness.Nod
 	section, _, _ = strings.Cut(section, "\n## ")
 	local := strings.NewReplacer("$ mainstem", "'"+harness.Binary(t)+"'", "$ ", "", "/var/lib/mainstem", "'"+standby.Dir+"'",
 		"10.1.0.1:4438", standby.PeerAddr, "10.1.0.1:4439", standby.GossipAddr, "s3://BUCKET/PREFIX", bucket,
-		"10.0.0.1:4439,10.0.0.2:4439,10.0.0.3:4439", strings.Join(voters.Nodes[0].Join, ","))
+		"10.0.0.1:4439,10.0.0.2:4439,10.0.0.3:4439", strings.Join(voters.Nodes[0].Join, ","),
+		"--auth-keys keys.toml", "--allow-anonymous")
 	var blocks []string
 	for _, m := range regexp.MustCompile("(?s)```console check\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, strings.TrimSpace(local.Replace(m[1])))
@@ -124,11 +125,11 @@ func readRegionGuide(t *testing.T, voters *harness.Cluster, standby *harness.Nod
 	return regionGuide{t, standby, blocks[0], blocks[1], blocks[2], blocks[3], blocks[4]}
 }
 
-// start runs a serve command of the guide as the standby, with the voters' access setting, and waits until it is ready.
+// start runs a serve command of the guide as the standby, and waits until it is ready.
 func (g regionGuide) start(command string) {
 	g.t.Helper()
 	n := g.standby
-	p, err := harness.StartProcess(n.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s --allow-anonymous %s",
+	p, err := harness.StartProcess(n.LogPath, nil, "sh", "-c", fmt.Sprintf("cd '%s' && exec %s --addr %s %s",
 		filepath.Dir(n.Dir), command, n.Addr, strings.Join(n.Args, " ")))
 	if err != nil {
 		g.t.Fatal(err)
