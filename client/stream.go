@@ -207,7 +207,7 @@ type AppendOptions struct {
 	Labels      Labels    // change together with the append
 	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
 
-	// ID deduplicates the append across processes, for seven days or until its data is trimmed; see Info.Duplicate. It has
+	// ID deduplicates the append across processes, for seven days, or at least one if it is trimmed; see Info.Duplicate. It has
 	// up to 1,024 bytes, and replaces Producer. "" means no ID. Only Mainstem supports it. To send many messages
 	// with IDs, use Writer.WriteWithID.
 	ID string
