@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import secrets
 import shutil
 import socket
 import subprocess
@@ -85,6 +86,7 @@ class Cluster:
         (directory / "keys.toml").write_text(output.stdout)
         self.api_key: str = re.findall(r"ms_\S+", output.stderr)[0]
 
+        (directory / "join-token").write_text(secrets.token_hex(32))
         gossip = [free_address() for _ in range(3)]
         self.nodes = [_node(f"n{i + 1}", directory, gossip[i], gossip) for i in range(3)]
         self.urls = [node.url for node in self.nodes]
@@ -142,6 +144,7 @@ def _node(name: str, directory: Path, gossip: str, join: list[str]) -> Node:
         "gossip-addr": gossip,
         "bootstrap-expect": 3,
         "join": ",".join(join),
+        "join-token-file": directory / "join-token",
         # A busy machine must not cause an election.
         "raft-heartbeat-timeout": "3s",
         "raft-election-timeout": "3s",
