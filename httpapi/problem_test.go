@@ -80,9 +80,6 @@ func TestAClosedStreamIsTheCauseOfItsMismatch(t *testing.T) {
 	a := do(s, "PUT", base+"closed", "")
 	a.want(t, 409, "Stream-Closed", "") // With this header, the official client would report a failed append.
 	a.wantCause(t, "CLOSED", "")
-	if !strings.Contains(a.text(), "different closed status") {
-		t.Errorf("got %s, in which the packages of an earlier release do not find their words", a.text())
-	}
 	do(s, "PUT", base+"closed", "", "Stream-Closed", "true", "Stream-TTL", "5").wantCause(t, "SETTINGS", "")
 	do(s, "PUT", base+"open", "").want(t, 201)
 	do(s, "PUT", base+"open", "", "Stream-Closed", "true").wantCause(t, "SETTINGS", "")

@@ -1,5 +1,5 @@
 // Package heavy has ordinary programs that send many requests with one login token. test/attack checks that they
-// succeed, and test/bench measures them. Both compare them with a release that has no limits for users.
+// succeed.
 package heavy
 
 import (
@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// Release is the last one without limits for users.
-	Release = "d9fb790"
 	// Distance is the round trip between distant nodes.
 	Distance = 30 * time.Millisecond
 
